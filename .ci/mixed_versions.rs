@@ -1,7 +1,7 @@
 //! One end of a conversation between two releases. `.ci/released --full` builds it against each, so it uses only the
-//! older API.
+//! API of 50724da2.
 //!
-//! Without an argument it listens and prints its address. With that address it dials. Both ends check what they get.
+//! It listens at `$LISTEN` and prints its address. Given that of the other end, it dials. Both ends check what they get.
 //! With `--cfg traced`, which is only for the current crates, it sends a trace context wherever it can.
 #![allow(unexpected_cfgs)]
 
@@ -47,7 +47,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
     ];
     requests.iter().for_each(|requests| drop(tokio::spawn(answer(requests.clone()))));
     let mut events = node.events();
-    let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
+    let addr = node.listen(&env::var("LISTEN")?.parse()?).await?;
     let options = ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed.clone());
     let cluster = Cluster::join(&node, options).await?;
     println!("{addr}");

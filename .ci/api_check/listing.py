@@ -23,8 +23,22 @@ def list_line(subject: str, kind: str, items: Iterable[str]) -> str:
 
 def lists(listing: Listing) -> dict[tuple[str, str], set[str]]:
     """Return the items of each list, by its subject and kind."""
-    matches = filter(None, map(LIST.fullmatch, listing))
-    return {(match["subject"], match["kind"]): set(match["items"].replace(",", "").split()) for match in matches}
+    found: dict[tuple[str, str], set[str]] = {}
+    for match in filter(None, map(LIST.fullmatch, listing)):
+        found.setdefault((match["subject"], match["kind"]), set()).update(match["items"].replace(",", "").split())
+    return found
+
+
+def with_kept(listing: Listing, other: Listing, released: Listing) -> Listing:
+    """Add to `listing` the released promises that `other` keeps."""
+    merged = lists(listing)
+    promised = lists(released)
+    for key, items in lists(other).items():
+        if key in promised:
+            kept = items if key[1] == "requires" else items & promised[key]
+            merged[key] = merged.get(key, set()) | kept
+    plain = {line for line in listing | (other & released) if not LIST.fullmatch(line)}
+    return plain | {list_line(*key, items) for key, items in merged.items()}
 
 
 def breaks(released: Listing, current: Listing) -> Iterator[str]:

@@ -3,22 +3,20 @@
 import argparse
 import gc
 import os
-import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import header, program, rust, self_test, semver
+from . import header, npm, program, rust, self_test, semver
 from .listing import Listing, breaks
 from .package import Package
 
-RELEASE = "50724da2"
+RELEASE = "f49c62b8"
 
 ROOT = Path(__file__).resolve().parents[2]
 LISTINGS = ROOT / ".ci/api_listings"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
-PARTS = ("rust", "features", "c", "python", "program")
-QUICK_PROFILE = "\n[profile.dev]\ndebug = false\nincremental = false\n"
+PARTS = ("rust", "features", "c", "python", "npm", "program")
 ADVICE = f"""\
 error: programs written against release {RELEASE} would break.
 Restore each item, and put the new name beside the old one. A new field needs a new type or a builder method, a new
@@ -43,6 +41,7 @@ class Tree:
             "features": rust.features(self.root),
             "c": header.declarations((self.root / "capi/assets/capi/include/septa.h").read_text()),
             "python": Package(self.root / "python/package/septa").names(),
+            "npm": npm.exports(self.root / "web"),
             "program": program.commands(self.program, released["program"]) | program.routes(self.program),
         }
 
@@ -56,19 +55,10 @@ def current_tree() -> Tree:
 
 
 def released_tree() -> Tree:
-    """Build the release from git. In a shared target folder, cargo would take the tree's crates for the release's."""
-    archive = subprocess.run(["git", "archive", RELEASE], cwd=ROOT, stdout=subprocess.PIPE, check=False)
-    if archive.returncode != 0:
-        raise SystemExit(f"error: this clone lacks commit {RELEASE}; run git fetch --unshallow")
-    sources, target = TARGET / "api" / RELEASE / "sources", TARGET / "api" / RELEASE / "target"
-    shutil.rmtree(sources, ignore_errors=True)
-    sources.mkdir(parents=True)
-    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=sources, check=True)
-    # The program only prints its help and serves its pages, so it needs neither optimisation nor AWS-LC.
-    manifest = sources / "Cargo.toml"
-    manifest.write_text(manifest.read_text().partition("\n[profile.")[0] + QUICK_PROFILE)
-    build = ["cargo", "build", "--quiet", "--locked", "-psepta-cli", "--no-default-features", f"--target-dir={target}"]
-    subprocess.run(build, cwd=sources, check=True)
+    """Build the release from git."""
+    subprocess.run([ROOT / ".ci/build-release", RELEASE], check=True)
+    target = TARGET / "releases" / RELEASE
+    sources = target / "sources"
     return Tree(sources, rust.document(sources, target), target / "debug/septa")
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from .listing import Listing, list_line
+from .listing import Listing, list_line, lists, with_kept
 from .rust_names import name_items
 from .rust_types import HIDDEN, Crate, Json, Printer, has_attribute, is_hidden, tagged
 
@@ -40,7 +40,7 @@ def document(root: Path, target: Path) -> dict[str, Path]:
     }
     command = ["cargo", "doc", "--quiet", "--locked", "--no-deps", "--lib", "--all-features", f"--target-dir={target}"]
     variables = {"RUSTDOC": str(Path(__file__).with_name("rustdoc")), "RUSTDOCFLAGS": RUSTDOC_FLAGS}
-    subprocess.run([*command, *(f"-p{name}" for name in files)], cwd=root, env=os.environ | variables, check=True)
+    subprocess.run([*command, "--workspace"], cwd=root, env=os.environ | variables, check=True)
     return files
 
 
@@ -59,23 +59,52 @@ def features(root: Path) -> Listing:
 
 
 def items(files: dict[str, Path], released: Listing) -> Listing:
-    """List the public items. Each goes by a short label, which it keeps from `released` wherever it has moved."""
+    """List the public items. Each goes by a short label, which it keeps from `released` wherever it has moved.
+
+    An item with `#[doc(hidden)]` makes no new promise. It still compiles, so it keeps those of `released`.
+    """
     crates = [Crate(json.loads(file.read_bytes())) for file in files.values()]
+    documented = _items(crates, released, only_released=False)
+    for crate in crates:
+        crate.unhide()
+    return with_kept(documented, _items(crates, released, only_released=True), released)
+
+
+def _items(crates: list[Crate], released: Listing, *, only_released: bool) -> Listing:
     definitions = {key: (crate, item) for crate in crates for key, item in crate.definitions()}
     paths, labels = name_items([crate.root["name"] for crate in crates], definitions, released)
-    listing = {list_line(labels[key], "at", paths[key]) for key in paths}
+    if only_released:
+        promised = lists(released)
+        labels = {key: label for key, label in labels.items() if (label, "at") in promised}
+    listing = {list_line(label, "at", paths[key]) for key, label in labels.items()}
     for key, label in labels.items():
         if key not in definitions:
             listing.add(f"{label}: {key[0]} of {key[1]}")
         elif key[0] != "module":
             crate, item = definitions[key]
             listing.update(_item(Printer(crate, labels, definitions), label, item))
+            if only_released and key[0] in {"struct", "enum", "union"} and not _has_auto_traits(crate, item):
+                listing.update(_released_auto_traits(label, released))
     plain: defaultdict[str, set[str]] = defaultdict(set)
     for crate in crates:
         for item in crate.index.values():
             if "impl" in item["inner"] and item["crate_id"] == 0 and not is_hidden(item):
                 listing.update(_impl(Printer(crate, labels, definitions), item["inner"]["impl"], plain))
     return listing | {list_line(subject, "impl", traits) for subject, traits in plain.items()}
+
+
+def _has_auto_traits(crate: Crate, item: Json) -> bool:
+    """Whether rustdoc has worked out the auto traits of a type, which it does not for a hidden one."""
+    return any(each["inner"]["impl"]["is_synthetic"] for each in crate.items(tagged(item["inner"])[1]["impls"]))
+
+
+def _released_auto_traits(label: str, released: Listing) -> Iterator[str]:
+    pattern = re.compile(rf"(?P<subject>{re.escape(label)}(?:<.*?>)?) (?P<kind>impl|is) (?P<trait>\w+).*")
+    for match in filter(None, map(pattern.fullmatch, released)):
+        if match["kind"] == "impl":
+            yield list_line(match["subject"], "impl", AUTO_TRAITS)
+        elif match["trait"] in AUTO_TRAITS:
+            yield match[0]
 
 
 def _item(printer: Printer, label: str, item: Json) -> Iterator[str]:

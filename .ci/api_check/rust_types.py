@@ -32,7 +32,7 @@ def has_attribute(item: Json, name: str) -> bool:
 
 
 def is_hidden(item: Json) -> bool:
-    """Whether an item has `#[doc(hidden)]`, which takes it out of the API."""
+    """Whether an item has `#[doc(hidden)]`."""
     return has_attribute(item, "doc(hidden)")
 
 
@@ -43,6 +43,11 @@ class Crate:
         self.index: dict[str, Json] = json["index"]
         self.paths: dict[str, Json] = json["paths"]
         self.root: Json = self.index[str(json["root"])]
+
+    def unhide(self) -> None:
+        """Remove `#[doc(hidden)]` from all items."""
+        for item in self.index.values():
+            item["attrs"] = [each for each in item["attrs"] if "doc(hidden)" not in str(each)]
 
     def items(self, ids: list[int]) -> list[Json]:
         """Look up items."""

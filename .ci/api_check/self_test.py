@@ -4,7 +4,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from . import header, program, rust
+from . import header, npm, program, rust
 from .listing import Listing, breaks
 from .package import Package
 
@@ -45,6 +45,7 @@ impl Shared { pub const fn len(&self) -> usize { 0 } pub fn gone(&self) {} }
 impl Iterator for Closed { type Item = u8; fn next(&mut self) -> Option<Self::Item> { None } }
 pub trait Plugin { fn needed(&self); fn given(&self) {} }
 pub trait Object { fn call(&self) {} }
+pub trait Veiled {}
 pub fn argument(name: Moved, count: u8) {}
 pub fn result() -> u8 { 0 }
 pub fn bounded<T: Clone>(_: T) {}
@@ -64,6 +65,13 @@ RUST_ADDITIONS = [
     ("Clone, Debug", "Clone, Debug, Default"),
     ("fn needed(&self);", "fn needed(&self) {} fn new(&self) {}"),
     ("pub fn result", "pub const fn result"),
+    ("pub mod moved", "#[doc(hidden)] pub mod moved"),
+    ("pub use moved", "#[doc(hidden)] pub use moved"),
+    ("pub struct Moved(", "#[doc(hidden)] pub struct Moved("),
+    ("pub fn gone", "#[doc(hidden)] pub fn gone"),
+    ("pub a: u8", "#[doc(hidden)] pub a: u8"),
+    ("X, Y", "X, #[doc(hidden)] Y"),
+    ("impl Iterator", "#[doc(hidden)] impl Iterator"),
     ("extra = []", 'extra = ["part"], part = []'),
 ]
 RUST_BREAKS = [
@@ -85,6 +93,8 @@ RUST_BREAKS = [
     ("result() -> u8", "result() -> u16", "result()"),
     ("T: Clone", "T: Clone + Send", "bounded()"),
     ("LIMIT: u8", "LIMIT: u16", "LIMIT"),
+    ("pub fn tool()", "#[doc(hidden)] pub fn tool(_: u8)", "tool()"),
+    ("pub trait Veiled {}", "#[doc(hidden)] pub trait Veiled { fn new(&self); }", "Veiled requires new"),
     (" () => {};", "", "shout! takes ()"),
     ("base::{Moved, ", "base::{", "top::Moved"),
     ("Forked, prelude::*};", "prelude::*}; pub struct Forked;", "top::Forked"),
@@ -145,6 +155,49 @@ PYTHON_BREAKS = [
     ("peer: str", "peer: str\n    seconds: float", "Pong requires seconds"),
 ]
 
+NPM = """
+--- package.json
+{ "name": "p", "type": "module", "exports": { ".": "./dist/index.js", "./p.wasm": "./dist/p.wasm" } }
+--- lib/index.ts
+export { type Code, type Events, Node, type NodeOptions, start } from './inner.js'
+--- lib/inner.ts
+export type Code = 'Lost' | 'Reset'
+export interface NodeOptions { key?: string; relays?: string | string[] }
+export interface Events { closed: { reason: string } }
+export function start(options: NodeOptions = {}): void {}
+export class Node {
+  #secret = 1
+  /** @internal */
+  hidden(): void {}
+  readonly id: string = ''
+  dial(peer: string): void {}
+  async ping(): Promise<number> { return 0 }
+  close(): void {}
+}
+"""
+NPM_ADDITIONS = [
+    ("inner", "moved"),
+    ("#secret", "#other"),
+    ("hidden", "renamed"),
+    ("'Lost'", "'New' | 'Lost'"),
+    ("key?: string", "key?: string | number; more?: boolean"),
+    ("reason: string", "reason: string; code: number"),
+    ("peer: string", "to: string | URL, timeout?: number"),
+]
+NPM_BREAKS = [
+    ('"./p.wasm"', '"./q.wasm"', "p/p.wasm"),
+    (" Node, ", " type Node, ", "the value Node"),
+    (" | 'Reset'", "", "Reset"),
+    ("key?", "key", "NodeOptions requires key"),
+    (" | string[]", "", "relays can be string[]"),
+    ("reason", "cause", "closed.reason"),
+    (" = {})", ")", "start() requires argument1"),
+    ("id: string", "id: string | null", "Node.id"),
+    ("peer: string", "peer: URL", "dial(argument1)"),
+    ("<number>", "<bigint>", "ping()"),
+    ("close()", "private close()", "Node.close"),
+]
+
 HELP = """
 Usage: p get [OPTIONS] --from <URL> <NAME> [MORE]...
 
@@ -199,6 +252,11 @@ def _list_python(files: str, _: Listing) -> Listing:
         return Package(_write(folder, files) / "p").names()
 
 
+def _list_npm(files: str, _: Listing) -> Listing:
+    with tempfile.TemporaryDirectory() as folder:
+        return npm.exports(_write(folder, files))
+
+
 def _edited(text: str, edits: list[tuple[str, str]]) -> str:
     for old, new in edits:
         if old not in text:
@@ -224,5 +282,6 @@ def run() -> None:
     count = _test(_list_rust, RUST, RUST_ADDITIONS, RUST_BREAKS)
     count += _test(lambda text, _: header.declarations(text), HEADER, HEADER_ADDITIONS, HEADER_BREAKS)
     count += _test(_list_python, PYTHON, PYTHON_ADDITIONS, PYTHON_BREAKS)
+    count += _test(_list_npm, NPM, NPM_ADDITIONS, NPM_BREAKS)
     count += _test(lambda text, _: set(program.command("p get", text)), HELP, HELP_ADDITIONS, HELP_BREAKS)
     print(f"all {count} planted breaks were reported")

@@ -25,8 +25,8 @@ def compare(released: dict[str, Path], current: dict[str, Path], tools: Path) ->
         files = [f"--baseline-rustdoc={file}", f"--current-rustdoc={current[name]}"]
         result = subprocess.run(tool + files, check=False, stdout=subprocess.PIPE, text=True)
         rules = set(re.findall(r"^--- failure (\w+):", result.stdout, re.MULTILINE))
-        if rules and rules <= LISTED:
-            print("these failures are only about items that another crate defines now")
+        if rules and all(rule in LISTED or rule.endswith("_now_doc_hidden") for rule in rules):
+            print("these failures are only about items that are hidden now, or that another crate defines")
         elif result.returncode != 0:
             print(result.stdout, flush=True)
             failed.append(name)

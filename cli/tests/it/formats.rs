@@ -84,3 +84,28 @@ fn a_key_log_of_version_1_is_continued() {
     assert!(output.status.success(), "{output:?}");
     assert_eq!(fs::read_to_string(&log).unwrap().strip_prefix(&old).unwrap().lines().count(), 1);
 }
+
+#[test]
+fn a_plan_with_the_faults_of_f49c62b8_is_read_whole_and_played() {
+    let file = sample("plan-1-f49c62b8.plan");
+    let text = fs::read_to_string(&file).unwrap();
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.faults.len(), 15);
+    assert_eq!(plan.to_string(), text);
+
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[cfg(feature = "ssh")]
+#[test]
+fn an_ssh_host_key_of_version_1_has_its_fingerprint() {
+    let folder = Folder::new("ssh-host-key-1");
+    let guests = folder.file("guests");
+    fs::write(&guests, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINttaoiBNGLdT1h7RqQIFCp/1FUuGE6Cxh+CVu5Jo56v").unwrap();
+
+    let key = sample("ssh-host-key-1.txt");
+    let chat = crate::support::chat::Chat::start(&["--ssh", "0", "--authorized-keys", &guests, "--host-key", &key]);
+    let line = chat.stderr.find("SSH listens on");
+    assert!(line.ends_with("SHA256:jBbQlm0KXgagmpvek916MtCMc95fEEuNgQIyp9tkVwA"), "{line}");
+}

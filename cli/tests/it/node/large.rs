@@ -1,6 +1,6 @@
-//! More than 64 members, and the way there from the released program, which `SEPTA_RELEASED` names.
+//! More than 64 members, and the way there from the released programs.
 
-use std::{env, time::Duration};
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -13,6 +13,7 @@ use super::{
 use crate::support::{
     PROGRAM,
     node::{Node, eventually},
+    released_program,
 };
 
 const SEEDS: &[usize] = &[0, 1, 2];
@@ -34,9 +35,8 @@ fn start_many(fleet: &Fleet, count: usize) -> Vec<Node> {
     nodes
 }
 
-fn start_released(fleet: &Fleet, slot: usize) -> Node {
-    let program = env::var("SEPTA_RELEASED").expect("the variable names the released program");
-    fleet.spawn(slot, &mut fleet.command(&[&program], slot, SEEDS))
+fn start_released(commit: &str, fleet: &Fleet, slot: usize) -> Node {
+    fleet.spawn(slot, &mut fleet.command(&[&released_program(commit)], slot, SEEDS))
 }
 
 #[test]
@@ -84,13 +84,19 @@ fn eighty_members_agree() {
 #[test]
 #[ignore = "needs the released program: .ci/run released-tests"]
 fn the_released_program_is_updated_member_by_member_without_a_loss() {
+    // The third owner must wait for the last update, because this release knows only two.
+    update_from("50724da2", 2);
+    update_from("f49c62b8", 3);
+}
+
+/// Updates five members under load. While both versions run, each key has `mixed_owners` copies.
+fn update_from(commit: &str, mixed_owners: usize) {
     let fleet = &Fleet::new("update", 5);
-    let mut nodes: Nodes = (0..5).map(|slot| (slot, start_released(fleet, slot))).collect();
+    let mut nodes: Nodes = (0..5).map(|slot| (slot, start_released(commit, fleet, slot))).collect();
     wait_for_members(nodes.values());
     under_load(fleet, |clients| {
         for slot in 0..5 {
-            // The third owner must wait for the last update, because the released program knows only two.
-            clients.check(&nodes, 2);
+            clients.check(&nodes, if slot == 0 { 2 } else { mixed_owners });
             nodes.remove(&slot).unwrap().stop();
             nodes.insert(slot, fleet.join(slot, SEEDS, &["--owners", "3", "--max-members", "100"]));
         }
@@ -104,7 +110,7 @@ fn the_released_program_is_updated_member_by_member_without_a_loss() {
 fn the_released_program_reports_more_than_64_members_as_a_full_cluster() {
     let fleet = Fleet::new("too-many", 66);
     let nodes = start_many(&fleet, 65);
-    let old = start_released(&fleet, 65);
+    let old = start_released("50724da2", &fleet, 65);
     old.after("maximum of 64 members");
     assert_fails(old.run(&["ready"]), 1, "not ready");
     wait_for_members(&nodes);

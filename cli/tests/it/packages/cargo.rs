@@ -8,7 +8,7 @@ use std::{
 };
 
 use flate2::{Compression, write::GzEncoder};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::person::{Background, Person, text};
 use crate::{
@@ -170,6 +170,26 @@ fn crates_of_version_1_are_served_and_get_their_lines() {
     drop(origin);
     dave.follow(&carol.ok("follow")["registries"][0]);
     assert_eq!(page(&node(&dave).1), expected);
+}
+
+/// The home folder of a follower that has no content, and whose publishers are away. Bob has handed `report` over.
+#[test]
+fn the_owners_and_the_lines_of_crates_in_a_registry_of_f49c62b8_are_read() {
+    const REGISTRY: &str = "12D3KooWPPZhm8biDhg9Z7rx2xSj73oyyZ49xfGUXiyqEzn4D8pS";
+    let carol = Person::new("carol");
+    unpack("owners-1.tar.gz", carol.path(""));
+
+    assert_eq!(carol.ok("owner util")["owners"], json!(["alice", "bob"]));
+    assert_eq!(carol.ok("owner report")["owners"], json!(["alice"]));
+    assert_eq!(carol.list("versions report"), ["alice/report@0.2.0", "bob/report@0.1.0"]);
+
+    let (_node, address) = node(&carol);
+    let page = get(&address, &address, &format!("{REGISTRY}/ut/il/util"));
+    let line: Value = page.split_once("\r\n\r\n").unwrap().1.parse().unwrap();
+    assert_eq!(line["vers"], "1.0.0+zlib");
+    assert_eq!(line["features"], json!({ "fast": [] }));
+    assert_eq!(line["deps"][0]["name"], "log");
+    assert_eq!(line["cksum"], "3c8e7e49cd8ebb571a8a7e63e3f7e8ac8b6f16153d5ace9d18f4b68baf6c8e0d");
 }
 
 #[test]

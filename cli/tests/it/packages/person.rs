@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::net::TcpSocket;
 
 use crate::support::{
-    Folder, Running, command, json_lines,
+    Folder, PROGRAM, Running, command_of, json_lines,
     node::{eventually, refused},
     stderr, stdout,
 };
@@ -25,6 +25,7 @@ fn number() -> usize {
 
 pub(super) struct Person {
     name: String,
+    pub(super) program: String,
     /// The user's home and working directory.
     folder: Folder,
     pub(super) address: String,
@@ -38,7 +39,7 @@ impl Person {
         port.set_reuseaddr(true).unwrap();
         port.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let (folder, address) = (Folder::for_sockets(&format!("{name}-{}", number())), port.local_addr().unwrap());
-        Self { name: name.to_owned(), folder, address: address.to_string(), _port: port }
+        Self { name: name.to_owned(), program: PROGRAM.to_owned(), folder, address: address.to_string(), _port: port }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -63,7 +64,7 @@ impl Person {
     }
 
     pub(super) fn command(&self, line: &str) -> Command {
-        self.adopt(command(&line.split(' ').collect::<Vec<_>>()))
+        self.adopt(command_of(&self.program, &line.split(' ').collect::<Vec<_>>()))
     }
 
     pub(super) fn run(&self, line: &str) -> Output {

@@ -4,9 +4,9 @@ use std::{array, env, fs};
 
 use super::person::{Person, at_once, result, text};
 use crate::support::{
-    Folder,
+    Folder, RELEASES,
     node::{Node, eventually, refused},
-    stdout,
+    released_program, stdout,
 };
 
 #[test]
@@ -177,5 +177,29 @@ fn multicast_finds_a_registry_without_an_address() {
     let follow = format!("follow {} --json", text(&alice.publish("tool@1.0.0", "")["release"]["key"]));
     for line in [&follow, "get tool --json"] {
         result(refused(bob.command(line).env_remove("SEPTA_LISTEN")));
+    }
+}
+
+#[test]
+#[ignore = "needs the released programs: .ci/run released-tests"]
+fn the_released_programs_share_a_registry_with_this_one() {
+    for commit in RELEASES {
+        let alice = Person::new("alice");
+        let mut bob = Person::new("bob");
+        bob.program = released_program(commit);
+        let _nodes = [alice.node(""), bob.node("")];
+
+        let key = bob.follow(&alice.publish("tool@1.0.0", ""));
+        alice.ok(&format!("admit bob {key}"));
+        // Bob has his admission once he has the release that follows it.
+        alice.publish("tool@1.1.0", "");
+        bob.sees("search tool", &["alice/tool@1.1.0"]);
+        bob.ok("get tool");
+        assert_eq!(bob.read("septa_packages/alice/tool@1.1.0/data"), "tool@1.1.0");
+
+        bob.publish("report@0.1.0", "");
+        alice.sees("search report", &["bob/report@0.1.0"]);
+        alice.ok("get report");
+        assert_eq!(alice.read("septa_packages/bob/report@0.1.0/data"), "report@0.1.0");
     }
 }

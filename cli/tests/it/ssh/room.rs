@@ -1,7 +1,6 @@
 //! What guests read and write.
 
 use std::{
-    env,
     fs::File,
     io::{BufRead, BufReader, Write},
     os::unix::fs::PermissionsExt,
@@ -16,7 +15,7 @@ use super::Hub;
 use crate::support::{
     DEADLINE, Running,
     chat::{Chat, LOCAL, Lines, tag},
-    terminal,
+    released_program, terminal,
 };
 
 /// Returns the names that `/who` lists.
@@ -175,7 +174,7 @@ fn a_hub_outlives_its_input_says_goodbye_and_keeps_its_key() {
 #[ignore = "needs OpenSSH and the released program: .ci/run released-tests"]
 fn the_released_chat_reads_and_answers_guests() {
     let hub = Hub::start("ssh-released", &[]);
-    let mut command = Command::new(env::var_os("SEPTA_RELEASED").expect("the variable names the released program"));
+    let mut command = Command::new(released_program("50724da2"));
     command.args(LOCAL).args(["--nick", "old", &hub.address]);
     let (ann, old) = (hub.enter("ann", "a", &[]), Chat::run(command));
     old.stderr.find("* hub#");
