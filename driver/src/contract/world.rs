@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId};
+use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId, Seed};
 
 use super::ends::{Ends, any_addr};
 use crate::{
@@ -177,7 +177,10 @@ pub(super) async fn echoed(stream: Stream, data: &[u8]) {
 
 /// Returns pseudo-random bytes, the same on each call.
 pub fn pattern(length: usize) -> Vec<u8> {
-    (0u32..).take(length).map(|i| i.wrapping_mul(2_654_435_761).to_be_bytes()[0]).collect()
+    // Test builds optimise core's generator. A loop in this crate would take most of the time of a transfer.
+    let mut bytes = vec![0; length];
+    Seed::from_bytes([0; 32]).public_stream().fill(&mut bytes);
+    bytes
 }
 
 // These call the traits as an application would. Inside this crate, private methods of `Stream` shadow them.

@@ -1,7 +1,12 @@
 //! The standard faults find every bug of the zoo, and none in the fixed twins.
 
+use std::env;
+
 use septa_sim::{Failure, Scenario, check, plan::Plan, plan_of, play};
 use zoo::Exhibit;
+
+/// Shrinking these takes longer than all other tests here together, so it needs `SEPTA_SWARM=full`.
+const SLOW_TO_SHRINK: [&str; 3] = ["election", "last-writer", "two-phase"];
 
 fn exhibit(name: &str) -> Exhibit {
     zoo::exhibits().into_iter().find(|exhibit| exhibit.name() == name).expect("the zoo has it")
@@ -17,6 +22,11 @@ fn needs_a_fault(buggy: &Exhibit, seeds: u64) {
 fn is_found(buggy: &Exhibit) {
     let mut outcomes = (0..20).map(|seed| play(buggy, &plan_of(buggy, seed, None)));
     let outcome = outcomes.find(|outcome| outcome.result.is_err()).expect("one of 20 seeds fails");
+    assert_eq!(outcome.result.as_ref().unwrap_err().cause(), buggy.promise);
+    if SLOW_TO_SHRINK.contains(&buggy.name()) && env::var("SEPTA_SWARM").as_deref() != Ok("full") {
+        return;
+    }
+
     let failure = Failure::shrink(buggy, outcome);
     println!("{failure}");
     assert_eq!(failure.smallest.result.unwrap_err().cause(), buggy.promise);

@@ -194,16 +194,17 @@ fn what_passes_passes() {
 
 #[test]
 fn one_thread_or_two_see_the_same() {
+    let runs = if crate::is_full() { 10 } else { 3 };
     let hashes = |threads: usize| {
         let mut hashes = Vec::new();
         let threads = NonZeroUsize::new(threads).unwrap();
-        let campaign = Campaign { threads, keep_going: true, ..Campaign::new(3..13) };
+        let campaign = Campaign { threads, keep_going: true, ..Campaign::new(3..3 + runs) };
         let scenario = suite::find("simultaneous-dial").unwrap();
         let summary = campaign.run(&*scenario, |outcome, _| {
             hashes.push((outcome.plan.seed, outcome.hash, outcome.stats, outcome.fired.clone()));
             true
         });
-        assert_eq!((summary.runs, summary.failed.len()), (10, 0));
+        assert_eq!((summary.runs, summary.failed.len()), (runs, 0));
         hashes.sort_by_key(|(seed, ..)| *seed);
         hashes
     };

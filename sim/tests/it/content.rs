@@ -3,7 +3,7 @@
 //! `SEPTA_SWARM=full` times 1 GiB from the first question on. Otherwise the content is short, and only its second half
 //! is timed.
 
-use std::{env, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{Identity, Multiaddr};
@@ -16,7 +16,7 @@ const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 #[test]
 fn one_provider_fills_a_long_link() {
-    let is_full = env::var("SEPTA_SWARM").is_ok_and(|size| size == "full");
+    let is_full = crate::is_full();
     let (size, untimed): (u64, u64) = if is_full { (1 << 30, 0) } else { (96 << 20, 48 << 20) };
     let simulation = Simulation::new(0);
     // As much as TCP keeps in flight on such a link.

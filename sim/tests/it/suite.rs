@@ -34,13 +34,14 @@ impl Scenario for Bounded {
     }
 }
 
-/// Checks a scenario in a test of its own, with few seeds: each takes long in a build without optimisation. Campaigns play
-/// more, and so many that each fault must strike and each expected situation occur.
+/// Checks a scenario in a test of its own: with one seed, or with the given number for `SEPTA_SWARM=full`. The golden runs
+/// add seed 1. Campaigns play so many that each fault must strike and each expected situation occur.
 macro_rules! check_each {
     ($($test:ident: $name:literal, $seeds:literal;)*) => {
         $(#[test]
         fn $test() {
-            check(0..$seeds, &Bounded(suite::find($name).unwrap()));
+            let seeds = if crate::is_full() { 0..$seeds } else { 2..3 };
+            check(seeds, &Bounded(suite::find($name).unwrap()));
         })*
 
         #[test]
