@@ -219,8 +219,17 @@ mod tests {
         Vec::from_iter(selection.files.keys().map(|name| name.to_str().unwrap())).join(" ")
     }
 
+    /// `cargo test` needs only Rust and a C compiler. `.ci/run` needs git, and so skips nothing.
+    fn has_git() -> bool {
+        Command::new("git").arg("--version").output().is_ok()
+    }
+
     #[test]
     fn the_ignore_files_apply_as_in_cargo() {
+        if !has_git() {
+            eprintln!("SKIPPED: git is not installed");
+            return;
+        }
         for (script, expected) in [
             ("mkdir p/empty; mkfifo p/pipe", "a empty sub/b.log sub/c"),
             ("printf '*.log\\n!.env' > p/.gitignore; echo a > .gitignore", ".env a sub/c"),
@@ -247,6 +256,10 @@ mod tests {
 
     #[test]
     fn a_link_stands_for_a_file_that_could_be_published() {
+        if !has_git() {
+            eprintln!("SKIPPED: git is not installed");
+            return;
+        }
         let project = "git init -q; printf '.env\\n*.log' > .gitignore; touch LICENSE top.log; ";
         let chosen = |script: &str| chosen(&format!("{project}{script}"), true);
         assert_eq!(chosen("ln -s ../LICENSE p; ln -s sub p/same"), "LICENSE a same/c sub/c");

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::{ClosedPort, Folder};
+use crate::support::{ClosedPort, Folder, signal};
 
 /// More than enough for anything that a test waits for, in seconds: a process that hangs ends with an error.
 const DEADLINE: &str = "60";
@@ -75,8 +75,7 @@ impl Listen {
 
     /// Sends SIGTERM and waits until the process has ended well.
     fn terminate(mut self) {
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill runs").success());
+        signal(self.child.id(), "TERM");
         assert!(self.child.wait().expect("the process is ours").success());
     }
 }
@@ -252,7 +251,6 @@ fn a_book_that_cannot_be_stored_is_reported_and_fails_the_program() {
     std::fs::remove_dir_all(&inner).expect("the folder is ours");
     let failing = errors.next().expect("it is told").expect("text");
     assert!(failing.contains("does not work") && failing.contains("No such file or directory"), "{failing}");
-    let pid = child.id().to_string();
-    assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill runs").success());
+    signal(child.id(), "TERM");
     assert_eq!(child.wait().expect("the process is ours").code(), Some(1));
 }

@@ -50,7 +50,11 @@ fn what_git_ignores_is_not_published() {
         alice.write(&format!("tool/{name}"), content);
     }
     symlink("main.py", alice.path("tool/link.py")).unwrap();
-    assert!(Command::new("git").args(["init", "-q"]).current_dir(alice.path("tool")).status().unwrap().success());
+    let Ok(init) = Command::new("git").args(["init", "-q"]).current_dir(alice.path("tool")).status() else {
+        eprintln!("SKIPPED: git is not installed");
+        return;
+    };
+    assert!(init.success());
     alice.write("tool/notes.swp", "");
     alice.write(".config/git/ignore", "*.swp");
     let expected = [".gitignore", "link.py", "main.py"];

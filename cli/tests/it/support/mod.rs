@@ -72,6 +72,11 @@ pub(crate) fn json_lines(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).expect("each line is one JSON value")).collect()
 }
 
+/// Sends a signal, and returns whether the process exists. Small systems have no `kill` but that of their shell.
+pub(crate) fn signal(pid: u32, name: &str) -> bool {
+    Command::new("sh").args(["-c", &format!("kill -{name} {pid}")]).status().expect("the shell runs").success()
+}
+
 /// A process that does not outlive its test.
 pub(crate) struct Running(Child);
 
@@ -82,8 +87,8 @@ impl Running {
 
     /// Sends a signal, such as `TERM`.
     pub(crate) fn signal(&self, name: &str) {
-        let sent = Command::new("kill").args([&format!("-{name}"), &self.0.id().to_string()]).status();
-        assert!(sent.expect("kill runs").success());
+        let is_sent = signal(self.0.id(), name);
+        assert!(is_sent, "the process is gone");
     }
 
     /// The number of sockets that the process has open.
@@ -109,12 +114,14 @@ impl Running {
     /// Waits until the process ends by itself. One that does not is killed after [`DEADLINE`], and then has no exit code.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let (ended, is_over) = mpsc::channel::<()>();
-        let pid = self.0.id().to_string();
+        let pid = self.0.id();
         let watchdog = thread::spawn(move || {
             if is_over.recv_timeout(DEADLINE) == Err(mpsc::RecvTimeoutError::Timeout) {
-                let (kill, args): (_, &[_]) =
-                    if cfg!(windows) { ("taskkill", &["/F", "/PID"]) } else { ("kill", &["-KILL"]) };
-                let _ = Command::new(kill).args(args).arg(pid).status();
+                if cfg!(windows) {
+                    let _ = Command::new("taskkill").args(["/F", "/PID", &pid.to_string()]).status();
+                } else {
+                    signal(pid, "KILL");
+                }
             }
         });
         let status = self.0.wait().expect("the process is ours");
