@@ -1,6 +1,6 @@
 //! Connections that are closed right behind 16 MiB.
 
-use futures::AsyncWriteExt as _;
+use futures::{AsyncReadExt, AsyncWriteExt as _};
 use septa_core::{Role, connection::codes};
 use septa_driver::CloseReason;
 use septa_interop::{Event, RustPeer, SINK, WAIT};
@@ -42,16 +42,22 @@ async fn our_last_bytes_arrive_before_we_shut_down(role: Role) {
 }
 
 /// What rust-libp2p has written it sends before its GoAway, so long as the stream was finished.
+///
+/// It then closes its socket at once, and its kernel drops all unsent bytes when our next window update arrives. So only a
+/// tail that fits into our socket is written right before the close.
 async fn their_last_bytes_arrive_before_they_close(role: Role) {
     let pair = Pair::new(role).await;
     let (mut theirs, mut ours) = pair.they_open(SINK).await;
     let sent = payload(LENGTH, 11);
-    let write = async {
-        theirs.write_all(&sent).await.unwrap();
-        theirs.close().await.unwrap();
-        pair.rust.disconnect(pair.septa_peer()).await.unwrap();
-    };
-    let ((), (received, end)) = tokio::join!(write, read_all(&mut ours));
+    let (head, tail) = sent.split_at(LENGTH - 8 * 1024);
+    let mut received = vec![0; head.len()];
+    tokio::try_join!(theirs.write_all(head), AsyncReadExt::read_exact(&mut ours, &mut received)).unwrap();
+
+    theirs.write_all(tail).await.unwrap();
+    theirs.close().await.unwrap();
+    pair.rust.disconnect(pair.septa_peer()).await.unwrap();
+    let (rest, end) = read_all(&mut ours).await;
+    received.extend(rest);
     assert!(received == sent, "{} bytes arrived, or they changed; then {end:?}", received.len());
     assert_eq!(end, Ok(()));
     let reason = within(pair.connection.closed()).await;
