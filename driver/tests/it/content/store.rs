@@ -136,6 +136,8 @@ fn a_store_of_version_1_opens() {
         fs::copy(file.path(), row.at("store").join(file.file_name())).unwrap();
     }
     let (files, [_, folder]) = (row.with_store(0, 0), row.samples(0));
+    // The only bytes of the folder in the sample.
+    fs::write(folder.join("ü/run"), b"folder/\xc3\xbc/run\x00\x9e\x3c\xda\x78\x17\xb5").unwrap();
     // FIPS 180-2, appendix B.1.
     assert_eq!(row.run(files.sha256(ContentId::of(b"abc"))).unwrap()[..4], [0xba, 0x78, 0x16, 0xbf]);
     row.run(files.fetch(row.run(files.id_of(&folder)).unwrap()).save(row.at("to/copy"))).unwrap();
