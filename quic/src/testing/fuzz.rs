@@ -9,9 +9,8 @@ use septa_core::{
     testing::fuzz::{Input, Target},
     yamux::{self, MemoryLimits, MemoryPool},
 };
-use septa_tls::testing::fuzz::Clear;
 
-use super::{Net, PROTOCOL, peer};
+use super::{Net, PROTOCOL, unchecked::Unchecked};
 
 /// The targets of this crate.
 pub const TARGETS: &[Target] = &[
@@ -30,7 +29,7 @@ const MAX_WRITTEN: usize = 1 << 20;
 fn pair() -> (Net, MemoryPool) {
     let memory = MemoryPool::new(MemoryLimits::default());
     let yamux = Arc::new(yamux::Config { max_streams: MAX_STREAMS, memory: memory.clone(), ..Default::default() });
-    let mut net = Net::new(2, &Config { yamux, ..Config::default() }, &(Arc::new(Clear) as Arc<dyn Provider>));
+    let mut net = Net::new(2, &Config { yamux, ..Config::default() }, &(Arc::new(Unchecked) as Arc<dyn Provider>));
     net.dial(0, 1);
     (net, memory)
 }
@@ -83,8 +82,8 @@ pub fn quic_datagrams(data: &[u8]) {
         }
     }
     for (own, host) in net.hosts.iter().enumerate() {
-        let connected = usize::from(host.connection_to(&peer(1 - own)).is_some());
-        assert!(host.connection_to(&peer(own)).is_none() && (is_changed || connected == 1));
+        let connected = usize::from(host.connection_to(&net.peers[1 - own]).is_some());
+        assert!(host.connection_to(&net.peers[own]).is_none() && (is_changed || connected == 1));
     }
     end(net, &pool);
 }

@@ -2,6 +2,7 @@
 #![allow(clippy::expect_used, reason = "a test helper reports by panicking")]
 
 pub mod fuzz;
+mod unchecked;
 
 use std::{mem, net::SocketAddr, sync::Arc, time::Duration};
 
