@@ -27,7 +27,7 @@ const HELP: [&str; 5] = [
 ];
 
 /// A guest who has logged in. The end of `lines` ends the visit.
-#[cfg_attr(not(feature = "ssh"), expect(dead_code, reason = "only SSH brings guests"))]
+#[cfg_attr(not(feature = "ssh"), allow(dead_code, reason = "only SSH brings guests"))]
 pub(super) struct Visit {
     pub(super) guest: Guest,
     pub(super) has_terminal: bool,
