@@ -48,6 +48,7 @@ pub(crate) struct Cache {
     pub(super) joining: MemberSet,
     pub(super) leaving: MemberSet,
     /// The others that hold a segment which this instance holds or has entries of. In a full mesh, all others.
+    /// Otherwise a leaver has no leavers among them.
     pub(super) partners: MemberSet,
     /// Whether there are partners that were not asked for yet.
     pub(crate) has_new_partners: bool,

@@ -15,7 +15,8 @@ const MAX_STEPS: usize = 400;
 /// Nothing fails, so cache and state lose no key, and no read is stale if all have the same view when it begins.
 pub fn cluster_handoff(data: &[u8]) {
     let input = &mut Input::new(data);
-    let (mut net, mut history) = (Instances::new(1 + input.below(NODES), NODES), History::default());
+    let mut net = Instances::new(1 + input.below(NODES), NODES);
+    let mut history = History::default();
     let mut state = BTreeMap::new();
     for key in 0..KEYS {
         history.begin(&mut net, 0, Call::Put(key));
