@@ -351,3 +351,11 @@ fn the_peer_at_the_end_is_found_added_and_taken_off() {
     assert_eq!(target.peer_id(), Some(peer(OTHER)));
     assert_eq!(target.without_peer(), Some(relayed));
 }
+
+#[test]
+fn an_overlong_i2p_destination_is_refused_before_it_is_decoded() {
+    let parse = |len| format!("/garlic64/{}", "_".repeat(len)).parse::<Multiaddr>();
+    let longest = MAX_LEN.div_ceil(3) * 4;
+    assert_eq!(parse(longest), Err(Error::Value));
+    assert_eq!(parse(longest + 1), Err(Error::TooLong));
+}

@@ -199,3 +199,15 @@ fn both_ends_send_on_the_stream_of_the_dialer_until_it_is_retired() {
     assert_eq!(preferred(&channel, Role::Dialer), remote);
     assert!(channel.inboxes.end(&channel.keys[local], &mut channel.io).was_unanswered);
 }
+
+#[test]
+fn input_that_was_read_before_a_rejection_is_not_delivered() {
+    let mut channel = Channel::new(2);
+    let stream = channel.open(0).unwrap();
+    assert_eq!(channel.poll(stream), Ok(true));
+    channel.inboxes.reject(&channel.keys[stream], false, &mut channel.io);
+
+    let result = channel.inboxes.handle_chunk(&channel.keys[stream], &mut "\x01x".into(), &mut channel.io);
+    assert_eq!(result, Err(Stopped::Violation));
+    assert_eq!(channel.recv(), None);
+}

@@ -1,8 +1,12 @@
 //! Transports that end without a goodbye: who has ended them, and what is lost with them.
 
+use core::task::Poll;
+
 use super::*;
 use crate::{
     multistream::{self, Foreign},
+    protocol::perf,
+    services::{Failure, Measurement},
     testing::RawPeer,
 };
 
@@ -134,4 +138,16 @@ fn codes_are_told_in_words() {
     }
     assert_eq!(alloc::format!("{}", CloseReason::Remote { code: 0 }), "closed by the peer with code 0x0");
     assert_eq!(alloc::format!("{}", ReadError::Reset(77)), "the peer reset the stream with code 0x4d");
+}
+
+#[test]
+fn a_measurement_fails_to_open_if_the_connection_is_lost_during_negotiation() {
+    let mut pair = open_pair();
+    let connection = &mut pair.dialer.connection;
+    let mut measurement = Measurement::new(connection.open(pair.now, &[perf::PROTOCOL]).unwrap(), 1, 1);
+    assert!(measurement.poll(connection, pair.now).is_pending());
+
+    connection.handle_io_error(pair.now);
+    let result = measurement.poll(connection, pair.now);
+    assert!(matches!(result, Poll::Ready(Err(Failure::Open(OpenError::ConnectionLost(_))))), "{result:?}");
 }

@@ -165,6 +165,17 @@ fn negotiating_the_connection_has_the_limits_of_multistream() {
 }
 
 #[test]
+fn a_malformed_negotiation_of_the_muxer_ends_the_connection() {
+    for role in [Role::Dialer, Role::Listener] {
+        let mut peer = RawPeer::without_early_muxer(role, serving(&[]));
+        peer.secure();
+        peer.send(b"\x13/multistream/1.0.0\n\x00");
+        let reason = CloseReason::Protocol(ProtocolError::Multistream(multistream::Error::EmptyMessage));
+        assert_eq!(peer.connection.close_reason(), Some(&reason));
+    }
+}
+
+#[test]
 fn an_oversized_handshake_message_is_refused_from_its_length() {
     let link = Link::listener(crate::Seed::from_bytes([1; 32]));
     let mut connection = Connection::new(link, Arc::new(serving(&[])), crate::testing::credentials(1), Instant::EPOCH);

@@ -81,3 +81,19 @@ fn a_slow_dial_is_listed_after_a_socket_that_was_accepted_in_the_meantime() {
     assert!(dialed < accepted);
     assert_eq!(net.hosts[0].parts().connections(), [accepted, dialed]);
 }
+
+#[test]
+fn a_ping_fails_at_once_if_the_peer_ends_the_stream_without_an_echo() {
+    let mut net = connected(1);
+    let connection = net.hosts[1].ping(net.now, &peer(0)).unwrap();
+    net.wait(SECOND);
+
+    let id = net.hosts[0].connection_to(&peer(1)).unwrap();
+    net.hosts[0].with_connection(id, |connection, _| {
+        let stream = connection.accept().unwrap();
+        connection.stream(stream).finish().unwrap();
+    });
+    net.wait(SECOND);
+    let outcome = Err(ping::Error::UnexpectedEof.into());
+    assert!(net.events[1].contains(&Event::Pinged { peer: peer(0), connection, outcome }));
+}

@@ -9,7 +9,7 @@ use crate::{
     node,
     protocol::{
         identify::{self, Info},
-        ping,
+        perf, ping,
     },
     testing::{
         hosts::{LATENCY, Net, addr, peer},
@@ -140,4 +140,21 @@ fn a_host_that_loses_its_address_drops_the_connection_and_no_longer_announces_it
     assert!(net.hosts[0].connection_to(&peer(1)) > first);
     let info = net.hosts[1].remote_info(net.hosts[1].connection_to(&peer(0)).unwrap()).unwrap();
     assert_eq!(info.addrs(), [stays]);
+}
+
+#[test]
+fn a_download_of_perf_ends_when_its_client_resets_the_stream() {
+    let mut net = connected(&connection::Config::default());
+    net.hosts[1].serve_perf(net.now, u64::MAX);
+    net.wait(2 * SECOND);
+    let server = net.hosts[1].connection_to(&peer(0)).unwrap();
+    let stream = net.hosts[0].open(net.now, &peer(1), &[perf::PROTOCOL]).unwrap();
+    net.hosts[0].stream(stream).unwrap().write(&u64::MAX.to_be_bytes()).unwrap();
+    net.hosts[0].stream(stream).unwrap().finish().unwrap();
+    net.wait(SECOND);
+    assert!(!net.hosts[1].connection_ref(server).unwrap().is_idle());
+
+    net.hosts[0].stream(stream).unwrap().reset(0);
+    net.wait(SECOND);
+    assert!(net.hosts[1].connection_ref(server).unwrap().is_idle());
 }

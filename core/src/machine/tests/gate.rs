@@ -183,3 +183,17 @@ fn a_name_must_leave_room_for_the_prefix() {
     let protocols = Some(vec![ProtocolId::new(&"/".repeat(255)).unwrap()]);
     assert!(Gate::new(Probe::<Messages> { protocols, ..Probe::default() }, Some(group("farm", 1))).is_err());
 }
+
+#[test]
+fn a_long_message_comes_in_parts_only_from_a_member() {
+    let mut world = World::new(3, [gate(group("farm", 1)), gate(group("farm", 1))]).star();
+    world.machine(0).inner_mut().form.parts = Some(Vec::new());
+    world.inject(2, &[&[0xe8, 0x07][..], &[2; 1000]].concat());
+    world.machine(1).inner_mut().form.broadcast(vec![1; 1000]);
+    world.run(SECOND);
+
+    let parts = world.machine(0).inner_mut().form.parts.take().unwrap();
+    let joined: Vec<u8> = parts.into_iter().flat_map(|(_, _, part)| part).collect();
+    assert_eq!(joined, [1; 1000]);
+    assert!(world.has_reported(2));
+}

@@ -6,6 +6,7 @@ mod gate;
 mod leaving;
 mod messages;
 mod peers;
+mod reused_streams;
 #[cfg(feature = "testing")]
 mod scripted;
 mod swarm;

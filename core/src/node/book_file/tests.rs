@@ -77,3 +77,11 @@ fn a_book_is_refused_only_if_its_entries_exceed_the_memory() {
     assert_eq!(read(&second(), |_| false), Some((3, 0)));
     assert_eq!(read(&format!("{{\"version\":\"{}\"}}", padding.repeat(4)), two_steps), None);
 }
+
+#[test]
+fn two_entries_on_one_line_are_both_read() {
+    let text = second();
+    let (header, entries) = text.split_once('\n').unwrap();
+    let joined = format!("{header}\n{}", entries.replacen('\n', "", 1));
+    assert_eq!(Snapshot::from_json(joined.as_bytes()), Ok(snapshot()));
+}

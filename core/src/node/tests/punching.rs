@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     ExpectedPeer, Multiaddr, Role,
+    connection::DenyReason,
     node::{Circuit, Config, Endpoints, MAX_PUNCH_ADDRS, Prefix, Punch, Route, Scope},
 };
 
@@ -43,9 +44,13 @@ impl Driver {
     }
 
     fn accept_from(&mut self, remote: SocketAddr) -> (Role, ExpectedPeer) {
+        self.try_accept_from(remote).unwrap()
+    }
+
+    fn try_accept_from(&mut self, remote: SocketAddr) -> Result<(Role, ExpectedPeer), DenyReason> {
         let endpoints = Endpoints { local: addr(200), remote: Multiaddr::from_socket_addr(remote) };
-        let link = self.call(|node, now| node.handle_incoming(now, endpoints)).unwrap();
-        (link.role, link.expected)
+        let link = self.call(|node, now| node.handle_incoming(now, endpoints))?;
+        Ok((link.role, link.expected))
     }
 }
 
@@ -150,4 +155,23 @@ fn the_next_punch_keeps_the_dials_of_the_addresses_that_it_names_again() {
     let attempts: Vec<_> = driver.dials.keys().copied().collect();
     driver.punch(Role::Dialer, &[public(2), public(3)]);
     assert_eq!((driver.punched_addrs(), driver.aborted), (vec![public(2), public(3)], vec![attempts[0]]));
+}
+
+#[test]
+fn an_address_that_is_banned_during_the_punch_is_refused() {
+    let mut driver = relayed(Scope::Global);
+    driver.punch(Role::Dialer, &[public(1)]);
+    driver.call(|node, now| node.ban(now, Prefix::host(public(1).ip()).into(), None)).unwrap();
+    assert_eq!(driver.try_accept_from(public(1)), Err(DenyReason::Banned));
+}
+
+#[test]
+fn sockets_of_a_punch_count_towards_the_limit_of_connections() {
+    let config =
+        Config { max_connections: 2, max_inbound: 2, high_watermark: 2, low_watermark: 2, ..Config::default() };
+    let mut driver = Driver::new(config);
+    driver.relayed(Circuit { scope: Scope::Global, ..circuit() }, peer(5));
+    driver.punch(Role::Dialer, &[public(1)]);
+    assert_eq!(driver.try_accept_from(public(1)), Ok(of_punch(Role::Dialer)));
+    assert_eq!(driver.try_accept_from(public(1)), Err(DenyReason::Limit));
 }

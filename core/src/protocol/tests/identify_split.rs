@@ -118,3 +118,8 @@ fn what_peers_would_not_read_is_counted_and_an_error_where_all_is_to_be_said() {
     let endless = Info { agent_version: Some("x".repeat(5000)), ..example() };
     assert!(matches!(Listener::new(&endless), Err(EncodeError::TooLong { .. })));
 }
+
+#[test]
+fn a_missing_key_is_an_error_and_no_omission() {
+    assert_eq!(Listener::with_omissions(&Info::default()).err(), Some(EncodeError::NoPublicKey));
+}

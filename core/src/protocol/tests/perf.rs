@@ -77,6 +77,7 @@ fn exactly_what_was_asked_for_must_come() {
     let error = Error::UnexpectedEof { received: 9, expected: 10 };
     assert_eq!(short.handle_eof(START), Err(error));
     assert_eq!(short.handle_recv(START, &[0]), Err(error), "an error is final");
+    assert_eq!(short.handle_eof(START), Err(error));
     assert_eq!(short.handle_timeout(at(0)), Err(error));
     assert_eq!((short.poll_transmit(START), short.wants_finish(), short.poll_timeout()), (None, false, None));
 
@@ -131,6 +132,7 @@ fn a_header_that_is_cut_off_is_an_error() {
         let error = Error::UnexpectedEof { received: len as u64, expected: 8 };
         assert_eq!(server.handle_eof(START), Err(error));
         assert_eq!(server.handle_recv(START, &[0; 8]), Err(error), "an error is final");
+        assert_eq!(server.handle_eof(START), Err(error));
         assert_eq!(server.handle_timeout(at(60_000)), Err(error));
         assert_eq!((server.wants_transmit(), server.is_finished(), server.poll_timeout()), (false, false, None));
     }

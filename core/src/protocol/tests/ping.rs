@@ -58,6 +58,7 @@ fn a_wrong_byte_anywhere_is_an_error_as_soon_as_it_comes() {
         assert_eq!(dialer.handle_recv(at(1), &payload[..wrong]), Ok(None));
         assert_eq!(dialer.handle_recv(at(1), &payload[wrong..=wrong]), Err(Error::WrongEcho));
         assert_eq!(dialer.handle_recv(at(1), &[]), Err(Error::WrongEcho), "an error is final");
+        assert_eq!(dialer.handle_eof(), Err(Error::WrongEcho));
         assert_eq!(dialer.start(at(1)), Err(CannotStart::Ended));
     }
 }

@@ -72,6 +72,11 @@ impl Forgery {
     fn der(&self) -> Vec<u8> {
         let time = |text: &str| element(if text.len() == 13 { UTC_TIME } else { GENERALIZED_TIME }, &[text.as_bytes()]);
         let (algorithm, name) = (element(SEQUENCE, &[self.algorithm]), element(SEQUENCE, &[]));
+        let extensions = if self.extensions.is_empty() {
+            Vec::new()
+        } else {
+            element(EXTENSIONS, &[&element(SEQUENCE, &[&self.extensions.concat()])])
+        };
         let fields: [&[u8]; 9] = [
             &element(VERSION, &[self.version]),
             &element(INTEGER, &[&[1]]),
@@ -81,7 +86,7 @@ impl Forgery {
             &name,
             &key_info(9),
             &self.before_extensions,
-            &element(EXTENSIONS, &[&element(SEQUENCE, &[&self.extensions.concat()])]),
+            &extensions,
         ];
         let signed = element(SEQUENCE, &fields);
         let signature = element(BIT_STRING, &[&[0], &identity(self.signer).sign(&RustCrypto, &signed)]);
@@ -138,6 +143,7 @@ fn each_broken_rule_is_named() {
         (honest(), Ok(())),
         (with(vec![other(false), claim(9, true)]), Ok(())),
         (with(vec![claim(9, false), other(true)]), Err(CriticalExtension)),
+        (with(vec![]), Err(NoIdentity)),
         (with(vec![other(false)]), Err(NoIdentity)),
         (with(vec![claim(9, false), claim(9, false)]), Err(NoIdentity)),
         (with(vec![claim(8, false)]), Err(BadSignature)),

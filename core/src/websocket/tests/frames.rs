@@ -22,7 +22,7 @@ use crate::{
     Instant, Multiaddr, Seed,
     multiaddr::Transport,
     websocket::{
-        Config, End, Framing, Setup,
+        Config, End, Error, Framing, Setup,
         frame::{Decoder, Stop},
     },
 };
@@ -231,4 +231,21 @@ fn addresses_keep_their_name_and_path_at_another_socket() {
         let expected = moved.map(|rest| format!("/ip4/10.0.0.1/tcp/2{rest}").parse().unwrap());
         assert_eq!((addr.with_socket(([10, 0, 0, 1], 2).into()), addr.socket_addr()), (expected, None));
     }
+}
+
+#[test]
+fn a_response_that_is_no_text_fails_at_its_first_byte() {
+    let mut ours = Ours::new(Some("/ip4/10.0.0.1/tcp/80/ws"), 1);
+    ours.write_all(&[0]).unwrap();
+    assert!(matches!(ours.end, Some(End::Failed(Error::NotHttp(why))) if why.contains("check the port")));
+}
+
+#[test]
+fn a_secure_listener_without_tls_names_the_setting() {
+    let served = [Transport::SecureWebSocket].into_iter().collect();
+    let setup = Setup::Accept { config: Config::default(), served, is_proxy: false };
+    let mut framing = Framing::new(setup, &mut Seed::from_bytes([3; 32])).unwrap();
+
+    let (_, end) = framing.handle_recv(Instant::EPOCH, &mut [0x16], &mut Vec::new());
+    assert!(matches!(end, Some(End::Failed(Error::Tls(cause))) if cause.contains("with_tls")));
 }
