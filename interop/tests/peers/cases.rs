@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use crate::peer::{Peer, Program};
+use crate::{
+    peer::{Peer, Program},
+    wait::until,
+};
 
 /// Longer than the 10 s after which rust-libp2p closes a connection without streams, and js and py a ping stream.
 const IDLE: Duration = Duration::from_secs(12);
@@ -60,11 +63,15 @@ impl Pair {
 }
 
 pub(crate) async fn each_learns_who_the_other_is(pair: &mut Pair) {
-    for answer in pair.each(|peer| format!("identify {peer}")).await {
-        for protocol in ["/ipfs/ping/1.0.0", "/septa-interop/echo/1.0.0", "/septa-interop/unread/1.0.0"] {
-            assert!(answer.contains(protocol), "{protocol} is missing: {answer}");
-        }
-    }
+    until_identified(&mut pair.dialer, pair.listener.id()).await;
+    until_identified(&mut pair.listener, pair.dialer.id()).await;
+}
+
+/// go-libp2p adds new protocols to its response in the background, so the first one after its start can lack them.
+async fn until_identified(peer: &mut Peer, other: &str) {
+    let protocols = ["/ipfs/ping/1.0.0", "/septa-interop/echo/1.0.0", "/septa-interop/unread/1.0.0"];
+    let has_all = |words: &[&str]| protocols.iter().all(|protocol| words.iter().any(|word| word.contains(protocol)));
+    until(peer, &format!("identify {other}"), &protocols.join(" "), has_all).await;
 }
 
 pub(crate) async fn echoes_of_nothing_to_a_mebibyte(pair: &mut Pair) {

@@ -33,15 +33,25 @@ async fn each_sends_16_mebibytes(role: Role) {
         kubo.bytes(&command.split(' ').collect::<Vec<_>>()).await;
     }
 
-    let send = async { TcpStream::connect("127.0.0.1:7001").await?.write_all(&pattern(LENGTH)).await };
-    let (sent, sunk) = tokio::join!(timeout(ANSWER, send), septa.ask("sunk"));
-    assert_eq!(sunk, LENGTH.to_string(), "{sent:?}");
+    let mut sunk = forward(&mut septa).await;
+    // Kubo's close wakes its own reader, which resets the stream. Rarely, that reset is sent in place of the FIN.
+    if sunk.as_ref().is_err_and(|error| error.contains("Reset(0)")) {
+        sunk = forward(&mut septa).await;
+    }
+    assert_eq!(sunk, Ok(LENGTH.to_string()));
 
     let (sink, mut received) = (TcpListener::bind("127.0.0.1:7002").await.unwrap(), Vec::new());
     let receive = async { sink.accept().await?.0.read_to_end(&mut received).await };
     let command = format!("send-and-close {id} {LENGTH}");
     let (_, length) = tokio::join!(septa.ask(&command), timeout(ANSWER, receive));
     assert!(received == pattern(LENGTH), "{length:?}");
+}
+
+/// Sends the data through Kubo, and returns what Septa reports of it.
+async fn forward(septa: &mut Peer) -> Result<String, String> {
+    let send = async { TcpStream::connect("127.0.0.1:7001").await?.write_all(&pattern(LENGTH)).await };
+    let (sent, sunk) = tokio::join!(timeout(ANSWER, send), septa.try_ask("sunk"));
+    sunk.map_err(|error| format!("{error}; the write to Kubo returned {sent:?}"))
 }
 
 over! { WebSocket:
