@@ -49,6 +49,7 @@ impl Lines {
     }
 
     /// Waits for the end of the output.
+    #[cfg(target_os = "linux")]
     pub(crate) fn rest(&self) -> String {
         std::iter::from_fn(|| self.0.recv_timeout(DEADLINE).ok()).map(|line| line + "\n").collect()
     }
