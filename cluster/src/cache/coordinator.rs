@@ -14,7 +14,7 @@ use super::{
     request::{Kind, Reading, Request, Round, Stage, Writing},
 };
 use crate::{
-    clock::Clock,
+    clock::{Clock, Stamp},
     placement::{MemberSet, split_mix},
 };
 
@@ -217,7 +217,23 @@ impl Cache {
         }
         let holders = self.holders(request.segment);
         self.ask(now, clock, id, request, self.reachable(holders));
-        self.suffices(now, &request.round, holders)
+        let has_entry = matches!(&request.stage, Stage::Reading(best) if best.version != Stamp::ZERO);
+        self.suffices(now, &request.round, holders) && (has_entry || self.confirms_miss(request, holders))
+    }
+
+    /// Whether enough holders have responded without an entry to conclude that the key has none.
+    fn confirms_miss(&self, request: &Request, holders: MemberSet) -> bool {
+        let answered = request.round.answered;
+        let answered_owners = answered & self.placement.owners(request.segment);
+        // A newcomer may not have heard of the true owners yet.
+        if !self.was_active && !answered_owners.iter().any(|owner| self.shares_view(owner)) {
+            return false;
+        }
+
+        // A leaver gets no copies, so it may never have had the segment. An owner that replaces a leaver may not have
+        // it yet. So the silent holders must be too few to have all copies.
+        let silent = holders & !answered & !self.joining;
+        silent.is_empty() || (!answered_owners.is_empty() && silent.len() < self.view.owners())
     }
 
     fn end_read(

@@ -44,13 +44,15 @@ impl Cache {
         };
         let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, supplied(segment))).collect();
 
-        if !self.leaving.contains(self.this) {
+        // A newcomer's reads may wait for a cluster that it never finds, so they must not delay its leave.
+        if self.was_active && !self.leaving.contains(self.this) {
             self.last_before_leaving = self.last_id;
         }
         let with = |status| {
             MemberSet::of(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0))
         };
         (self.joining, self.leaving) = (with(Status::Joining), with(Status::Leaving));
+        self.was_active |= view.get(&self.local).is_some_and(|it| it.status == Status::Active);
         self.this = view.index_of(&self.local).unwrap_or(usize::MAX);
         self.view = view.clone();
         self.placement.set_view(view);

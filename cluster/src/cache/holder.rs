@@ -99,7 +99,7 @@ impl Cache {
         lacking
     }
 
-    fn shares_view(&self, member: usize) -> bool {
+    pub(super) fn shares_view(&self, member: usize) -> bool {
         member == self.this || self.links.get(member).is_some_and(|link| link.view == Some(self.view.digest()))
     }
 }

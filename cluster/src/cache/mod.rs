@@ -15,7 +15,8 @@
 //!   finish before that holder's lease has ended. It also outlasts the leases of members that still have an earlier
 //!   view.
 //! * **A read** goes to one owner. Its response is final if it has the entry and a lease from every other holder.
-//!   Otherwise the coordinator asks them all, and takes the greatest stamp.
+//!   Otherwise the coordinator asks them all, and takes the greatest stamp. If none has an entry, the read waits while
+//!   the unreachable holders could have all copies. A newcomer also waits until an owner has its view.
 //! * **A load** carries the stamp of its miss. The holder that made the stamp forces later writes above it, and gets
 //!   the fill first. It refuses the fill if it holds a greater stamp, or may have evicted one.
 //! * **A clear** is a write to all members that is always repeated, so its stamp exceeds every finished write.

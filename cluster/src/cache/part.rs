@@ -47,6 +47,8 @@ pub(crate) struct Cache {
     pub(super) this: usize,
     pub(super) joining: MemberSet,
     pub(super) leaving: MemberSet,
+    /// Whether this instance has ever been active. Until then, its view may lack most members.
+    pub(super) was_active: bool,
     /// The others that hold a segment which this instance holds or has entries of. In a full mesh, all others.
     /// Otherwise a leaver has no leavers among them.
     pub(super) partners: MemberSet,
@@ -96,6 +98,7 @@ impl Cache {
             this: usize::MAX,
             joining: MemberSet::NONE,
             leaving: MemberSet::NONE,
+            was_active: false,
             partners: MemberSet::NONE,
             has_new_partners: false,
             own_owners: 0,

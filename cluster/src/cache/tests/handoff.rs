@@ -175,3 +175,42 @@ fn a_leaver_waits_for_its_earlier_reads_and_fails_what_runs_at_its_departure() {
     net.isolate(2);
     assert_eq!([net.wait(get), net.wait(remove)], [Error::Left, Error::Unavailable].map(Outcome::Failed));
 }
+
+#[test]
+fn a_read_reports_no_miss_while_unreachable_holders_have_all_copies() {
+    for (size, old_status, new_status) in [(1, Active, Leaving), (1, Leaving, Leaving), (2, Leaving, Active)] {
+        let mut net = Net::new(size);
+        net.put(0, b"key", "value");
+        net.members.values_mut().for_each(|status| *status = old_status);
+        let newcomer = net.spawn(new_status);
+        net.tell_all();
+
+        let get = net.begin(newcomer, Command::Get { key: b"key", tag: TAG });
+        net.pass(1000);
+        net.link(0, newcomer);
+        assert_eq!(net.wait(get), value("value"), "{size} {old_status}, and one {new_status}");
+    }
+}
+
+#[test]
+fn one_unreachable_leaver_delays_no_miss() {
+    let mut net = Net::new(2);
+    net.members.insert(0, Leaving);
+    net.tell_all();
+    net.isolate(0);
+
+    let get = net.begin(1, Command::Get { key: b"key", tag: TAG });
+    assert_eq!(net.outcomes.remove(&get), Some(Outcome::Miss));
+}
+
+#[test]
+fn a_newcomer_that_leaves_before_it_finds_the_cluster_reports_no_miss() {
+    let mut net = Net::new(0);
+    net.add(Joining);
+    let get = net.begin(0, Command::Get { key: b"key", tag: TAG });
+
+    net.members.insert(0, Leaving);
+    net.tell_all();
+    assert!(net.cache(0).is_handed_off());
+    assert_eq!(net.wait(get), Outcome::Failed(Error::Unavailable));
+}
