@@ -23,6 +23,8 @@ use crate::{
 ///
 /// With fewer runs, either may be chance.
 pub const RUNS_THAT_PROVE: u64 = 20;
+/// Maximum number of seeds that are searched for plans with one kind of fault.
+const MAX_SEARCHED_SEEDS: u64 = 10_000;
 
 /// A range of seeds, and how to run them.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,7 +85,8 @@ impl Summary {
 
     /// Returns the kinds of faults that were planned but never had an effect, and so tested nothing.
     ///
-    /// Empty with fewer than [`RUNS_THAT_PROVE`] runs.
+    /// Empty with fewer than [`RUNS_THAT_PROVE`] runs. A kind that few plans had can be listed by chance, which
+    /// [`Campaign::confirm_never_fired`] rules out.
     pub fn never_fired(&self) -> Vec<FaultKind> {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
@@ -192,6 +195,37 @@ impl Campaign {
             work();
         });
         shared.into_inner().unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    /// Returns the kinds in [`Summary::never_fired`] that have no effect in [`RUNS_THAT_PROVE`] plans.
+    ///
+    /// A plan has only some kinds of faults, so a short campaign may have tried a kind just once. This plays later seeds
+    /// that have the kind, until it fires or enough plans had it. Whether those runs pass is ignored.
+    ///
+    /// No run starts after `deadline`. A kind that needs more runs by then is not returned.
+    #[allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that limits the search")]
+    pub fn confirm_never_fired(
+        &self,
+        scenario: &dyn Scenario,
+        summary: &Summary,
+        deadline: Option<Instant>,
+    ) -> Vec<FaultKind> {
+        let mut confirmed = Vec::new();
+        'kinds: for kind in summary.never_fired() {
+            let (planned, _) = summary.faults[&kind];
+            let plans = (0..MAX_SEARCHED_SEEDS)
+                .map(|offset| plan_of(scenario, self.seeds.end.wrapping_add(offset), self.nodes))
+                .filter(|plan| plan.faults.iter().any(|timed| timed.fault.kind() == kind));
+
+            for plan in plans.take(RUNS_THAT_PROVE.saturating_sub(planned) as usize) {
+                let is_late = deadline.is_some_and(|deadline| deadline <= Instant::now());
+                if is_late || play(scenario, &plan).fired.get(&kind).is_some_and(|count| *count > 0) {
+                    continue 'kinds;
+                }
+            }
+            confirmed.push(kind);
+        }
+        confirmed
     }
 }
 

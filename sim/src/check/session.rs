@@ -9,7 +9,7 @@ use super::{
     options::{Options, variable},
 };
 use crate::{
-    Campaign, Failed, Failure, Findings, Outcome, Scenario, Summary,
+    Campaign, Failed, Failure, Findings, Outcome, Scenario,
     output_file::quoted,
     plan::{FaultKind, Plan},
     plan_of, play,
@@ -98,7 +98,8 @@ impl Session<'_> {
         let (runs, covered) = (summary.runs, covered.describe(&summary, nodes));
         (self.tell)(&format!("{name}: {runs} seeds passed; {replays} were played again, and were the same\n{covered}"));
         self.show(&first)?;
-        untested(&summary, must_fire).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))
+        let idle = if must_fire { campaign.confirm_never_fired(scenario, &summary, deadline) } else { Vec::new() };
+        untested(&idle, &summary.never_seen()).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))
     }
 
     /// Fails if a run has failed, or if it has passed but differs when it is played again.
@@ -170,9 +171,8 @@ impl Session<'_> {
 }
 
 /// Describes what the scenario claims to test and has not.
-fn untested(summary: &Summary, must_fire: bool) -> Option<String> {
-    let (idle, unseen) = (summary.never_fired(), summary.never_seen());
-    if must_fire && !idle.is_empty() {
+fn untested(idle: &[FaultKind], unseen: &[&str]) -> Option<String> {
+    if !idle.is_empty() {
         let names = Vec::from_iter(idle.iter().map(ToString::to_string));
         return Some(format!("these faults never changed anything: {}", names.join(", ")));
     }

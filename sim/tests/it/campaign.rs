@@ -7,11 +7,11 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use septa_sim::{
-    Campaign, Failed, Failure, Menu, Referee, Run, Scenario, check,
+    Campaign, Failed, Failure, Menu, Referee, Run, Scenario, Summary, check,
     plan::{FaultKind, Plan},
     plan_of, play, play_recorded, suite,
 };
@@ -108,6 +108,25 @@ fn a_fault_that_never_changes_anything_fails_the_check() {
     let panic = catch_unwind(|| check(0..20, &Fragile { faults: &[FaultKind::DialHanging] })).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert_eq!(message, "fragile: these faults never changed anything: reset, dial-hanging");
+}
+
+#[test]
+fn a_fault_is_confirmed_as_idle_only_after_enough_plans() {
+    let scenario = Fragile { faults: &[FaultKind::LateTimers, FaultKind::Stall] };
+    let confirmed = |planned, deadline| {
+        let faults = scenario.faults.iter().map(|kind| (*kind, (planned, 0))).collect();
+        let summary = Summary { runs: 20, faults, ..Summary::default() };
+        Campaign::new(0..20).confirm_never_fired(&scenario, &summary, deadline)
+    };
+
+    // The hosts have timers, but no connections.
+    assert_eq!(confirmed(1, None), [FaultKind::Stall]);
+    assert_eq!(confirmed(20, None), [FaultKind::Stall, FaultKind::LateTimers]);
+
+    #[allow(clippy::disallowed_methods, reason = "the deadline is in real time")]
+    let expired = Some(Instant::now());
+    assert_eq!(confirmed(1, expired), []);
+    assert_eq!(confirmed(20, expired), confirmed(20, None));
 }
 
 /// Meets one situation with this seed, and never the other.

@@ -76,8 +76,8 @@ fn play_all(scenarios: &[Box<dyn Scenario>], args: &SimArgs, output: Output) -> 
             continue;
         }
         let share = deadline.map(|deadline| now + share(deadline - now, scenarios.len() - place));
-        let Played { row, found, first } = campaign(scenario, args, share, output);
-        let (idle, unseen) = (row.summary.never_fired(), row.summary.never_seen());
+        let Played { row, found, first, idle } = campaign(scenario, args, share, output);
+        let unseen = row.summary.never_seen();
         if let Some(found) = found {
             failed.push(scenario.name());
             report_failure(&found, args, first_failure.is_none(), output)?;
@@ -131,6 +131,8 @@ struct Played {
     found: Option<Found>,
     /// The lowest seed that was run, which need not be the first that ended.
     first: Option<Plan>,
+    /// The kinds of faults that have no effect in this scenario. Empty if a seed failed.
+    idle: Vec<FaultKind>,
 }
 
 /// Runs all seeds of one scenario. After the deadline, only the first seed of each thread still starts.
@@ -153,7 +155,10 @@ fn campaign(scenario: &dyn Scenario, args: &SimArgs, deadline: Option<Instant>, 
     });
     progress.clear();
     let row = Row { scenario: scenario.name().to_owned(), summary, real: began.elapsed() };
-    Played { row, found: first_failure.map(|outcome| Found::shrink(scenario, outcome)), first }
+    let found = first_failure.map(|outcome| Found::shrink(scenario, outcome));
+    let idle =
+        if found.is_none() { campaign.confirm_never_fired(scenario, &row.summary, deadline) } else { Vec::new() };
+    Played { row, found, first, idle }
 }
 
 /// Maximum length of a plan, in bytes. Stops a wrong path, such as a log's, from filling memory.
