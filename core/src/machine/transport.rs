@@ -131,6 +131,11 @@ pub trait Transport {
     /// Lets the peer send `len` bytes without waiting. The default suits a transport without flow control.
     fn grow_window(&mut self, _stream: StreamId, _len: u32) {}
 
+    /// Makes a graceful close of the connection wait until the stream is released, as long as it makes progress.
+    ///
+    /// The stream is woken when the close begins; [`takes_streams`](Self::takes_streams) is false from then on.
+    fn hold(&mut self, _stream: StreamId) {}
+
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
 

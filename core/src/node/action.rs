@@ -3,7 +3,9 @@
 use alloc::{string::String, vec::Vec};
 use core::time::Duration;
 
-use super::{AttemptId, Ban, BookError, Circuit, Component, DialId, Dialed, Endpoints, LimitName, Path, PeerState};
+use super::{
+    AttemptId, Ban, BookError, Circuit, Component, DialId, Dialed, Endpoints, LimitName, Path, PeerState, Undelivered,
+};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
     connection::{CloseReason, DenyReason},
@@ -199,6 +201,8 @@ pub enum Event {
         /// The circuit. If it is restricted, the application cannot use the peer.
         circuit: Circuit,
     },
+    /// Data that the application has sent may not have arrived, or cannot be delivered now.
+    Undelivered(Undelivered),
 }
 
 /// An address that could not be dialed.

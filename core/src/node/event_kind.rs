@@ -40,6 +40,8 @@ pub enum EventKind {
     PathChanged,
     /// [`Event::StaysRelayed`].
     StaysRelayed,
+    /// [`Event::Undelivered`].
+    Undelivered,
 }
 
 impl Event {
@@ -62,6 +64,7 @@ impl Event {
             Self::AddrDialed { .. } => EventKind::AddrDialed,
             Self::PathChanged { .. } => EventKind::PathChanged,
             Self::StaysRelayed { .. } => EventKind::StaysRelayed,
+            Self::Undelivered(_) => EventKind::Undelivered,
         }
     }
 
@@ -77,6 +80,7 @@ impl Event {
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),
+            Self::Undelivered(report) => report.peer,
             Self::AddrDialed { outcome, .. } => outcome.addr.peer_id(),
             Self::LimitReached { .. } | Self::Failing { .. } | Self::Recovered { .. } => None,
         }

@@ -62,6 +62,7 @@ mod token_bucket;
 mod traffic;
 mod transition;
 mod trimming;
+mod undelivered;
 mod wall;
 mod websocket;
 
@@ -103,6 +104,7 @@ pub use snapshot::{KnownAddr, KnownPeer, Provenance, Snapshot};
 pub use stats::{Counters, NodeStats, Refusals};
 pub use token_bucket::{MAX_FILL_TIME, Rate};
 pub use traffic::PeerTotals;
+pub use undelivered::{Undelivered, UndeliveredCause};
 pub use wall::WallTime;
 
 use crate::{

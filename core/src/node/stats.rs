@@ -127,6 +127,7 @@ impl Counters {
             | Event::Recovered { .. }
             | Event::PathChanged { .. }
             | Event::StaysRelayed { .. }
+            | Event::Undelivered(_)
             | Event::MessageTooLong { .. } => {}
         }
     }

@@ -15,7 +15,7 @@ use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
     machine::{InboundLimits, Protocol, Status, Transport},
-    node::Event,
+    node::{Event, Undelivered},
     stream_id::StreamId,
 };
 
@@ -111,6 +111,12 @@ impl Io<'_> {
             crate::log!(DEBUG, "message too long", peer = peer, protocol = protocol, max_len = max_len);
             self.transport.report(Event::MessageTooLong { peer, connection, protocol: protocol.clone(), max_len });
         }
+    }
+
+    /// Tells the application of messages that may not have arrived.
+    pub(crate) fn report_undelivered(&mut self, report: Undelivered) {
+        crate::log!(WARN, "undelivered", report = report);
+        self.transport.report(Event::Undelivered(report));
     }
 
     fn recheck(&mut self, peer: PeerId, delay: Duration) {

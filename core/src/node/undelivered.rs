@@ -1,0 +1,81 @@
+//! The report of data that the application has sent, and that may not have reached the peer's application.
+
+use core::fmt;
+
+use crate::{PeerId, ProtocolId};
+
+/// Reports messages, or bytes of streams, that were accepted for sending and may not have arrived.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Undelivered {
+    /// The intended receiver; `None` for the messages of a topic.
+    pub peer: Option<PeerId>,
+    /// The protocol, if the report is about a single one.
+    pub protocol: Option<ProtocolId>,
+    /// The number of messages; 0 for the bytes of streams.
+    pub messages: u64,
+    /// The reason.
+    pub cause: UndeliveredCause,
+    /// Whether the messages are still queued, and are sent once the cause has ended.
+    pub is_queued: bool,
+}
+
+/// Why data may not have arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum UndeliveredCause {
+    /// The peer does not serve the protocol.
+    #[error("the peer has no such channel; check its name, and that both ends or neither compress")]
+    Refused,
+    /// The peer has closed its channel. It can still take the messages that it had received.
+    #[error("the peer has closed the channel")]
+    PeerClosed,
+    /// The peer no longer knows which messages it has taken.
+    #[error("the peer has restarted or forgotten this sender")]
+    Forgotten,
+    /// The peer has reset the stream because of a message.
+    #[error("the peer has rejected a message; check that both ends have the same length limit")]
+    Rejected,
+    /// The peer's application has stopped reading.
+    #[error("the peer has stopped reading")]
+    NotTaken,
+    /// The peer was not connected in time, or the application has disconnected it.
+    #[error("the peer is not connected")]
+    NotConnected,
+    /// The stream or its connection has ended, and the data cannot be sent again.
+    #[error("the stream or its connection has ended")]
+    Broken,
+    /// The messages were sent in a protocol without acknowledgements.
+    #[error("the peer's protocol has no acknowledgements")]
+    Unconfirmed,
+    /// The deadline of a shutdown has passed, or the machine was stopped.
+    #[error("this end has stopped first; give its shutdown more time")]
+    Stopped,
+}
+
+impl Undelivered {
+    /// Creates the report of messages that are no longer queued.
+    pub fn new(peer: Option<PeerId>, protocol: Option<ProtocolId>, messages: u64, cause: UndeliveredCause) -> Self {
+        Self { peer, protocol, messages, cause, is_queued: false }
+    }
+}
+
+impl fmt::Display for Undelivered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.messages {
+            0 => f.write_str("written data")?,
+            1 => f.write_str("1 message")?,
+            count => write!(f, "{count} messages")?,
+        }
+        if let Some(peer) = &self.peer {
+            write!(f, " for {peer}")?;
+        }
+        if let Some(protocol) = &self.protocol {
+            write!(f, " on {protocol}")?;
+        }
+        let outcome = if self.is_queued { "must wait" } else { "may not have arrived" };
+        write!(f, " {outcome}: {}", self.cause)
+    }
+}
+
+impl core::error::Error for Undelivered {}
