@@ -41,6 +41,17 @@ impl Connection {
         }
     }
 
+    /// Closes the connection for a shutdown, which waits for outstanding data until `deadline` even if the peer pauses.
+    ///
+    /// The deadline also applies to a close that has already begun.
+    #[doc(hidden)]
+    pub fn close_by(&mut self, now: Instant, deadline: Instant) {
+        self.close(now, codes::connection::SHUTDOWN);
+        if let Phase::Open(streams) = &mut self.phase {
+            streams.deadline = Some(deadline);
+        }
+    }
+
     /// Closes the connection gracefully once its streams have ended, because another connection replaces it.
     ///
     /// From now on [`open`](Self::open) fails. Open streams continue while they carry data in either direction. The
@@ -95,6 +106,7 @@ impl Connection {
             streams.session.yamux_mut().into_iter().for_each(yamux::Session::ping_now);
             streams.answer_all();
             streams.draining = Some(code);
+            streams.announce_close(&mut self.events);
             streams.wake_open(&mut self.events);
             self.timers.stop(Timer::Handshake);
             self.timers.stop(Timer::Retire);
@@ -196,6 +208,11 @@ impl Connection {
     }
 
     pub(super) fn drain_timed_out(&mut self) {
+        if let Phase::Open(streams) = &self.phase
+            && let Some(deadline) = streams.deadline.filter(|deadline| self.now < *deadline && !streams.is_flushed())
+        {
+            return self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout).min(deadline));
+        }
         // Over TCP, the kernel goes on sending after the close. Over QUIC, nothing would.
         let last = self.quic().and_then(|session| session.draining_since());
         if let Some(last) = last.map(|since| since.saturating_add(MAX_DRAIN_TIMEOUT)).filter(|last| self.now < *last) {

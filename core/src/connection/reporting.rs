@@ -54,6 +54,7 @@ impl Connection {
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Retire { code } => self.retire(now, code),
             ConnectionMessage::Close { code } => self.close(now, code),
+            ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
             ConnectionMessage::Retired => {}
         }
     }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{
     Connection, ReadError, WriteError,
     mux::Mux,
+    phase::Phase,
     streams::{Entry, EntryState},
 };
 use crate::{
@@ -103,6 +104,16 @@ impl Stream<'_> {
             && let Some((Mux::Yamux(session), _)) = streams.held(self.id)
         {
             session.grow_window(self.id, len);
+        }
+    }
+
+    /// Makes a graceful close of the connection wait until the stream is released, as long as it makes progress.
+    ///
+    /// [`Event::Readable`](super::Event::Readable) announces the close, even if there is nothing to read.
+    #[doc(hidden)]
+    pub fn hold(&mut self) {
+        if let Phase::Open(streams) = &mut self.connection.phase {
+            streams.delay_close(self.id, &mut self.connection.events);
         }
     }
 

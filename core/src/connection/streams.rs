@@ -5,6 +5,7 @@ mod direct;
 mod entry;
 mod expiry;
 mod handshake_progress;
+mod holding;
 mod internal;
 mod retiring;
 mod unfinished;
@@ -67,6 +68,8 @@ pub(super) struct Streams {
     pub(super) retiring: Option<Retiring>,
     /// Code of the GoAway to send, once `close` was called.
     pub(super) draining: Option<u32>,
+    /// The deadline of a shutdown.
+    pub(super) deadline: Option<Instant>,
     /// Whether the connection can no longer send or receive.
     lost: bool,
     /// Traffic of the streams that have ended.
@@ -118,6 +121,7 @@ impl Streams {
             since,
             retiring: None,
             draining: None,
+            deadline: None,
             lost: false,
             ended: ProtocolCounters::default(),
         }
@@ -150,7 +154,9 @@ impl Streams {
     /// Whether everything written and finished was sent, including data that waits for an answer of the peer. Looks at
     /// every stream.
     pub(super) fn is_flushed(&self) -> bool {
-        self.session.is_flushed() && !self.entries.values().any(|entry| entry.finish_when_agreed)
+        self.session.is_flushed()
+            && self.delaying_close().next().is_none()
+            && !self.entries.values().any(|entry| entry.finish_when_agreed)
     }
 
     /// Whether the GoAway can be sent. After it, a read of go-libp2p fails if it would grant credit, although the rest
@@ -426,6 +432,10 @@ impl Streams {
     /// data and could undo it.
     pub(super) fn release(&mut self, id: StreamId, events: &mut Events) {
         let lost = self.lost;
+        if let (Some(_), Mux::Quic(session), false) = (&self.draining, &mut self.session, lost) {
+            // The close may have waited only for this stream.
+            session.may_transmit = true;
+        }
         let Some((_, entry)) = self.held(id) else { return };
         let finished = entry.finished || entry.finish_when_agreed;
         if finished && !lost && matches!(entry.state, EntryState::Negotiating(_)) {

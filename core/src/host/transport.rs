@@ -169,6 +169,12 @@ impl Transport for Host {
         }
     }
 
+    fn hold(&mut self, stream: StreamId) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.hold();
+        }
+    }
+
     fn finish(&mut self, stream: StreamId) {
         // If the stream has failed, the next read reports it.
         let _ = self.stream(stream).map(|mut stream| stream.finish());

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use crate::{
-    PeerId, ProtocolSet,
+    Instant, PeerId, ProtocolSet,
     connection::{CloseReason, DenyReason, Stats},
 };
 
@@ -129,6 +129,10 @@ pub(crate) enum ConnectionMessage {
     Close {
         code: u32,
     },
+    /// Close gracefully for a shutdown, and wait for outstanding data until its deadline.
+    CloseBy {
+        deadline: Instant,
+    },
     /// The node has forgotten the connection.
     Retired,
 }
@@ -172,7 +176,10 @@ impl Slotted for ToConnection {
             ConnectionMessage::Policy(_) => 0,
             ConnectionMessage::Admission(_) => 1,
             ConnectionMessage::Query(_) => 2,
-            ConnectionMessage::Retire { .. } | ConnectionMessage::Close { .. } | ConnectionMessage::Retired => 3,
+            ConnectionMessage::Retire { .. }
+            | ConnectionMessage::Close { .. }
+            | ConnectionMessage::CloseBy { .. }
+            | ConnectionMessage::Retired => 3,
         }
     }
 }

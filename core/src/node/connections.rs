@@ -1,6 +1,6 @@
 //! The connections of a node, from their admission until they have closed.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 
 use super::{
     Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, Scope, dial::Target, loss::Loss,
@@ -332,9 +332,29 @@ impl Node {
         }
     }
 
+    /// Makes the connections of a [shutdown](Self::shutdown) wait for outstanding data until `deadline`, even if their
+    /// peers pause. It also applies to connections that are closing already.
+    #[doc(hidden)]
+    pub fn set_drain_deadline(&mut self, deadline: Instant) {
+        self.drain_deadline = Some(deadline);
+        let is_draining = |entry: &Entry| {
+            let (Phase::Leaving { since: Some(_) }, Some(peer)) = (entry.phase, &entry.peer) else { return false };
+            let awaits_circuits = self.shutting_down && self.carries_circuits(peer);
+            !awaits_circuits && !self.is_banned(peer)
+        };
+        let draining = self.connections.iter().filter(|(_, entry)| is_draining(entry));
+        for id in Vec::from_iter(draining.map(|(id, _)| *id)) {
+            self.send_close(id, codes::connection::SHUTDOWN);
+        }
+    }
+
     pub(super) fn send_close(&mut self, id: ConnectionId, code: u32) {
         if let Some(entry) = self.connections.get_mut(&id) {
-            entry.outbox.put(ToConnection(ConnectionMessage::Close { code }));
+            let message = match self.drain_deadline {
+                Some(deadline) if code == codes::connection::SHUTDOWN => ConnectionMessage::CloseBy { deadline },
+                _ => ConnectionMessage::Close { code },
+            };
+            entry.outbox.put(ToConnection(message));
             self.pending_outboxes.insert(id);
         }
     }

@@ -243,6 +243,8 @@ pub struct Node {
     dials_circuits: bool,
     reports_handshakes: bool,
     shutting_down: bool,
+    /// Until when a shutdown waits for outstanding data.
+    drain_deadline: Option<Instant>,
 }
 
 impl Node {
@@ -297,6 +299,7 @@ impl Node {
             dials_circuits: false,
             reports_handshakes: false,
             shutting_down: false,
+            drain_deadline: None,
         })
     }
 

@@ -109,7 +109,12 @@ impl Inner {
                 state.refused = Some(reason);
                 state.wake_all(&mut effects.woken);
             }
-            Event::Readable { id } => self.stream_event(id, |state| effects.woken.extend(state.reader.take())),
+            Event::Readable { id } => {
+                if let Some(state) = self.streams.get_mut(&id) {
+                    effects.woken.extend(state.reader.take());
+                    effects.woken.extend(state.closer.take_if(|_| !self.core.is_open()));
+                }
+            }
             Event::Writable { id } => self.stream_event(id, |state| effects.woken.extend(state.writer.take())),
             Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
             Event::Ready | Event::HandshakeReadable => self.phase.wake_into(&mut effects.woken),

@@ -90,6 +90,8 @@ pub(crate) struct StreamState {
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
     negotiator: Option<Waker>,
+    /// Waits for the start of a graceful close.
+    pub(super) closer: Option<Waker>,
     pub(super) refused: Option<RefuseReason>,
 }
 
@@ -268,6 +270,10 @@ impl StreamState {
 
     pub(crate) fn wait_for_protocol(&mut self, waker: &Waker) {
         set_waker(&mut self.negotiator, waker);
+    }
+
+    pub(crate) fn wait_for_close(&mut self, waker: &Waker) {
+        set_waker(&mut self.closer, waker);
     }
 
     pub(crate) fn refused(&self) -> Option<RefuseReason> {

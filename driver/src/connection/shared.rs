@@ -211,6 +211,16 @@ impl Shared {
         });
     }
 
+    /// Starts closing the connection for a shutdown, which waits for outstanding data until `deadline`.
+    pub(crate) fn close_by(self: &Arc<Self>, deadline: Instant) {
+        let now = self.now();
+        self.update_and_wake(|inner| {
+            if let Ok(core) = inner.core() {
+                core.close_by(now, deadline);
+            }
+        });
+    }
+
     /// Ends the connection without telling the peer.
     pub(crate) fn kill(self: &Arc<Self>) {
         self.update(Inner::kill);

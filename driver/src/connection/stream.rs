@@ -216,6 +216,16 @@ impl Stream {
         self.update_and_wake(|mut stream| stream.grow_window(len));
     }
 
+    /// Makes a graceful close wait until the stream is dropped, and wakes `cx` when that close begins.
+    pub(crate) fn hold(&self, cx: &Context<'_>) {
+        self.shared.update_and_wake(|inner| {
+            inner.stream_state(self.id).wait_for_close(cx.waker());
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).hold();
+            }
+        });
+    }
+
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
     }

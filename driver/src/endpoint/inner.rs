@@ -9,13 +9,8 @@ use std::{
 };
 
 use septa_core::{
-    Link, Multiaddr, ProtocolId,
-    connection::{Config, codes},
-    multiaddr::Transport,
-    node::Path,
-    noise::Credentials,
-    protocol::identify,
-    websocket,
+    Link, Multiaddr, ProtocolId, connection::Config, multiaddr::Transport, node::Path, noise::Credentials,
+    protocol::identify, websocket,
 };
 use septa_nat::Announcement;
 
@@ -288,8 +283,10 @@ impl EndpointInner {
     pub(crate) async fn shutdown(&self, deadline: Duration) {
         let (listeners, connections) = self.begin_shutdown();
         listeners.iter().for_each(|listener| listener.close());
-        connections.iter().for_each(|connection| connection.close(codes::connection::SHUTDOWN));
-        drop(connections);
+        let until = self.runtime.now().saturating_add(deadline);
+        for connection in connections {
+            connection.close_by(until);
+        }
         self.idle_or_cut(deadline, || {}).await;
     }
 

@@ -144,7 +144,7 @@ impl Endpoint {
     /// At `deadline`, a duration from now, everything that is left is cut off. When this returns, no task of the
     /// endpoint is alive.
     ///
-    /// Written data is sent first, as far as the drain timeout of the connections allows. Can be called repeatedly.
+    /// Written data is sent first, even to a peer that pauses its reading. Can be called repeatedly.
     /// Dropping the future does not stop the shutdown. Every other method fails from now on.
     pub async fn shutdown(&self, deadline: Duration) {
         self.0.shutdown(deadline).await;

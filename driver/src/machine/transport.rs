@@ -234,6 +234,12 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn hold(&mut self, id: StreamId) {
+        if let Ok((stream, cx)) = self.stream(id) {
+            stream.hold(&cx);
+        }
+    }
+
     fn finish(&mut self, id: StreamId) {
         // If the stream has failed, the next read reports it.
         let _ = self.stream(id).map(|(stream, _)| stream.finish());

@@ -39,6 +39,8 @@ pub(in crate::connection) struct Entry {
     pub(super) unaccepted: bool,
     /// Whether the connection itself uses it, for the application handshake.
     pub(super) internal: bool,
+    /// Whether a graceful close waits for its release.
+    pub(super) delays_close: bool,
     pub(in crate::connection) traffic: Traffic,
     /// Set by the application, for itself.
     pub(in crate::connection) tag: u64,
@@ -67,6 +69,7 @@ impl Entry {
             released: false,
             unaccepted,
             internal: false,
+            delays_close: false,
             traffic: Traffic::default(),
             tag: 0,
             span: Default::default(),
