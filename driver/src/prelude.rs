@@ -35,7 +35,7 @@ pub use crate::{
     node::{
         self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Misbehaviour,
         Node, NodeBuilder, NodeLimits, OpenError, PeerError, PeerInfo, PeerState, Rate, ReachError, ShutDown,
-        Subscription,
+        ShutdownError, Subscription, Undelivered, UndeliveredCause,
     },
     requests::{
         self, CircuitBreaker, InboundLimits, Request, RequestError, RequestOptions, Requests, RequestsError,

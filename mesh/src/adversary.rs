@@ -124,6 +124,10 @@ impl Protocol for Adversary {
         const { &[MESHSUB_1_2] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         self.outbox.scheduled.first().map(|(at, ..)| *at)
     }

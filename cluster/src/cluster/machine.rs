@@ -13,7 +13,9 @@ use super::membership::{Cluster, Output};
 impl Protocol for Cluster {
     type Event = Output;
 
-    septa_core::forward_protocol!(gate: protocols served limits handle_connected handle_identified handle_disconnected);
+    septa_core::forward_protocol! { gate:
+        protocols served limits handle_connected handle_identified handle_disconnected handle_shutdown
+    }
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
         self.gate.collect_metrics(now, metrics);

@@ -22,6 +22,10 @@ impl Protocol for Instance {
         const { &[PROTOCOL] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         Limits { max_message_len: MAX_MESSAGE_LEN, ..Limits::default() }
     }

@@ -117,6 +117,14 @@ impl Stream<'_> {
         }
     }
 
+    /// Undoes [`hold`](Self::hold).
+    #[doc(hidden)]
+    pub fn unhold(&mut self) {
+        if let Phase::Open(streams) = &mut self.connection.phase {
+            streams.allow_close(self.id);
+        }
+    }
+
     /// Finishes this end's half after the written data. Unless the peer runs Septa, the end is not sent before the peer
     /// has agreed on the protocol. Reading can continue.
     pub fn finish(&mut self) -> Result<(), WriteError> {

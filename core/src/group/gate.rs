@@ -217,6 +217,10 @@ impl<M: Machine> Machine for Gate<M> {
         if self.admits(peer) { self.inner.handle_part(now, peer, offset, len, part) } else { Err(Violation) }
     }
 
+    fn backlog(&self, peer: Option<Peer>) -> usize {
+        if peer.is_none_or(|peer| self.admits(peer)) { self.inner.backlog(peer) } else { 0 }
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         !self.admits(peer) || self.inner.has_room(peer)
     }
@@ -242,7 +246,7 @@ impl<M: Machine> Machine for Gate<M> {
 impl<M: Machine> Protocol for Gate<M> {
     type Event = Event<M::Event>;
 
-    crate::forward_protocol!(inner: handle_connected handle_disconnected collect_metrics);
+    crate::forward_protocol!(inner: handle_connected handle_disconnected handle_shutdown collect_metrics);
 
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols

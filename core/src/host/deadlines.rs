@@ -39,9 +39,7 @@ impl Host {
             self.node_mut().handle_timeout(now);
         }
         if self.cut_at.take_if(|at| *at <= now).is_some() {
-            for id in self.slots.connections() {
-                self.end_input(now, id, |connection| connection.cut_off(now));
-            }
+            self.cut_off();
         }
         while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
             self.deadlines.pop_first();

@@ -60,6 +60,8 @@ trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
+    fn backlog(&self) -> usize;
+    fn stop(&mut self, now: Instant, host: &mut Host);
     fn has_output(&self) -> [bool; 2];
     fn poll_timeout(&self) -> Option<Instant>;
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics);
@@ -83,6 +85,14 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         let Some(companion) = companion else { return carrier.drive(now, host) };
         // Also before the round, so that the machine does not act on an outdated view of the host.
         companion.drive(now, carrier, host) | carrier.drive(now, host) | companion.drive(now, carrier, host)
+    }
+
+    fn backlog(&self) -> usize {
+        self.carrier.backlog()
+    }
+
+    fn stop(&mut self, now: Instant, host: &mut Host) {
+        self.carrier.stop(now, host);
     }
 
     fn has_output(&self) -> [bool; 2] {
@@ -206,6 +216,7 @@ impl Host {
                 Some(Some(output)) => return Some(output),
                 Some(None) => {}
                 None if rounds.next().is_some() && self.drive_machines() => {}
+                None if self.shutdown != Shutdown::Running && self.advance_shutdown() => {}
                 None => return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle()),
             }
         }
@@ -219,6 +230,23 @@ impl Host {
     /// Lets the machines write what the streams take at once.
     pub(super) fn flush_machines(&mut self) {
         let _ = (0..MAX_ROUNDS).all(|_| self.drive_machines());
+    }
+
+    pub(super) fn backlog_of_machines(&self) -> usize {
+        self.slots_of_machines().map(|slot| slot.carrier.backlog()).fold(0, usize::saturating_add)
+    }
+
+    /// Stops the machines that have a backlog, which makes them report it. False if none has.
+    pub(super) fn stop_undelivered_machines(&mut self) -> bool {
+        let Some(mut machines) = self.machines.take() else { return false };
+        let mut has_stopped = false;
+        for slot in machines.slots.iter_mut().filter(|slot| slot.carrier.backlog() > 0) {
+            slot.carrier.stop(self.now, self);
+            slot.is_due = true;
+            has_stopped = true;
+        }
+        self.machines = Some(machines);
+        has_stopped
     }
 
     /// Gives each machine that is due one round. False if none was.

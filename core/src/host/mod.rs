@@ -20,6 +20,7 @@ mod metrics;
 mod output;
 mod parts;
 mod polling;
+mod shutdown;
 mod slots;
 mod sockets;
 mod streams;
@@ -36,7 +37,6 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
-use core::time::Duration;
 
 pub use machines::{MachineId, Running};
 pub use output::{Action, Event, Output, PingError, Transmit};
@@ -52,12 +52,12 @@ use crate::{
     noise::Credentials,
     protocol::{identify::Info, perf},
     services,
-    time::earlier,
 };
 use builtins::Builtins;
 use circuits::Circuits;
 use entry::Entry;
 use machines::Machines;
+use shutdown::Shutdown;
 use slots::Slots;
 use traversal::Traversing;
 use udp::Udp;
@@ -116,7 +116,7 @@ pub struct Host {
     backlog: VecDeque<Output>,
     /// Whether the backlog or the node may have an output. Keeps both off the path of a message.
     has_backlog: bool,
-    /// The earlier of the node's deadline and `cut_at`, unless `has_backlog` is set.
+    /// The earlier of the deadlines of the node and of a shutdown, unless `has_backlog` is set.
     node_deadline: Option<Instant>,
     /// The earliest of `deadlines` and `node_deadline`, unless `has_backlog` is set.
     next_deadline: Option<Instant>,
@@ -134,14 +134,6 @@ pub struct Host {
     shutdown: Shutdown,
     /// When a shutdown cuts off the connections that are left.
     cut_at: Option<Instant>,
-}
-
-/// Progress of [`Host::shutdown`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Shutdown {
-    Running,
-    Begun,
-    Reported,
 }
 
 impl Host {
@@ -229,26 +221,6 @@ impl Host {
             // The versions were accepted before.
             let _ = self.announce(builtins.info.clone());
         }
-    }
-
-    /// Shuts the node down: closes every connection gracefully, after its data was sent, and accepts none.
-    /// [`Event::ShutDown`] follows once the last socket is closed.
-    pub fn shutdown(&mut self, now: Instant) {
-        self.advance(now);
-        if self.shutdown == Shutdown::Running {
-            self.flush_machines();
-            self.shutdown = Shutdown::Begun;
-        }
-        self.wake_machines();
-        self.node_mut().shutdown(now);
-    }
-
-    /// Works like [`shutdown`](Self::shutdown), and cuts off the connections that are left after `deadline`.
-    ///
-    /// Their unsent data is lost. Of several calls, the earliest deadline counts.
-    pub fn shutdown_within(&mut self, now: Instant, deadline: Duration) {
-        self.shutdown(now);
-        self.cut_at = earlier(self.cut_at, Some(self.now.saturating_add(deadline)));
     }
 
     /// Whether no socket exists and none is being connected.

@@ -185,7 +185,7 @@ impl Host {
         }
         self.backlog.give_back_if_empty();
         self.dialing.give_back_if_empty();
-        (self.has_backlog, self.node_deadline) = (false, earlier(self.node.poll_timeout(), self.cut_at));
+        (self.has_backlog, self.node_deadline) = (false, self.find_node_deadline());
         self.find_next_deadline();
         None
     }
@@ -220,7 +220,7 @@ impl Host {
         if self.queue.capacity() > KEPT_CAPACITY {
             self.queue = VecDeque::new();
         }
-        if self.shutdown != Shutdown::Begun || !self.is_idle() {
+        if self.shutdown != Shutdown::Closing || !self.is_idle() {
             return None;
         }
         (self.shutdown, self.cut_at, self.node_deadline) = (Shutdown::Reported, None, self.node.poll_timeout());

@@ -14,6 +14,9 @@ impl Host {
     /// [`Connection::open`]: crate::Connection::open
     pub fn open(&mut self, now: Instant, peer: &PeerId, protocols: &[ProtocolId]) -> Result<StreamId, OpenError> {
         let connection = self.node.connection_to(peer).ok_or(OpenError::NotOpen)?;
+        if self.is_shutting_down() {
+            return Err(OpenError::NotOpen);
+        }
         if self.circuits.is_some() && self.node.restricted_connection(peer).is_some() {
             return Err(OpenError::LimitedRelay);
         }

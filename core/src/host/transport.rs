@@ -175,6 +175,12 @@ impl Transport for Host {
         }
     }
 
+    fn unhold(&mut self, stream: StreamId) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.unhold();
+        }
+    }
+
     fn finish(&mut self, stream: StreamId) {
         // If the stream has failed, the next read reports it.
         let _ = self.stream(stream).map(|mut stream| stream.finish());

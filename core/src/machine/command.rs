@@ -77,7 +77,7 @@ impl Wish {
     pub fn apply(&self, now: Instant, node: &mut Node) {
         match self {
             // The peer's status shows whether a dial has begun.
-            Self::Connect(peer) => _ = node.connect(now, *peer),
+            Self::Connect(peer) => _ = node.connect_for_machine(now, *peer),
             Self::Disconnect(peer) => node.disconnect(now, *peer),
             Self::Learn { peer, addr, source: Some(source) } => node.add_addr_from(now, source, *peer, addr),
             Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Local),

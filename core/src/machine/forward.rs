@@ -14,6 +14,7 @@ macro_rules! forward_protocol {
             handle_known_peers(peers: &[$crate::PeerId])
             handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
         }
+        $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
         $crate::forward_protocol!(@get $inner inbound_limits -> $crate::machine::InboundLimits);
 
@@ -29,6 +30,7 @@ macro_rules! forward_protocol {
             self.$inner.collect_metrics(now, metrics);
         }
     };
+    (@handle_shutdown $inner:ident) => { $crate::forward_protocol!(@mut $inner handle_shutdown()); };
     (@handle_connected $inner:ident) => {
         $crate::forward_protocol!(@mut $inner handle_connected(connection_info: &$crate::machine::Arrival));
     };

@@ -31,8 +31,8 @@ pub trait Machine: Protocol {
 
     /// Handles a peer that has disconnected or stopped speaking the protocol. Messages in transit may be lost.
     ///
-    /// Messages that have arrived come first. If there is no room for them, this waits about 5 seconds at most, or
-    /// until the peer has a new connection; then they are dropped.
+    /// Messages that have arrived come first. If the machine takes none for about 5 seconds, or the peer has a new
+    /// connection, the rest are dropped.
     fn handle_gone(&mut self, now: Instant, peer: Peer);
 
     /// Handles a message from the peer. It can be a slice of a larger buffer, so copy small parts that are kept.
@@ -75,6 +75,15 @@ pub trait Machine: Protocol {
 
     /// Writes the next message for the peer into `out`. Called again until it writes nothing.
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out);
+
+    /// Counts the application's messages that are queued for a peer; with `None`, those that wait for a recipient.
+    ///
+    /// They are delivered or reported even if the machine [is best effort](Protocol::is_best_effort).
+    #[doc(hidden)]
+    fn backlog(&self, peer: Option<Peer>) -> usize {
+        let _ = peer;
+        0
+    }
 }
 
 /// A peer of a [`Machine`], from its arrival until it is gone. After that, its number is reused.

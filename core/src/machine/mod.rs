@@ -35,7 +35,7 @@ mod transport;
 
 pub use buffers::Buffers;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, AsUnmanaged, Carrier, Runnable};
-pub(crate) use carrier::{Deadlines, Excess, Io, UniqueQueue, Unmanaged, Verdict};
+pub(crate) use carrier::{Deadlines, Excess, Hold, Io, UniqueQueue, Unmanaged, Verdict, report_loss};
 pub use command::Wish;
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};

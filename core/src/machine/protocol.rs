@@ -69,6 +69,17 @@ pub trait Protocol {
     /// Handles the response to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}
 
+    /// Handles the beginning of the node's shutdown. Messages that the machine writes in response are still sent.
+    fn handle_shutdown(&mut self, now: Instant) {}
+
+    /// Whether the protocol recovers from lost messages by itself. Must not change.
+    ///
+    /// If not, as by default, a shutdown or a disconnect waits for the messages and responses that the machine has
+    /// written. Those that cannot be sent are [reported](crate::node::Event::Undelivered).
+    fn is_best_effort(&self) -> bool {
+        false
+    }
+
     /// Returns the next request to the node.
     #[doc(alias = "poll_command")]
     fn poll_wish(&mut self) -> Option<Wish> {

@@ -136,6 +136,9 @@ pub trait Transport {
     /// The stream is woken when the close begins; [`takes_streams`](Self::takes_streams) is false from then on.
     fn hold(&mut self, _stream: StreamId) {}
 
+    /// Undoes [`hold`](Self::hold). A graceful close still sends the bytes that the stream has taken.
+    fn unhold(&mut self, _stream: StreamId) {}
+
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
 

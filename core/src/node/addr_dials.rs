@@ -64,7 +64,7 @@ impl Node {
             return Ok(running.dial.id);
         }
         let denied = match addr.peer_id() {
-            _ if self.shutting_down => Some(DenyReason::ShuttingDown),
+            _ if self.is_leaving => Some(DenyReason::ShuttingDown),
             Some(peer) if peer == self.local => Some(DenyReason::SelfDial),
             Some(peer) if self.is_banned(&peer) => Some(DenyReason::Banned),
             _ => (self.addr_dials().count() >= MAX_ADDR_DIALS).then_some(DenyReason::Limit),

@@ -36,6 +36,7 @@ impl Node {
     /// node is shutting down. The state is unchanged.
     pub fn add_peer(&mut self, now: Instant, id: PeerId, addrs: &[Multiaddr], intent: Intent) -> Result<(), DialError> {
         self.advance(now);
+        self.check_running()?;
         self.check(id)?;
         if let Some(other) = addrs.iter().filter_map(Multiaddr::peer_id).find(|named| *named != id) {
             return Err(DialError::OtherPeer { other });
@@ -123,6 +124,13 @@ impl Node {
     /// See [`DialError`]. The state is unchanged.
     pub fn connect(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
         self.advance(now);
+        self.check_running()?;
+        self.connect_for_machine(now, id)
+    }
+
+    /// Works like [`connect`](Self::connect), and also in the first phase of a shutdown.
+    pub(crate) fn connect_for_machine(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
+        self.advance(now);
         self.check(id)?;
         let is_dialing = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
         let needs_dial = !is_dialing && self.presence(&id) != Presence::Present;
@@ -186,10 +194,17 @@ impl Node {
         self.command(now, id, Input::Expel);
     }
 
+    /// Refuses inbound connections and the application's dials, while machines deliver their last messages.
+    #[doc(hidden)]
+    pub fn prepare_shutdown(&mut self) {
+        self.is_leaving = true;
+    }
+
     /// Shuts the node down: aborts every dial, drains every connection and refuses new ones. The shutdown is complete
     /// once [`is_idle`](Self::is_idle) returns true.
     pub fn shutdown(&mut self, now: Instant) {
         self.advance(now);
+        self.prepare_shutdown();
         self.shutting_down = true;
         self.dial_queue.clear();
         self.addr_dial_ids().into_iter().for_each(|id| self.end_addr_dial(id));
@@ -240,6 +255,10 @@ impl Node {
         self.advance(now);
         let _ = self.step(id, input);
         self.settle_peer(id);
+    }
+
+    fn check_running(&self) -> Result<(), DialError> {
+        if self.is_leaving { Err(DialError::ShuttingDown) } else { Ok(()) }
     }
 
     fn check(&self, id: PeerId) -> Result<(), DialError> {

@@ -245,6 +245,8 @@ pub struct Node {
     shutting_down: bool,
     /// Until when a shutdown waits for outstanding data.
     drain_deadline: Option<Instant>,
+    /// Whether the first phase of a shutdown has begun, in which only machines can dial.
+    is_leaving: bool,
 }
 
 impl Node {
@@ -300,6 +302,7 @@ impl Node {
             reports_handshakes: false,
             shutting_down: false,
             drain_deadline: None,
+            is_leaving: false,
         })
     }
 

@@ -8,7 +8,7 @@ use crate::{PeerId, ProtocolId};
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Undelivered {
-    /// The intended receiver; `None` for the messages of a topic.
+    /// The intended receiver; `None` for the messages of a topic without subscribers.
     pub peer: Option<PeerId>,
     /// The protocol, if the report is about a single one.
     pub protocol: Option<ProtocolId>,
@@ -51,6 +51,9 @@ pub enum UndeliveredCause {
     /// The deadline of a shutdown has passed, or the machine was stopped.
     #[error("this end has stopped first; give its shutdown more time")]
     Stopped,
+    /// The messages of a topic were still waiting for a first subscriber.
+    #[error("no connected peer has subscribed to the topic")]
+    NoSubscriber,
 }
 
 impl Undelivered {

@@ -203,8 +203,8 @@ impl Requests {
 
     /// Closes both sides, as a shutdown of the node does. [`Event::Closed`] follows.
     ///
-    /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent if the
-    /// peer reads them within a second; unanswered requests are refused.
+    /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent, and
+    /// [reported](crate::node::Event::Undelivered) if the peer reads nothing for 10 s. Unanswered requests are refused.
     pub fn close(&mut self) {
         if !self.is_closed() {
             self.client.close(&self.setup);
@@ -283,6 +283,10 @@ impl Unmanaged for Requests {
 
     fn close(&mut self) {
         self.close();
+    }
+
+    fn backlog(&self) -> usize {
+        self.server.backlog()
     }
 
     fn release_all(&mut self, io: &mut Io<'_>) {

@@ -22,15 +22,17 @@ use crate::{
         transmit::Source,
     },
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Deadlines, InboundLimits, Io, UniqueQueue, Verdict},
+    machine::{Deadlines, Hold, InboundLimits, Io, UniqueQueue, Verdict, report_loss},
     metrics::{Metrics, Tally},
+    node::UndeliveredCause,
     stream_id::StreamId,
     time::earlier,
     trace::Span,
 };
 
-/// How long a peer has to read the last responses of a stream that has ended.
-const LINGER: Duration = Duration::from_secs(1);
+/// How long a peer can go without reading the last responses of a stream that has ended. Stops it from keeping them in
+/// memory. During a shutdown, the limit of the shutdown applies instead.
+const LINGER: Duration = Duration::from_secs(10);
 
 /// The reason sent for a request that the application has not answered.
 #[doc(hidden)]
@@ -66,6 +68,10 @@ struct Inbound {
     flush_until: Option<Instant>,
     /// The end of a delay for the peer's rate, in which the stream is not read.
     not_before: Option<Instant>,
+    /// Set while responses wait for the stream.
+    hold: Hold,
+    /// Whether a response was given since the stream last took everything. Refusals alone are not waited for.
+    has_response: bool,
 }
 
 struct Taken {
@@ -149,7 +155,9 @@ impl Server {
         self.cancelled.remove(&id);
         self.has_request |= self.scheduler.release(&taken.peer);
         let inbound = self.streams.get_mut(&taken.stream).filter(|inbound| inbound.awaits(taken, id));
-        inbound.ok_or(RespondError::Cancelled)?.awaited.remove(&taken.id);
+        let inbound = inbound.ok_or(RespondError::Cancelled)?;
+        inbound.awaited.remove(&taken.id);
+        inbound.has_response |= answer.is_ok();
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
@@ -213,6 +221,11 @@ impl Server {
         streams.into_iter().for_each(|stream| _ = self.settle(stream, |requests, wake| requests.close(wake)));
     }
 
+    /// Counts the streams that have not taken all their responses.
+    pub(super) fn backlog(&self) -> usize {
+        self.streams.values().filter(|inbound| inbound.has_response).count()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.streams.is_empty() && self.parked.is_empty()
     }
@@ -256,6 +269,10 @@ impl Server {
             } else if let Some(ending) = self.carry(io, stream) {
                 self.end(io, setup, stream, ending);
             }
+            if let Some(inbound) = self.streams.get_mut(&stream) {
+                inbound.has_response &= inbound.requests.wants_transmit();
+                inbound.hold.set(io.transport, stream, inbound.has_response);
+            }
         }
         while let Some((permit, stream)) = self.scheduler.next_unparked() {
             self.parked.remove(&stream);
@@ -271,14 +288,24 @@ impl Server {
             if setup.has_length_prefix || self.streams.get(&stream).is_some_and(|to| !to.requests.wants_transmit()) {
                 io.transport.finish(stream);
             }
-            self.remove(io, stream, None);
+            self.remove(io, setup, stream, None, UndeliveredCause::Stopped);
         }
     }
 
     fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId, not_before: Option<Instant>) {
         let store = |mut requests: RequestStream| {
             setup.tracing.iter().for_each(|_| requests.accept_contexts());
-            self.streams.insert(stream, Inbound { requests, awaited: BTreeMap::new(), flush_until: None, not_before });
+            self.streams.insert(
+                stream,
+                Inbound {
+                    requests,
+                    awaited: BTreeMap::new(),
+                    flush_until: None,
+                    not_before,
+                    hold: Hold::default(),
+                    has_response: false,
+                },
+            );
             stream
         };
         let Some(admitted) = self.scheduler.admit(permit, stream.connection, io.now, store) else {
@@ -347,6 +374,10 @@ impl Server {
         let Some(inbound) = self.streams.get_mut(&stream) else { return };
         let reset = match ending {
             Ending::Finished | Ending::Closed => {
+                // A stream that takes one byte has made progress.
+                if inbound.requests.write_up_to(io.transport, stream, 1).is_ready() || io.transport.is_shutting_down() {
+                    inbound.flush_until = None;
+                }
                 let until = *inbound.flush_until.get_or_insert(io.now.saturating_add(LINGER));
                 match inbound.requests.write_to(io.transport, stream) {
                     Poll::Ready(Ok(())) => io.transport.finish(stream),
@@ -364,14 +395,27 @@ impl Server {
                 Some(PROTOCOL_VIOLATION)
             }
         };
-        self.remove(io, stream, reset);
+        let is_late = matches!(ending, Ending::Closed | Ending::Refused) && io.transport.poll_lost(stream).is_pending();
+        let cause = if is_late { UndeliveredCause::NotTaken } else { UndeliveredCause::Broken };
+        self.remove(io, setup, stream, reset, cause);
     }
 
-    fn remove(&mut self, io: &mut Io<'_>, stream: StreamId, reset: Option<u32>) {
+    /// Gives up a stream. Responses that it has not taken are reported with `cause`.
+    fn remove(
+        &mut self,
+        io: &mut Io<'_>,
+        setup: &Setup,
+        stream: StreamId,
+        reset: Option<u32>,
+        cause: UndeliveredCause,
+    ) {
         io.transport.release(stream, reset);
         self.deadlines.stop(stream);
         if let Some(inbound) = self.streams.remove(&stream) {
             self.scheduler.remove(&inbound.requests.key());
+            if inbound.has_response && inbound.requests.wants_transmit() {
+                report_loss(io.transport, Some(inbound.requests.key().peer()), Some(&setup.protocol), 0, cause);
+            }
         }
         self.resume_stalled();
     }

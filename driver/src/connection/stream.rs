@@ -226,6 +226,14 @@ impl Stream {
         });
     }
 
+    pub(crate) fn unhold(&self) {
+        self.shared.update_and_wake(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).unhold();
+            }
+        });
+    }
+
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
     }

@@ -106,6 +106,8 @@ macro_rules! contract {
             requests {
                 every_request_has_its_response
                 a_request_can_be_refused
+                a_long_response_outlasts_a_shutdown_or_a_disconnect
+                a_response_that_misses_the_deadline_is_reported
                 a_request_needs_a_peer_with_the_protocol
                 a_request_has_its_deadline
                 a_request_can_be_cancelled

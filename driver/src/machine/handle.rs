@@ -19,7 +19,7 @@ use super::{
     wakeups::Source,
 };
 use crate::{
-    node::{Closing, ClosingHook, Node},
+    node::{Closing, Node},
     runtime::Runtime,
     waiters::{Waiters, Woken},
 };
@@ -47,7 +47,6 @@ pub(crate) enum Effect<I> {
 /// Closes the machine when it is dropped, or when the node shuts down.
 pub(crate) struct Owner<M: Handled> {
     handle: Handle<M>,
-    _closing_hook: Arc<ClosingHook>,
 }
 
 /// Access to a machine that runs in a task of its own.
@@ -78,7 +77,12 @@ impl<M: Handled> Owner<M> {
             Closing::Peer => hooked.with_round(|_, _| {}),
             Closing::Node => hooked.close(),
         });
-        Ok(Self { handle, _closing_hook: hook })
+        let mut state = handle.shared.lock();
+        if state.transport.is_some() {
+            state.closing_hook = Some(hook);
+        }
+        drop(state);
+        Ok(Self { handle })
     }
 }
 

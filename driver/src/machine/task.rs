@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     metrics::{self, Metrics, Sources},
-    node::{EventFilter, IncomingStreams, Node, Subscription},
+    node::{ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription},
     runtime::{Runtime, Timer},
     waiters::{Waiters, Woken},
 };
@@ -48,6 +48,8 @@ pub(super) struct State<M: Protocol> {
     pub(super) incoming: Vec<IncomingStreams>,
     /// The task has a turn by then, without being woken.
     pub(super) wakes_at: Instant,
+    /// Kept until the task ends, which can be after the last handle is dropped.
+    pub(super) closing_hook: Option<Arc<ClosingHook>>,
 }
 
 impl<M: Protocol> Shared<M> {
@@ -73,6 +75,7 @@ pub(super) struct Task<M: Protocol> {
     timer: Box<dyn Timer>,
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
+    participant: Participant,
 }
 
 impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
@@ -83,8 +86,8 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         carrier: Carrier<M>,
         observer: Option<Box<dyn Observer<M>>>,
     ) -> Result<Arc<Shared<M>>, AcceptError> {
-        // A machine that serves nothing would not notice otherwise.
-        node.command_core(|_, _| ()).map_err(|_| AcceptError::ShutDown)?;
+        let wakeups = Wakeups::default();
+        let participant = node.join_shutdown(wakeups.waker(Source::Shutdown)).map_err(|_| AcceptError::ShutDown)?;
         let served = carrier.machine().served().iter();
         let incoming = served.map(|protocol| node.accept(protocol.clone())).collect::<Result<_, _>>()?;
         let kinds = [
@@ -97,15 +100,23 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             EventKind::StaysRelayed,
         ];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
-        let wakeups = Wakeups::default();
         wakeups.wake(Source::NodeEvents);
         wakeups.wake(Source::Incoming);
         let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
         let (waiters, wakes_at) = (Waiters::default(), Instant::EPOCH);
-        let state = Mutex::new(State { carrier, transport, waiters, should_stop: false, incoming, wakes_at });
+        let state = Mutex::new(State {
+            carrier,
+            transport,
+            waiters,
+            should_stop: false,
+            incoming,
+            wakes_at,
+            closing_hook: None,
+        });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
         node.extension::<Sources>().add(&shared);
-        let mut task = Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None };
+        let mut task =
+            Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None, participant };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
         Ok(shared)
     }
@@ -114,7 +125,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let shared = self.shared.clone();
         let sources = shared.wakeups.take(cx.waker());
         let mut state = shared.lock();
-        let State { carrier, transport: Some(transport), waiters, should_stop, incoming, wakes_at } = &mut *state
+        let State { carrier, transport: Some(transport), waiters, should_stop, incoming, wakes_at, .. } = &mut *state
         else {
             return Poll::Ready(());
         };
@@ -123,6 +134,10 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 Source::Application => {}
                 Source::NodeEvents => *should_stop |= self.poll_events(carrier, transport).is_ready(),
                 Source::Incoming => self.accept(incoming, carrier, transport),
+                Source::Shutdown => {
+                    transport.is_shutting_down = true;
+                    *should_stop |= self.participant.stage() == Stage::Stopping;
+                }
                 Source::Connection(id) => {
                     carrier.handle_connection(id);
                     transport.poll_identified(id).into_iter().for_each(|peer| carrier.handle_identified(peer));
@@ -146,6 +161,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             is_busy |= carrier.is_full();
             *should_stop = observer.after_turn(carrier, now, &mut woken).is_break();
             is_busy |= *should_stop;
+        }
+        if transport.is_shutting_down && carrier.is_delivered() {
+            self.participant.set_delivered();
         }
         let deadline = carrier.poll_timeout();
         let deadline = deadline.into_iter().chain(self.armed).min();
@@ -179,11 +197,10 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
     fn accept(&self, incoming: &mut [IncomingStreams], carrier: &mut Carrier<M>, transport: &mut NodeTransport) {
         for streams in incoming {
             let next = |cx: &mut Context<'_>| pin!(streams.next()).poll(cx);
-            // The streams end when a shutdown begins. The machine runs until it is complete.
-            let end = drain(&self.shared.wakeups, Source::Incoming, next, |inbound| {
+            // The streams end when a shutdown closes the connections. The machine runs until it is complete.
+            let _ = drain(&self.shared.wakeups, Source::Incoming, next, |inbound| {
                 carrier.handle_accepted(inbound.peer, transport.insert(inbound.connection, inbound.stream));
             });
-            transport.is_shutting_down |= end.is_ready();
         }
     }
 }
@@ -220,6 +237,7 @@ impl<M: Protocol> Drop for Task<M> {
         self.observer = None;
         let mut state = self.shared.lock();
         let transport = state.transport.take();
+        state.closing_hook = None;
         state.waiters.wake_into(&mut woken);
         drop(state);
         drop(transport);

@@ -134,8 +134,8 @@ impl Transport for NodeTransport {
     }
 
     fn grant(&mut self, _: Instant, command: &Wish) {
-        // A node that was shut down refuses every command.
-        let _ = self.node.command_core(|core, now| command.apply(now, core));
+        // A node that closes its connections refuses every command.
+        let _ = self.node.command_for_machine(|core, now| command.apply(now, core));
     }
 
     fn dial_addr(&mut self, _: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
@@ -237,6 +237,12 @@ impl Transport for NodeTransport {
     fn hold(&mut self, id: StreamId) {
         if let Ok((stream, cx)) = self.stream(id) {
             stream.hold(&cx);
+        }
+    }
+
+    fn unhold(&mut self, id: StreamId) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.unhold();
         }
     }
 

@@ -14,6 +14,8 @@ pub(super) enum Source {
     Application,
     NodeEvents,
     Incoming,
+    /// The stage of the node's shutdown.
+    Shutdown,
     /// Its identify information, or whether it takes streams.
     Connection(ConnectionId),
     Stream(StreamId),

@@ -88,7 +88,10 @@ impl Mesh {
                 Err(PublishError::Refused(gossip::PublishError::QueuesFull)) => {}
                 result => return result,
             }
-            if !machine.until(|mesh| mesh.is_closed() || mesh.gossip().can_publish(topic, data.len())).await {
+            if !machine
+                .until(|mesh| mesh.is_leaving() || mesh.is_closed() || mesh.gossip().can_publish(topic, data.len()))
+                .await
+            {
                 return Err(PublishError::Closed);
             }
         }
@@ -117,10 +120,11 @@ impl Mesh {
         crate::metrics::register(registry, crate::metrics::Part::Mesh, sources);
     }
 
-    /// Gives queued messages up to 2 s to leave, and stops the mesh for all handles. The node runs on.
+    /// Sends the queued messages, and stops the mesh for all handles. The node runs on.
     ///
-    /// Call this before [`Node::shutdown`](crate::Node::shutdown), which sends only what streams take at once. When it
-    /// returns, another mesh can be built on the node. Dropping the future does not undo it.
+    /// Once no message has left for 2 s, the rest is [reported](crate::node::Event::Undelivered). When this returns,
+    /// another mesh can be built on the node. Dropping the future does not undo it.
+    /// [`Node::shutdown`](crate::Node::shutdown) needs no such call before it, and waits until its own deadline.
     pub async fn shutdown(&self) {
         self.0.close();
         self.0.discovery.stop().await;

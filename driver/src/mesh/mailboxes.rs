@@ -7,7 +7,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use septa_core::{Instant, machine::Carrier};
+use septa_core::{
+    Instant,
+    machine::{Carrier, Protocol},
+};
 use septa_mesh::topics::{Event, Mesh, Message, Notice, Queue, Ticket};
 
 use super::inbox::Inbox;
@@ -83,7 +86,7 @@ impl Observer<Mesh> for Dispatcher {
 
     fn after_turn(&mut self, carrier: &mut Carrier<Mesh>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
         let topics = self.0.topics();
-        while let Some(event) = carrier.poll_event() {
+        while let Some(event) = next_event(carrier) {
             match event {
                 Event::Readable(name) => {
                     topics.get(&name).into_iter().for_each(|joined| joined.deliver(carrier.machine_mut(), &name, woken))
@@ -96,7 +99,18 @@ impl Observer<Mesh> for Dispatcher {
                 _ => {}
             }
         }
+        if carrier.machine().is_closed() {
+            carrier.close();
+        }
         if Mesh::is_finished(carrier) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+}
+
+/// During a shutdown the mesh reads on while its carrier is full, so its further events must not pile up.
+fn next_event(carrier: &mut Carrier<Mesh>) -> Option<Event> {
+    match carrier.poll_event() {
+        None if carrier.machine().is_leaving() => carrier.machine_mut().poll_event(),
+        event => event,
     }
 }
 

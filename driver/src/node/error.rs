@@ -1,11 +1,11 @@
 //! Errors of nodes: the peer or address concerned, and what to do.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use septa_core::{
     Multiaddr, PeerId,
     connection::CloseReason,
-    node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError},
+    node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
 };
 
 use crate::{
@@ -17,6 +17,29 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the node was shut down")]
 pub struct ShutDown;
+
+/// The node has shut down, but not everything was delivered or stored.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub struct ShutdownError {
+    /// The first 64 reports of data that may not have arrived.
+    pub undelivered: Vec<Undelivered>,
+    /// The number of further reports.
+    pub omitted: u64,
+    /// Why the address book was not stored.
+    pub storage: Option<StorageError>,
+}
+
+impl fmt::Display for ShutdownError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts: Vec<_> = self.undelivered.iter().map(ToString::to_string).collect();
+        if self.omitted > 0 {
+            parts.push(format!("further losses: {}", self.omitted));
+        }
+        parts.extend(self.storage.iter().map(ToString::to_string));
+        f.write_str(&parts.join("; "))
+    }
+}
 
 /// The node was not created.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

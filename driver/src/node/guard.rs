@@ -4,10 +4,8 @@ use std::{ops::Deref, sync::Arc, time::Duration};
 
 use super::Node;
 
-/// How long connections have to close after the last [`NodeGuard`] was dropped.
-///
-/// This is the longest drain timeout that can be configured, so only connections that hang are cut off.
-const DEADLINE: Duration = septa_core::connection::MAX_DRAIN_TIMEOUT;
+/// How long messages have to be delivered, and connections to close, after the last [`NodeGuard`] was dropped.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A [`Node`] that shuts down when the last clone of this is dropped; see [`Node::shutdown_on_drop`].
 ///
@@ -22,8 +20,8 @@ struct Ending(Node);
 impl Node {
     /// Ties the node to the returned handle: it shuts down when the last clone of the handle is dropped.
     ///
-    /// When the drop returns, listening has stopped and the addresses are free. Connections then close gracefully and
-    /// the address book is stored in the background, as long as the runtime runs. To wait for that, call
+    /// When the drop returns, listening has stopped and the addresses are free. The rest of the shutdown has 10 s in
+    /// the background, as long as the runtime runs. To wait for it or to give it more time, call
     /// [`shutdown`](Self::shutdown).
     #[must_use = "the node shuts down at once if the guard is dropped"]
     pub fn shutdown_on_drop(self) -> NodeGuard {
@@ -42,7 +40,7 @@ impl Deref for NodeGuard {
 impl Drop for Ending {
     fn drop(&mut self) {
         let node = self.0.clone();
-        node.begin_shutdown();
+        node.begin_shutdown(DEADLINE);
         let runtime = node.runtime().clone();
         runtime.spawn("shutdown", Box::pin(async move { node.shutdown(DEADLINE).await }));
     }

@@ -21,6 +21,7 @@ mod metrics;
 mod persister;
 mod reach;
 mod shared;
+mod shutdown;
 mod subscription;
 mod supervisor;
 mod task;
@@ -32,11 +33,10 @@ use std::{
     future::poll_fn,
     sync::{Arc, OnceLock},
     task::Poll,
-    time::Duration,
 };
 
 pub use builder::{NodeBuilder, NodeLimits, Recollection};
-pub use error::{BanError, BuildError, OpenError, PeerError, ReachError, ShutDown};
+pub use error::{BanError, BuildError, OpenError, PeerError, ReachError, ShutDown, ShutdownError};
 pub use guard::NodeGuard;
 pub use health::{Health, ListenerHealth, MAX_STORE_TIME};
 pub use incoming::{InboundStream, IncomingStreams};
@@ -44,7 +44,7 @@ pub use septa_core::machine::AcceptError;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
     EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState, PeerTotals,
-    Provenance, Rate, Scope, WallTime,
+    Provenance, Rate, Scope, Undelivered, UndeliveredCause, WallTime,
 };
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, multiaddr::Transport, node::Node as Core,
@@ -53,14 +53,15 @@ use septa_core::{
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
-pub(crate) use self::shared::{Closing, ClosingHook};
+pub(crate) use self::{
+    shared::{Closing, ClosingHook},
+    shutdown::{Participant, Stage},
+};
 use crate::{
     connection::{Connection, Stream},
     endpoint::listen,
     error::{ListenError, OpenStreamError},
     runtime::Runtime,
-    storage::StorageError,
-    waiters::Woken,
 };
 
 /// How often to try opening a stream while its connection is being replaced by another.
@@ -258,6 +259,9 @@ impl Node {
         if self.shared.endpoint.serves_itself(&protocol) {
             return Err(AcceptError::Taken { protocol });
         }
+        if self.shared.with_lock(|state| state.shut_down) {
+            return Err(AcceptError::ShutDown);
+        }
         IncomingStreams::new(&self.shared, protocol)
     }
 
@@ -354,49 +358,6 @@ impl Node {
     /// Subscribes to the events from now on that `filter` selects.
     pub fn subscribe(&self, filter: EventFilter) -> Subscription {
         Subscription::new(&self.shared, filter)
-    }
-
-    /// Stops listening and dialing, closes every connection gracefully, and stores the address book.
-    ///
-    /// At `deadline`, a duration from now, everything that is left is cut off. When this returns, no task of the node
-    /// is alive.
-    ///
-    /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
-    /// shutdown. Every other method fails from now on.
-    pub async fn shutdown(&self, deadline: Duration) {
-        self.begin_shutdown();
-        let cut = || self.shared.update_and_wake(|state, _| state.is_cut = true);
-        self.shared.endpoint.idle_or_cut(deadline, cut).await;
-    }
-
-    /// Stops listening and dialing, and starts closing every connection.
-    fn begin_shutdown(&self) {
-        self.shared.announce_closing(Closing::Node);
-        let mut woken = Woken::default();
-        let listeners = self.shared.update_and_wake(|state, now| {
-            state.shut_down = true;
-            state.handshaking.wake_into(&mut woken);
-            if !state.broken {
-                state.core.shutdown(now);
-            }
-            std::mem::take(&mut state.listeners)
-        });
-        drop(listeners);
-        self.shared.incoming.close();
-        woken.wake();
-        let _ = self.shared.endpoint.begin_shutdown();
-    }
-
-    /// Works like [`shutdown`](Self::shutdown), and reports whether everything was stored.
-    ///
-    /// Always succeeds without a storage.
-    ///
-    /// # Errors
-    /// The last store failed, or was not finished at the deadline ([`StorageError::Unfinished`]). The node has shut
-    /// down anyway.
-    pub async fn try_shutdown(&self, deadline: Duration) -> Result<(), StorageError> {
-        self.shutdown(deadline).await;
-        self.shared.with_lock(|state| state.storage.outcome(state.core.revision()))
     }
 }
 

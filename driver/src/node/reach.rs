@@ -180,7 +180,7 @@ impl Node {
 
     /// Closes the connections to a peer gracefully and stops dialing it: the peer becomes dormant. Returns immediately.
     ///
-    /// Channels and topics first write what their open streams take at once. Other messages of a channel stay queued.
+    /// What channels, topics and responses have accepted is delivered first, or [reported](super::Event::Undelivered).
     ///
     /// # Errors
     /// The node was shut down.

@@ -21,6 +21,7 @@ use super::{
     interfaces::leaves_machine,
     lag::Lag,
     persister::{Persister, StorageHealth},
+    shutdown::Shutdown,
     subscription::Subscribers,
 };
 use crate::{
@@ -67,6 +68,7 @@ pub(super) struct State {
     pub(super) uses_network: bool,
     /// No new work is started.
     pub(super) shut_down: bool,
+    pub(super) shutdown: Shutdown,
     /// Called before a shutdown closes the connections.
     pub(super) before_closing: Vec<Weak<ClosingHook>>,
     /// At most one value of each type; see `Node::extension`.
@@ -112,6 +114,7 @@ impl NodeShared {
             lag: Lag::default(),
             uses_network: false,
             shut_down: false,
+            shutdown: Shutdown::default(),
             before_closing: Vec::new(),
             extensions: Vec::new(),
             broken: false,
@@ -304,6 +307,9 @@ impl State {
     }
 
     fn announce(&mut self, event: &Event, woken: &mut Woken) {
+        if let Event::Undelivered(report) = event {
+            self.shutdown.record(report);
+        }
         let core = &self.core;
         let is_known = |peer: &PeerId| core.book().contains(peer) || core.state(peer) != PeerState::Disconnected;
         self.subscribers.publish(event, &is_known, woken);

@@ -71,10 +71,10 @@ impl NodeTask {
             let mut is_busy = !calls.is_empty();
             calls.into_iter().for_each(|id| self.handle_messages(id));
             is_busy |= self.expire();
+            let has_stopped = self.node.advance_shutdown();
             self.watch_interfaces(cx);
             is_busy |= self.act();
-            let (ends, is_broken) =
-                self.node.with_lock(|state| (state.shut_down && state.core.is_idle(), state.broken));
+            let (ends, is_broken) = self.node.with_lock(|state| (has_stopped && state.core.is_idle(), state.broken));
             is_busy |= self.persister.poll(cx, &self.node, now, ends);
             if is_broken || (ends && !is_busy && self.is_done()) {
                 return Poll::Ready(());
@@ -154,8 +154,8 @@ impl NodeTask {
 
     /// Ready if the timer has expired.
     fn sleep(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let core = self.node.with_lock(|state| state.core.poll_timeout());
-        let deadline = core.into_iter().chain(self.persister.poll_timeout()).min();
+        let deadlines = self.node.with_lock(|state| [state.core.poll_timeout(), state.shutdown.poll_timeout()]);
+        let deadline = deadlines.into_iter().flatten().chain(self.persister.poll_timeout()).min();
         if deadline != self.deadline {
             self.timer.reset(deadline);
             self.deadline = deadline;

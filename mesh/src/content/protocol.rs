@@ -26,6 +26,10 @@ impl Protocol for Transfers {
         const { &[PROTOCOL] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         let uploads = self.config.max_answers_per_peer.saturating_add(self.config.max_waiting_per_peer);
         let probes = self.config.max_fetches.saturating_mul(MAX_PROBES);

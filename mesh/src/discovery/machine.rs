@@ -129,6 +129,10 @@ impl Protocol for Discovery {
         self.exchange.as_ref().map_or(&[], Protocol::protocols)
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         self.exchange.as_ref().map(Protocol::limits).unwrap_or_default()
     }

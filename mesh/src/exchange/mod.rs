@@ -140,6 +140,10 @@ impl Protocol for PeerExchange {
         const { &[PROTOCOL] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         Limits {
             max_message_len: wire::MAX_QUESTION_LEN,

@@ -30,6 +30,10 @@ impl Protocol for Censor {
     fn protocols(&self) -> &[ProtocolId] {
         slice::from_ref(&self.protocol)
     }
+
+    fn is_best_effort(&self) -> bool {
+        true
+    }
 }
 
 impl Exchange for Censor {

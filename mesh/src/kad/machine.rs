@@ -255,6 +255,10 @@ impl Protocol for Kademlia {
         slice::from_ref(&self.config.protocol)
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn served(&self) -> &[ProtocolId] {
         if self.config.mode == Mode::Server { self.protocols() } else { &[] }
     }

@@ -278,6 +278,10 @@ impl Protocol for Receiver {
         const { &[PROTOCOL] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     /// Nothing, so that every peer that refuses the code is a sender.
     fn served(&self) -> &[ProtocolId] {
         &[]

@@ -188,6 +188,10 @@ impl Protocol for Sender {
         const { &[PROTOCOL] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         wire::limits()
     }

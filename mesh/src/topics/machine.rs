@@ -31,7 +31,12 @@ impl Protocol for Mesh {
     }
 
     fn bounds_events(&self) -> bool {
-        false
+        // The messages that have arrived move into the queues of their topics, for the application to take later.
+        self.is_leaving && !self.is_closed()
+    }
+
+    fn handle_shutdown(&mut self, _: Instant) {
+        self.is_leaving = true;
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -81,6 +86,10 @@ impl Machine for Mesh {
         self.gate.handle_part(now, peer, offset, len, part)
     }
 
+    fn backlog(&self, peer: Option<Peer>) -> usize {
+        self.gate.backlog(peer)
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         self.gate.has_room(peer)
     }
@@ -90,6 +99,10 @@ impl Machine for Mesh {
     }
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
+        let queued = if self.is_closed() { self.backlog(Some(peer)) } else { 0 };
         self.gate.poll_message(now, peer, out);
+        if queued > 0 && self.backlog(Some(peer)) < queued {
+            self.prolong(now);
+        }
     }
 }

@@ -26,7 +26,8 @@ use crate::{
     gossip::{self, Gossip, Ticket, TopicConfig, Verdict},
 };
 
-/// Time that queued messages have to leave when the mesh ends. Stops a peer that does not read from delaying the end.
+/// How long a closed mesh waits for its next message to leave. Stops a peer that does not read from delaying the end.
+/// During a shutdown of the node, the limit of the shutdown applies instead.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// Gossipsub and peer discovery on one node; see the [module](super).
@@ -52,6 +53,8 @@ pub struct Mesh {
     /// The topics and numbers of peers that the application waits for.
     awaited: BTreeSet<(Arc<str>, usize)>,
     state: State,
+    /// Whether the node is shutting down.
+    pub(super) is_leaving: bool,
 }
 
 struct Topic {
@@ -83,7 +86,7 @@ impl Mesh {
     /// # Errors
     /// See [`SubscribeError`]. Nothing has changed.
     pub fn subscribe_with(&mut self, now: Instant, topic: &str, options: TopicOptions) -> Result<(), SubscribeError> {
-        if self.is_closed() {
+        if self.is_leaving || self.is_closed() {
             return Err(SubscribeError::Closed);
         } else if self.topics.contains_key(topic) {
             return Err(SubscribeError::AlreadySubscribed);
@@ -118,7 +121,7 @@ impl Mesh {
     /// See [`PublishError`]. Nothing was sent. While [queues are full or the rate is used up](Gossip::can_publish), it
     /// is [`QueuesFull`](gossip::PublishError::QueuesFull), and [`Event::Writable`] follows.
     pub fn publish(&mut self, now: Instant, topic: &str, data: &[u8]) -> Result<usize, PublishError> {
-        if self.is_closed() {
+        if self.is_leaving || self.is_closed() {
             return Err(PublishError::Closed);
         } else if !self.gossip().can_publish(topic, data.len()) {
             self.blocked.insert((topic.into(), data.len()));
@@ -185,8 +188,10 @@ impl Mesh {
 
     /// Ends discovery, and each queue after the messages that it holds.
     ///
-    /// [`Event::Closed`] follows once this node's messages have left, within 2 s. Then stop the mesh or shut the host
-    /// down. No topic is left: a PRUNE would keep a restarted node out of its peers' meshes.
+    /// [`Event::Closed`] follows once this node's messages have left, or none has for 2 s. Then stop the mesh, which
+    /// [reports](septa_core::node::Event::Undelivered) the rest. A shutdown of the host does all of this itself.
+    ///
+    /// No topic is left: a PRUNE would keep a restarted node out of its peers' meshes.
     pub fn close(&mut self, now: Instant) {
         if self.is_closed() {
             return;
@@ -228,6 +233,7 @@ impl Mesh {
             blocked,
             awaited,
             state: State::Open,
+            is_leaving: false,
         }
     }
 
@@ -251,10 +257,15 @@ impl Mesh {
         Diagnosis { problems }
     }
 
+    /// Whether the node is shutting down.
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
     /// Whether the mesh is closed, and its messages have left or run out of time.
     pub fn is_finished(carrier: &Carrier<Self>) -> bool {
         let mesh = carrier.machine();
-        mesh.state == State::Finished || (mesh.is_closed() && mesh.gossip().is_flushed() && carrier.is_flushed())
+        mesh.state == State::Finished || (mesh.is_closed() && carrier.is_delivered())
     }
 }
 
@@ -279,7 +290,18 @@ impl Mesh {
 
     /// The next deadline besides those of gossip.
     pub(super) fn deadline(&self) -> Instant {
-        if let State::Lingering(until) = self.state { until } else { self.next_shed }
+        match self.state {
+            State::Lingering(_) if self.is_leaving => Instant::NEVER,
+            State::Lingering(until) => until,
+            State::Open | State::Finished => self.next_shed,
+        }
+    }
+
+    /// Notes that a message of a closed mesh has left.
+    pub(super) fn prolong(&mut self, now: Instant) {
+        if let State::Lingering(until) = &mut self.state {
+            *until = now.saturating_add(LINGER);
+        }
     }
 
     pub(super) fn handle_deadline(&mut self, now: Instant) {

@@ -22,6 +22,9 @@ use crate::{
     mdns::Interface,
 };
 
+/// Maximum number of rounds in which a shutdown reads the messages that have arrived. Stops a flood from delaying it.
+const LAST_ROUNDS: usize = 256;
+
 /// Configures a [`Mesh`].
 #[derive(Debug, Default)]
 #[must_use]
@@ -180,8 +183,12 @@ impl Companion<Mesh> for OnHost {
     }
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Mesh>, host: &mut Host) -> bool {
-        if host.is_shutting_down() {
+        if host.is_shutting_down() && !carrier.machine().is_closed() {
+            let _ = (0..LAST_ROUNDS).all(|_| carrier.drive(now, host));
             carrier.machine_mut().close(now);
+        }
+        if carrier.machine().is_closed() {
+            carrier.close();
         }
         let has_finished = !self.has_reported_closed && Mesh::is_finished(carrier);
         let mesh = carrier.machine_mut();

@@ -128,6 +128,10 @@ impl Protocol for Nat {
         const { &[HOP, STOP, DCUTR, DIAL_REQUEST] }
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn served(&self) -> &[ProtocolId] {
         &self.served
     }

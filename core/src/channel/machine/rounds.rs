@@ -96,6 +96,10 @@ impl Unmanaged for Channel {
         self.close();
     }
 
+    fn backlog(&self) -> usize {
+        self.senders.totals().messages.saturating_add(usize::from(!self.senders.is_empty()))
+    }
+
     fn release_all(&mut self, io: &mut Io<'_>) {
         self.senders.clear();
         self.streams.release_all(io);

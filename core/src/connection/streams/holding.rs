@@ -1,6 +1,6 @@
 //! Streams for whose release a graceful close waits.
 
-use super::Streams;
+use super::{Mux, Streams};
 use crate::{
     connection::{Event, event::Events},
     yamux::StreamId,
@@ -13,6 +13,16 @@ impl Streams {
         entry.delays_close = true;
         if self.draining.is_some() {
             events.push(Event::Readable { id });
+        }
+    }
+
+    /// Undoes [`delay_close`](Self::delay_close).
+    pub(in crate::connection) fn allow_close(&mut self, id: StreamId) {
+        let Some((_, entry)) = self.held(id) else { return };
+        entry.delays_close = false;
+        if let (Some(_), Mux::Quic(session)) = (&self.draining, &mut self.session) {
+            // The close may have waited only for this stream.
+            session.may_transmit = true;
         }
     }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::{
     admission::{Excess, Verdict},
+    delivery::Hold,
     form::Context,
     inbound::Inbound,
 };
@@ -56,6 +57,8 @@ pub(super) struct Conversation {
     is_flushing: bool,
     /// The rest of the last message.
     unsent: VecDeque<Bytes>,
+    /// Set while `unsent` is a response that must be delivered or reported.
+    pub(super) hold: Hold,
 }
 
 /// Why a turn has ended, if not for the stream or the machine.
@@ -85,6 +88,7 @@ impl Conversation {
             hands_over: false,
             is_flushing: false,
             unsent,
+            hold: Hold::default(),
         }
     }
 
@@ -102,6 +106,13 @@ impl Conversation {
 
     pub(super) fn stream(&self) -> Option<StreamId> {
         self.inbound.as_ref().map(|inbound| inbound.stream)
+    }
+
+    /// Holds the stream while a response waits for it. The asking end needs none: its request fails.
+    pub(super) fn hold_response(&mut self, transport: &mut dyn Transport) {
+        if let (Role::Listener, Some(stream)) = (self.role, self.stream()) {
+            self.hold.set(transport, stream, !self.unsent.is_empty());
+        }
     }
 
     pub(super) fn advance<M: Dialogue>(

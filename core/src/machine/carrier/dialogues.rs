@@ -9,6 +9,7 @@ use core::{mem, task::Poll};
 use super::{
     admission::Verdict,
     conversation::{Conversation, Framing, Turn},
+    delivery::report_loss,
     form::{Context, Form, Input, OPEN_RETRY},
     schedule::{Deadlines, UniqueQueue},
 };
@@ -16,6 +17,7 @@ use crate::{
     Instant, PeerId, Role,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Dialogue, DialogueId, Failure, Handover, Wish},
+    node::UndeliveredCause,
     stream_id::StreamId,
     time::earlier,
 };
@@ -99,12 +101,20 @@ impl<M: Dialogue> Form<M> for Dialogues {
         }
     }
 
+    fn backlog(&self, _: &M) -> usize {
+        self.unsent_responses()
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.deadlines.next(), self.retries.next())
     }
 }
 
 impl Dialogues {
+    pub(super) fn unsent_responses(&self) -> usize {
+        self.running.values().filter(|conversation| conversation.hold.is_set()).count()
+    }
+
     fn of_peer(&self, peer: PeerId) -> Vec<DialogueId> {
         self.by_peer.range((peer, DialogueId(0))..=(peer, DialogueId(u64::MAX))).map(|(_, id)| *id).collect()
     }
@@ -120,6 +130,10 @@ impl Dialogues {
     }
 
     fn accept<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: PeerId, stream: StreamId) {
+        // Stops peers from prolonging a shutdown with new requests.
+        if cx.shared.closed_at.is_some() && !machine.is_best_effort() {
+            return cx.transport.release(stream, Some(NO_ERROR));
+        }
         let not_before = match cx.admit(machine, peer) {
             Verdict::Admit => None,
             Verdict::Delay(until) => Some(until),
@@ -173,8 +187,11 @@ impl Dialogues {
             self.by_stream.insert(stream, id);
         }
         let turn = conversation.advance(cx, machine, id);
+        if !machine.is_best_effort() {
+            conversation.hold_response(cx.transport);
+        }
         let has_asked = mem::take(&mut conversation.has_received) && conversation.role == Role::Listener;
-        if has_asked && cx.shared.limits.reuse_inbound {
+        if has_asked && cx.shared.limits.reuse_inbound && cx.shared.closed_at.is_none() {
             self.deadlines.set(id, cx.after(cx.shared.limits.inbound_timeout));
         }
         let (Poll::Ready(turn), Some(stream)) = (turn, conversation.stream()) else { return };
@@ -225,6 +242,11 @@ impl Dialogues {
     ) {
         let Some(ended) = self.running.remove(&id) else { return };
         cx.has_worked = true;
+        if ended.hold.is_set() {
+            let is_late = outcome == Err(Failure::TimedOut);
+            let cause = if is_late { UndeliveredCause::NotTaken } else { cx.shared.cause_of_loss() };
+            report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cause);
+        }
         if let Some(stream) = ended.stream() {
             self.by_stream.remove(&stream);
         }

@@ -68,6 +68,10 @@ impl<M: Exchange> Form<M> for Exchanges {
         self.dialogues.drive(cx, &mut Adapter { machine, states: &mut self.states });
     }
 
+    fn backlog(&self, _: &M) -> usize {
+        self.dialogues.unsent_responses()
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         Form::<Adapter<'_, M>>::poll_timeout(&self.dialogues)
     }
@@ -84,6 +88,10 @@ impl<M: Exchange> Protocol for Adapter<'_, M> {
 
     fn protocols(&self) -> &[ProtocolId] {
         self.machine.protocols()
+    }
+
+    fn is_best_effort(&self) -> bool {
+        self.machine.is_best_effort()
     }
 
     fn priority(&self) -> Priority {

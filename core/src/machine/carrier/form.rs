@@ -17,6 +17,7 @@ use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
+    node::UndeliveredCause,
     stream_id::StreamId,
 };
 
@@ -48,6 +49,9 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M);
 
     fn poll_timeout(&self) -> Option<Instant>;
+
+    /// Measures the output that a closing machine has yet to deliver. It is 0 at the end, and falls with progress.
+    fn backlog(&self, machine: &M) -> usize;
 
     fn is_flushed(&self) -> bool {
         true
@@ -96,11 +100,21 @@ pub(super) struct Shared<E> {
     pub(super) endless_poll: Option<&'static str>,
     /// Set once a request has met a limit.
     pub(super) admission: Option<Box<Admission>>,
+    /// The time of the first round after the carrier was closed.
+    pub(super) closed_at: Option<Instant>,
+    /// Whether a peer is being connected.
+    pub(super) expects_peer: bool,
+    pub(super) is_stopped: bool,
 }
 
 impl<E> Shared<E> {
     pub(super) fn is_full(&self) -> bool {
         self.events.len().saturating_add(self.handovers.len()) >= self.limits.max_events.max(1)
+    }
+
+    /// The cause to report for the output of a stream that is given up.
+    pub(super) fn cause_of_loss(&self) -> UndeliveredCause {
+        if self.is_stopped { UndeliveredCause::Stopped } else { UndeliveredCause::Broken }
     }
 
     pub(super) fn has_arrived(&self, peer: &PeerId) -> bool {

@@ -9,19 +9,24 @@ use core::{
 use bytes::Bytes;
 
 use super::{
+    delivery::{Hold, report_loss},
     form::Context,
     inbound::{Inbound, Piece},
 };
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     machine::{Failure, Limits, Machine, Out, Peer},
+    node::UndeliveredCause,
     stream_id::StreamId,
 };
 
 /// Bytes taken from the machine in one turn. Small messages share a write.
 const BATCH: usize = 16 * 1024;
-/// Time for a machine to take the last messages of a peer. Stops peers that have left from holding memory.
+/// Time for a machine to take the next message of a peer that has left. Stops such peers from holding memory.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of batches taken for a peer once a shutdown or a disconnect has begun, about 16 MiB. Stops a machine
+/// that always has output from delaying the end forever. A [backlog](Machine::backlog) is bounded, and so exempt.
+const MAX_LAST_BATCHES: usize = 1024;
 
 /// The streams of one peer on one connection.
 pub(super) struct Lane {
@@ -41,6 +46,10 @@ pub(super) struct Lane {
     pub(super) awaits_room: bool,
     /// When a peer that is leaving is gone at the latest.
     leaves_at: Option<Instant>,
+    /// Whether the connection is closing.
+    pub(super) is_closing: bool,
+    /// Counts towards [`MAX_LAST_BATCHES`].
+    last_batches: usize,
 }
 
 pub(super) struct Outbound {
@@ -49,11 +58,19 @@ pub(super) struct Outbound {
     pub(super) since: Option<Instant>,
     /// The rest of the last batch.
     unsent: VecDeque<Bytes>,
+    /// The messages of the machine's [backlog](Machine::backlog) in the last batch.
+    batched: usize,
+    /// Set while output waits that must be delivered or reported.
+    hold: Hold,
 }
 
 impl Outbound {
     pub(super) fn new(stream: StreamId) -> Self {
-        Self { stream, since: None, unsent: VecDeque::new() }
+        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, hold: Hold::default() }
+    }
+
+    fn owes_batch(&self, machine: &impl Machine) -> bool {
+        !self.unsent.is_empty() && (self.batched > 0 || !machine.is_best_effort())
     }
 }
 
@@ -71,6 +88,8 @@ impl Lane {
             created,
             awaits_room: false,
             leaves_at: None,
+            is_closing: false,
+            last_batches: 0,
         }
     }
 
@@ -98,6 +117,9 @@ impl Lane {
                 machine.handle_part(cx.now, self.peer, offset, len, bytes)
             };
             handled.map_err(|_| Failure::Violation)?;
+            if self.is_closing {
+                self.leaves_at = None;
+            }
         }
         Poll::Ready(Ok(()))
     }
@@ -117,6 +139,33 @@ impl Lane {
     /// Whether the outbound stream has taken the whole last batch.
     pub(super) fn is_flushed(&self) -> bool {
         self.outbound.as_ref().is_none_or(|outbound| outbound.unsent.is_empty())
+    }
+
+    /// Whether the connection has to stay open for output.
+    pub(super) fn is_held(&self) -> bool {
+        self.outbound.as_ref().is_some_and(|outbound| outbound.hold.is_set())
+    }
+
+    /// Counts the application's messages that the machine has queued for the peer.
+    pub(super) fn queued(&self, machine: &impl Machine) -> usize {
+        if self.protocol.is_some() { machine.backlog(Some(self.peer)) } else { 0 }
+    }
+
+    /// Removes the outbound stream, and reports the batch that it has not taken.
+    pub(super) fn take_outbound<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &M,
+    ) -> Option<Outbound> {
+        let outbound = self.outbound.take()?;
+        if outbound.owes_batch(machine) {
+            self.report(cx, machine, outbound.batched);
+        }
+        Some(outbound)
+    }
+
+    pub(super) fn report<M: Machine>(&self, cx: &mut Context<'_, M::Event>, machine: &M, messages: usize) {
+        report_loss(cx.transport, Some(self.id), machine.protocols().first(), messages, cx.shared.cause_of_loss());
     }
 
     /// Whether the machine has yet to be told about the outbound stream.
@@ -154,9 +203,37 @@ impl Lane {
         machine: &mut M,
         out: &mut Out,
     ) -> Poll<Result<(), Failure>> {
-        let Some(Outbound { stream, since: Some(_), unsent }) = &mut self.outbound else { return Poll::Pending };
+        let turn = self.write_batch(cx, machine, out);
+        let has_more = self.queued(machine) > 0 || (turn == Poll::Ready(Ok(())) && !machine.is_best_effort());
+        if let Some(outbound) = &mut self.outbound {
+            outbound.hold.set(cx.transport, outbound.stream, has_more || outbound.owes_batch(machine));
+        }
+        turn
+    }
+
+    fn write_batch<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        out: &mut Out,
+    ) -> Poll<Result<(), Failure>> {
+        let queued = self.queued(machine);
+        let Some(Outbound { stream, since: Some(_), unsent, batched, .. }) = &mut self.outbound else {
+            return Poll::Pending;
+        };
         ready!(cx.flush(*stream, unsent))?;
+        if self.last_batches >= MAX_LAST_BATCHES {
+            return Poll::Pending;
+        }
+
         let has_more = out.fill(cx.now, machine, self.peer, BATCH);
+        *batched = queued.saturating_sub(machine.backlog(Some(self.peer)));
+        if has_more && queued == 0 && (self.is_closing || cx.shared.closed_at.is_some()) && !machine.is_best_effort() {
+            self.last_batches = self.last_batches.saturating_add(1);
+            if self.last_batches == MAX_LAST_BATCHES {
+                report_loss(cx.transport, Some(self.id), self.protocol.as_ref(), 0, UndeliveredCause::Stopped);
+            }
+        }
         unsent.extend(out.drain());
         ready!(cx.flush(*stream, unsent))?;
         if has_more { Poll::Ready(Ok(())) } else { cx.transport.poll_lost(*stream).map(Err) }

@@ -14,6 +14,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use core::{task::Poll, time::Duration};
 
 use super::{
+    delivery::report_loss,
     form::{Context, Form, Input, OPEN_RETRY},
     inbound::Inbound,
     lane::{Lane, Outbound},
@@ -23,6 +24,7 @@ use crate::{
     ConnectionId, Instant, PeerId,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SUPPLANTED},
     machine::{Failure, Machine, Out, Peer, Wish},
+    node::UndeliveredCause,
     stream_id::StreamId,
     time::earlier,
 };
@@ -36,6 +38,9 @@ const PROMPT_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages read at once from a peer that is leaving. Stops it from holding up the others with a
 /// window full of tiny messages.
 const MAX_LAST_MESSAGES: usize = 4096;
+/// How long a new peer has to ask for the messages of a closing machine that have no recipient, as by subscribing. Stops
+/// silent peers and hopeless dials from delaying the end.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One lane for each connected peer, and at most one parked stream for each connection.
 pub(super) struct Lanes {
@@ -54,6 +59,10 @@ pub(super) struct Lanes {
     readers: UniqueQueue<Peer>,
     writers: UniqueQueue<Peer>,
     out: Out,
+    /// Until when a closing machine waits for a recipient.
+    greeting_until: Option<Instant>,
+    /// Whether the messages without a recipient were reported.
+    has_given_up: bool,
 }
 
 impl<M: Machine> Form<M> for Lanes {
@@ -69,14 +78,23 @@ impl<M: Machine> Form<M> for Lanes {
                 }
             }
             Input::Changed(_) => {}
-            Input::Stop => self.expire_parked(cx, Instant::NEVER),
+            Input::Stop => {
+                self.expire_parked(cx, Instant::NEVER);
+                self.give_up_recipients(cx, machine);
+            }
         }
     }
 
     fn is_draining(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) -> bool {
         let Some(peer) = self.by_id.get(&id).copied() else { return false };
         let has_more = self.read(cx, machine, peer, MAX_LAST_MESSAGES);
-        lane(&mut self.lanes, peer).is_some_and(|lane| (has_more || lane.awaits_room) && lane.can_drain(cx.now))
+        let Some(lane) = lane(&mut self.lanes, peer) else { return false };
+        lane.is_closing = true;
+        let is_reading = (has_more || lane.awaits_room) && lane.can_drain(cx.now);
+        let has_output = lane.is_held() || lane.queued(machine) > 0 || !machine.is_best_effort();
+        let can_write =
+            has_output && lane.outbound.as_ref().is_some_and(|it| cx.transport.poll_lost(it.stream).is_pending());
+        (can_write && self.write(cx, machine, peer)) || is_reading
     }
 
     fn handle_ready(&mut self, _: &mut M, stream: StreamId) -> bool {
@@ -115,14 +133,18 @@ impl<M: Machine> Form<M> for Lanes {
         }
         for _ in 0..self.writers.len() {
             cx.has_worked = true;
-            let Some(lane) = self.writers.pop().and_then(|peer| lane(&mut self.lanes, peer)) else { continue };
-            let peer = lane.peer;
-            match lane.write(cx, machine, &mut self.out) {
-                Poll::Pending => {}
-                Poll::Ready(Ok(())) => self.writers.push(peer),
-                Poll::Ready(Err(failure)) => self.lose_outbound(cx, machine, peer, failure),
-            }
+            let Some(peer) = self.writers.pop() else { break };
+            self.write(cx, machine, peer);
         }
+        if let Some(closed_at) = cx.shared.closed_at {
+            self.await_recipients(cx, machine, closed_at);
+        }
+    }
+
+    fn backlog(&self, machine: &M) -> usize {
+        let of_lanes =
+            self.lanes.iter().flatten().map(|lane| lane.queued(machine).saturating_add(lane.is_held().into()));
+        of_lanes.fold(self.greeting_until.is_some().into(), usize::saturating_add)
     }
 
     fn is_flushed(&self) -> bool {
@@ -130,7 +152,10 @@ impl<M: Machine> Form<M> for Lanes {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earlier(self.reopen_at.next(), earlier(self.prompt_at.next(), self.parked_until.next()))
+        earlier(
+            earlier(self.reopen_at.next(), self.greeting_until),
+            earlier(self.prompt_at.next(), self.parked_until.next()),
+        )
     }
 }
 
@@ -143,7 +168,21 @@ impl Lanes {
         let (lanes, free, by_id, by_stream, parked, parked_until, reopen_at, prompt_at, readers, writers) =
             Default::default();
         let out = Out::framed();
-        Self { lanes, free, by_id, by_stream, parked, parked_until, reopen_at, prompt_at, readers, writers, out }
+        Self {
+            lanes,
+            free,
+            by_id,
+            by_stream,
+            parked,
+            parked_until,
+            reopen_at,
+            prompt_at,
+            readers,
+            writers,
+            out,
+            greeting_until: None,
+            has_given_up: false,
+        }
     }
 
     fn add<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, connection: ConnectionId) {
@@ -165,7 +204,9 @@ impl Lanes {
         let Some(peer) = self.by_id.remove(&id) else { return };
         self.dismiss(cx, machine, peer);
         self.release_inbound(cx, peer, NO_ERROR);
-        if let Some(outbound) = self.lanes.get_mut(peer.index()).and_then(|lane| lane.take()?.outbound) {
+        if let Some(outbound) =
+            self.lanes.get_mut(peer.index()).and_then(|lane| lane.take()?.take_outbound(cx, machine))
+        {
             self.by_stream.remove(&outbound.stream);
             cx.transport.finish(outbound.stream);
             cx.transport.release(outbound.stream, None);
@@ -178,7 +219,11 @@ impl Lanes {
     fn dismiss<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         self.read(cx, machine, peer, MAX_LAST_MESSAGES);
         self.prompt_at.stop(peer);
-        if lane(&mut self.lanes, peer).and_then(|lane| lane.protocol.take()).is_some() {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        if let queued @ 1.. = lane.queued(machine) {
+            lane.report(cx, machine, queued);
+        }
+        if lane.protocol.take().is_some() {
             machine.handle_gone(cx.now, peer);
             // The machine has forgotten the peer. The reset makes the peer start over, too.
             self.release_inbound(cx, peer, NO_ERROR);
@@ -267,6 +312,42 @@ impl Lanes {
         turn == Poll::Ready(Ok(()))
     }
 
+    /// Writes one batch. True if the connection has to stay open for more.
+    fn write<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) -> bool {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return false };
+        match lane.write(cx, machine, &mut self.out) {
+            Poll::Pending => {}
+            Poll::Ready(Ok(())) => self.writers.push(peer),
+            Poll::Ready(Err(failure)) => {
+                self.lose_outbound(cx, machine, peer, failure);
+                return false;
+            }
+        }
+        lane.is_held()
+    }
+
+    /// Lets the messages without a recipient wait for the peers that are new or connecting.
+    fn await_recipients<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, closed_at: Instant) {
+        self.greeting_until = None;
+        if self.has_given_up || machine.backlog(None) == 0 {
+            return;
+        }
+        let candidates = self.lanes.iter().flatten().filter(|lane| lane.outbound.is_some());
+        let newest = candidates.map(|lane| lane.created).chain(cx.shared.expects_peer.then_some(cx.now)).max();
+        let until = newest.map(|newest| newest.min(closed_at).saturating_add(GREETING_TIMEOUT));
+        self.greeting_until = until.filter(|until| cx.now < *until);
+        if self.greeting_until.is_none() {
+            self.give_up_recipients(cx, machine);
+        }
+    }
+
+    fn give_up_recipients<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
+        if let (false, count @ 1..) = (self.has_given_up, machine.backlog(None)) {
+            self.has_given_up = true;
+            report_loss(cx.transport, None, machine.protocols().first(), count, UndeliveredCause::NoSubscriber);
+        }
+    }
+
     /// Replaces the outbound stream, unless it is younger than the loss of the inbound one.
     fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
@@ -301,7 +382,7 @@ impl Lanes {
         failure: Failure,
     ) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        let Some(outbound) = lane.outbound.take() else { return };
+        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
         self.by_stream.remove(&outbound.stream);
         cx.transport.release(outbound.stream, Some(NO_ERROR));
         match failure {

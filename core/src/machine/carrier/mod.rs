@@ -2,6 +2,7 @@
 
 mod admission;
 mod conversation;
+mod delivery;
 mod dialogues;
 mod exchanges;
 mod form;
@@ -17,7 +18,7 @@ use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet},
 };
-use core::fmt;
+use core::{fmt, mem};
 
 use crate::{
     ConnectionId, Instant, PeerId,
@@ -28,6 +29,7 @@ use crate::{
     time::earlier,
 };
 pub(crate) use admission::{Excess, Verdict};
+pub(crate) use delivery::{Hold, report_loss};
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
 pub(crate) use schedule::{Deadlines, UniqueQueue};
@@ -61,6 +63,9 @@ pub struct Carrier<M: Protocol> {
     accepted: BTreeMap<StreamId, PeerId>,
     /// Connections of which [`handle_connection`](Self::handle_connection) was told since the last round.
     connections: BTreeSet<ConnectionId>,
+    is_closing: bool,
+    /// Whether the machine was told of the node's shutdown.
+    knows_shutdown: bool,
 }
 
 impl<M: Protocol> Carrier<M> {
@@ -84,8 +89,20 @@ impl<M: Protocol> Carrier<M> {
             dials,
             endless_poll: None,
             admission: None,
+            closed_at: None,
+            expects_peer: false,
+            is_stopped: false,
         };
-        Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new(), connections: BTreeSet::new() }
+        Self {
+            machine,
+            form,
+            peers: Peers::default(),
+            shared,
+            accepted: BTreeMap::new(),
+            connections: BTreeSet::new(),
+            is_closing: false,
+            knows_shutdown: false,
+        }
     }
 
     /// The machine.
@@ -134,9 +151,22 @@ impl<M: Protocol> Carrier<M> {
     /// Returns true if anything has happened. Then another round is needed, but other work can go first.
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
-        let Self { machine, form, peers, shared, accepted, connections } = self;
+        let Self { machine, form, peers, shared, accepted, connections, is_closing, knows_shutdown } = self;
         shared.admission.iter_mut().for_each(|admission| admission.measure_lag(now));
         let cx = &mut Context { now, transport, shared, has_worked: !accepted.is_empty() };
+        if cx.shared.is_stopped {
+            accepted.clear();
+            cx.collect_events(machine);
+            return cx.has_worked;
+        }
+        if !*knows_shutdown && cx.transport.is_shutting_down() {
+            *knows_shutdown = true;
+            machine.handle_shutdown(now);
+        }
+        if *is_closing || *knows_shutdown {
+            cx.shared.closed_at.get_or_insert(now);
+        }
+
         while let Some((stream, peer)) = accepted.pop_first() {
             form.handle(cx, machine, Input::Accepted(peer, stream));
         }
@@ -178,6 +208,12 @@ impl<M: Protocol> Carrier<M> {
 
     /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
     pub fn poll_timeout(&self) -> Option<Instant> {
+        if self.shared.is_stopped {
+            return None;
+        }
+        if self.is_closing && self.shared.closed_at.is_none() {
+            return Some(Instant::EPOCH);
+        }
         let deadline =
             earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()));
         self.shared.admission.as_ref().map_or(deadline, |admission| earlier(deadline, admission.probe))
@@ -201,12 +237,37 @@ impl<M: Protocol> Carrier<M> {
         self.form.is_flushed()
     }
 
+    /// Prepares for a stop, as a shutdown of the node does. It takes effect in the next round, which is due.
+    #[doc(hidden)]
+    pub fn close(&mut self) {
+        self.is_closing = true;
+    }
+
+    /// Whether the carrier was closed, and has delivered or reported all that the machine had accepted.
+    #[doc(hidden)]
+    pub fn is_delivered(&self) -> bool {
+        self.backlog() == 0
+    }
+
+    /// Measures what keeps the carrier from being [delivered](Self::is_delivered). It falls with progress.
+    pub(crate) fn backlog(&self) -> usize {
+        match self.shared.closed_at {
+            _ if self.shared.is_stopped => 0,
+            Some(_) => self.form.backlog(&self.machine),
+            None => usize::MAX,
+        }
+    }
+
     /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.
     ///
     /// Open requests and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
-    /// [`Machine`] have taken are still sent. Do not drive the carrier again.
+    /// [`Machine`] have taken are still sent, and the rest is [reported](node::Event::Undelivered). Later rounds only
+    /// collect events.
     pub fn stop(&mut self, now: Instant, transport: &mut dyn Transport) {
         let _ = (0..LAST_ROUNDS).all(|_| self.drive(now, transport));
+        if mem::replace(&mut self.shared.is_stopped, true) {
+            return;
+        }
         let cx = &mut Context { now, transport, shared: &mut self.shared, has_worked: false };
         self.form.handle(cx, &mut self.machine, Input::Stop);
         self.peers.stop(cx, &mut self.machine, &mut *self.form);

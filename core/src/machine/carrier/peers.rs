@@ -122,6 +122,7 @@ impl Peers {
             cx.has_worked = true;
             self.compare(cx, machine, form, peer);
         }
+        cx.shared.expects_peer = !self.connecting.is_empty();
         while cx.collect_events(machine)
             && let Some(peer) = self.unannounced.pop_first()
         {

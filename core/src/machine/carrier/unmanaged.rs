@@ -43,6 +43,9 @@ pub(crate) trait Unmanaged: Protocol {
     /// Closes the machine. Later rounds still send what is queued.
     fn close(&mut self);
 
+    /// Measures what a closed machine has yet to deliver. A shutdown waits until it is 0, and takes a fall for progress.
+    fn backlog(&self) -> usize;
+
     /// Gives up all streams of a closed machine.
     fn release_all(&mut self, io: &mut Io<'_>);
 
@@ -158,7 +161,7 @@ impl<M: Unmanaged> Form<M> for Forwarder {
         while let Some(peer) = self.rechecks.pop_due(cx.now) {
             machine.handle_change(Some(peer));
         }
-        if cx.transport.is_shutting_down() {
+        if cx.shared.closed_at.is_some() {
             machine.close();
         }
         machine.drive(&mut Io {
@@ -167,6 +170,10 @@ impl<M: Unmanaged> Form<M> for Forwarder {
             form: self,
             admission: &mut cx.shared.admission,
         });
+    }
+
+    fn backlog(&self, machine: &M) -> usize {
+        machine.backlog()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

@@ -14,7 +14,7 @@ use crate::{
         ends::Ends,
         world::{LONG, pattern},
     },
-    node::{Misbehaviour, Rate},
+    node::{Event, Misbehaviour, Rate},
     requests::{CircuitBreaker, InboundLimits, Refusal, RequestError, RequestOptions, RespondError},
 };
 
@@ -214,4 +214,39 @@ pub fn traffic_counts_at_once_and_outlives_its_connection(ends: &Ends) {
         assert_eq!(bob.count("septa_bytes_total", &[("direction", "in")]), totals.bytes_received);
         end([&alice, &bob]).await;
     });
+}
+
+/// Lets bob give a response that no stream takes at once, and then `leave`. Returns whether it has arrived to `check`.
+fn respond_and_leave(ends: &Ends, leave: impl AsyncFn(&Subject, &Subject), check: impl AsyncFn(&Subject, bool)) {
+    let body = pattern(1_000_000);
+    each_pair(ends, async |pair| {
+        for mode in MODES {
+            let [alice, bob] = pair.connected(Setup::default()).await;
+            let near = alice.requests(mode, RequestOptions::default());
+            let far = bob.requests(mode, RequestOptions::default());
+            let respond = async {
+                far.next().await.respond(&body).unwrap();
+                leave(&bob, &alice).await;
+            };
+            let (response, ()) = join(near.request(&bob, b"?", LONG), respond).await;
+            check(&bob, response.is_ok_and(|response| response == body)).await;
+            end([&alice, &bob]).await;
+        }
+    });
+}
+
+/// The connection stays open until the response has left.
+pub fn a_long_response_outlasts_a_shutdown_or_a_disconnect(ends: &Ends) {
+    respond_and_leave(ends, async |bob, _| bob.shutdown().await, async |_, has_arrived| assert!(has_arrived));
+    respond_and_leave(ends, async |bob, alice| bob.disconnect(alice), async |_, has_arrived| assert!(has_arrived));
+}
+
+/// The report comes before the events end.
+pub fn a_response_that_misses_the_deadline_is_reported(ends: &Ends) {
+    let check = async |bob: &Subject, has_arrived: bool| {
+        if !has_arrived {
+            bob.event(|event| matches!(event, Event::Undelivered(_)).then_some(())).await;
+        }
+    };
+    respond_and_leave(ends, async |bob, _| bob.shutdown_within(Duration::ZERO).await, check);
 }

@@ -8,7 +8,11 @@ use super::{
     pair::{each_pair, end},
     subject::Setup,
 };
-use crate::{contract::ends::Ends, mesh::Verdict, node::Event};
+use crate::{
+    contract::ends::Ends,
+    mesh::Verdict,
+    node::{Event, UndeliveredCause},
+};
 
 /// Nodes of both kinds know one address, find each other by peer exchange, and go on without the first.
 pub fn nodes_that_know_one_address_find_each_other_and_publish(ends: &Ends) {
@@ -60,6 +64,32 @@ pub fn a_validator_keeps_messages_out(ends: &Ends) {
         let message = far.recv().await;
         assert_eq!((message.from, message.via, message.data), (alice.id, alice.id, "good".into()));
         end([&alice, &bob]).await;
+    });
+}
+
+/// The shutdown waits until the new peer has named its topics.
+pub fn a_message_published_just_before_a_shutdown_arrives(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let far = bob.subscribe(None, None);
+        let near = alice.subscribe(None, None);
+        near.publish(b"last").await;
+        alice.shutdown().await;
+        assert_eq!(far.recv().await.data, "last");
+        end([&bob]).await;
+    });
+}
+
+/// The report comes before the events end.
+pub fn a_shutdown_reports_a_message_without_a_subscriber(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let near = alice.subscribe(None, None);
+        near.publish(b"last").await;
+        end([&alice, &bob]).await;
+        let report =
+            alice.event(|event| if let Event::Undelivered(report) = event { Some(report) } else { None }).await;
+        assert_eq!((report.messages, report.cause), (1, UndeliveredCause::NoSubscriber));
     });
 }
 

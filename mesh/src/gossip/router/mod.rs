@@ -217,6 +217,10 @@ impl Protocol for Gossip {
         &self.config.protocols
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         let max_message_len = self.config.max_rpc_len();
         Limits { max_message_len, max_reopens_per_connection: Some(MAX_REOPENS), ..Limits::default() }
@@ -306,6 +310,11 @@ impl Machine for Gossip {
     ) -> Result<(), Violation> {
         self.advance(now);
         self.receive_part(peer.index(), offset, len, &part)
+    }
+
+    fn backlog(&self, peer: Option<Peer>) -> usize {
+        let Some(peer) = peer else { return self.held.unreleased() };
+        self.peers.get(peer.index()).and_then(|peer| peer.traffic.as_ref()).map_or(0, |traffic| traffic.queue.own())
     }
 
     fn has_room(&self, peer: Peer) -> bool {

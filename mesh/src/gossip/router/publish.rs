@@ -77,7 +77,7 @@ impl Gossip {
 
     /// Whether no own message is queued for a peer. Messages that wait for a first subscriber do not count.
     pub fn is_flushed(&self) -> bool {
-        !self.peers.iter().any(|(_, peer)| peer.traffic.as_ref().is_some_and(|traffic| traffic.queue.has_own()))
+        !self.peers.iter().any(|(_, peer)| peer.traffic.as_ref().is_some_and(|traffic| traffic.queue.own() > 0))
     }
 
     fn full_queue(&self, slot: Slot, topic: &str, len: usize) -> Option<&Queue> {

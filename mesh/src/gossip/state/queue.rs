@@ -77,6 +77,8 @@ pub(crate) struct Queue {
     urgent: VecDeque<Queued>,
     forwarded: VecDeque<Queued>,
     urgent_load: Load,
+    /// The number of own messages.
+    own: usize,
     load: Load,
     /// Bytes taken since the last heartbeat; `None` if the queue has been empty since.
     drained: Option<usize>,
@@ -112,8 +114,8 @@ impl Queue {
             || answers().map(Queued::len).sum::<usize>() > self.urgent_load.bytes / 2
     }
 
-    pub(crate) fn has_own(&self) -> bool {
-        self.urgent.iter().any(|queued| queued.purpose == Purpose::Publish)
+    pub(crate) fn own(&self) -> usize {
+        self.own
     }
 
     /// Takes the oldest forwarded message if one of `len` bytes has no room.
@@ -126,6 +128,7 @@ impl Queue {
 
     pub(crate) fn push(&mut self, queued: Queued) {
         self.load.add(queued.len());
+        self.own = self.own.saturating_add((queued.purpose == Purpose::Publish).into());
         if queued.purpose == Purpose::Forward {
             self.forwarded.push_back(queued);
         } else {
@@ -139,7 +142,10 @@ impl Queue {
         let len = self.urgent.front().or(self.forwarded.front()).map(Queued::len).filter(|len| *len <= max_len)?;
         self.load.remove(len);
         self.drained = self.drained.filter(|_| self.load.messages > 0).map(|drained| drained.saturating_add(len));
-        self.urgent.pop_front().inspect(|_| self.urgent_load.remove(len)).or_else(|| self.forwarded.pop_front())
+        let Some(queued) = self.urgent.pop_front() else { return self.forwarded.pop_front() };
+        self.urgent_load.remove(len);
+        self.own = self.own.saturating_sub((queued.purpose == Purpose::Publish).into());
+        Some(queued)
     }
 
     /// Reserves room for a message that is about to be offered. False if it could not leave in time.

@@ -95,6 +95,10 @@ impl Protocol for Follower {
         &self.protocol
     }
 
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         Limits { max_message_len: MAX_MESSAGE_LEN, ..Limits::default() }
     }
