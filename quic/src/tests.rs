@@ -256,15 +256,15 @@ fn close_on_slow_line(period: u32) -> (Net, usize, Duration) {
 }
 
 #[test]
-fn a_close_waits_up_to_10_seconds_while_the_peer_acknowledges_data() {
+fn a_close_waits_while_the_peer_acknowledges_data() {
     let steps = |time: u64| (Duration::from_millis(time).as_micros() / LATENCY.as_micros()) as u32;
     let (net, read, took) = close_on_slow_line(steps(50));
     assert!(read == 60_000 && took > 2 * SECOND, "{read}, {took:?}");
     assert_eq!(close_reason(&net, 0), Some(CloseReason::Local));
 
     let (net, read, took) = close_on_slow_line(steps(300));
-    assert!(read < 60_000 && (10 * SECOND..=12 * SECOND).contains(&took), "{read}, {took:?}");
-    assert_eq!(close_reason(&net, 0), Some(CloseReason::DrainTimeout));
+    assert!(read == 60_000 && took > 12 * SECOND, "{read}, {took:?}");
+    assert_eq!(close_reason(&net, 0), Some(CloseReason::Local));
 }
 
 #[test]
@@ -297,4 +297,81 @@ fn a_stream_that_the_peer_has_stopped_can_be_finished_unless_data_was_dropped() 
         let mut near = net.connection(0, 1).unwrap().stream(id);
         assert_eq!((near.lost(), near.flushed(), near.finish()), (WriteError::Reset(0), outcome.clone(), outcome));
     }
+}
+
+fn losses(net: &Net) -> Vec<node::UndeliveredCause> {
+    let cause = |event: &Event| match event {
+        Event::Node(node::Event::Undelivered(report)) => Some(report.cause),
+        _ => None,
+    };
+    net.events[0].iter().filter_map(cause).collect()
+}
+
+/// Writes until the windows and the quota are full, finishes, and releases the stream. Returns its id and length.
+fn release_full_stream(net: &mut Net) -> (StreamId, usize) {
+    let id = stream(net);
+    let mut written = 0;
+    while let Ok(len) = net.connection(0, 1).unwrap().stream(id).write(&vec![0; 1 << 18]) {
+        written += len;
+        net.step();
+        net.run(SECOND, |_| false);
+    }
+    let mut near = net.connection(0, 1).unwrap().stream(id);
+    near.finish().unwrap();
+    near.release();
+    (id, written)
+}
+
+#[test]
+fn a_pausing_reader_gets_a_released_stream_or_the_writer_is_told() {
+    for (closes, pause, is_lost) in [(false, 100, false), (false, 200, true), (true, 50, false), (true, 70, true)] {
+        let mut net = connected(&Config::default());
+        let (id, written) = release_full_stream(&mut net);
+        if closes {
+            let now = net.now;
+            net.connection(0, 1).unwrap().close(now, 0);
+        }
+        net.run(pause * SECOND, |_| false);
+
+        let mut read = 0;
+        net.run(5 * SECOND, |net| {
+            while let Some(Ok(len @ 1..)) = net.connection(1, 0).map(|it| it.stream(id).read(&mut [0; 65_536])) {
+                read += len;
+            }
+            // With nothing in flight, time would jump.
+            net.in_flight.push(Datagram { from: socket(9), to: socket(9), data: Vec::new() });
+            false
+        });
+        assert_eq!(read < written, is_lost, "{closes}, {pause}");
+        assert_eq!(losses(&net), Vec::from_iter(is_lost.then_some(node::UndeliveredCause::NotTaken)));
+    }
+}
+
+#[test]
+fn a_dead_peer_that_has_acknowledged_everything_does_not_delay_a_shutdown() {
+    let mut net = connected(&Config::default());
+    let id = stream(&mut net);
+    net.connection(0, 1).unwrap().stream(id).write(b"arrives").unwrap();
+    net.step();
+    net.run(SECOND, |_| false);
+    net.hosts.pop();
+
+    let now = net.now;
+    let near = net.connection(0, 1).unwrap();
+    near.stream(id).finish().unwrap();
+    near.close_by(now, now.saturating_add(60 * SECOND));
+    assert!(net.run(3 * SECOND, |net| close_reason(net, 0).is_some()));
+    assert_eq!(losses(&net), []);
+}
+
+#[test]
+fn input_that_waits_in_the_library_stays_readable_after_the_end() {
+    let mut net = connected(&Config::default());
+    let (id, _) = release_full_stream(&mut net);
+    let now = net.now;
+    let far = net.connection(1, 0).unwrap();
+    far.close(now, 0);
+    while far.poll_datagrams(now, &mut [0; 2000]).is_some() {}
+    assert_eq!(far.close_reason(), Some(&CloseReason::Local));
+    assert!(far.stream(id).read(&mut vec![0; 4 << 20]).unwrap() >= STREAM_WINDOW as usize);
 }

@@ -9,7 +9,12 @@ use super::{
     records::Records,
     streams::{RETIRE_CHECKS, Retiring},
 };
-use crate::{Instant, Role, time::TimerTable, yamux};
+use crate::{
+    Instant, Role,
+    node::UndeliveredCause,
+    time::TimerTable,
+    yamux::{self, Outstanding},
+};
 
 /// How soon after [`Event::Open`] an unexplained end counts as a denial by the listener. Listeners decide at once, and
 /// no peer is known to close an idle connection within less than 5 s.
@@ -18,22 +23,42 @@ pub const DENIAL_WINDOW: Duration = Duration::from_secs(3);
 /// Shortest time that a [retiring](Connection::retire) connection stays open.
 const RETIRE_GRACE: Duration = Duration::from_secs(1);
 
+/// The codes of a close that does not wait for a slow peer. Stops a banned or evicted peer from keeping its connection.
+const URGENT_CODES: [u32; 6] = [
+    codes::connection::PROTOCOL_ERROR,
+    codes::connection::PROTOCOL_VIOLATION,
+    codes::connection::RESOURCE_LIMIT,
+    codes::connection::RATE_LIMITED,
+    codes::connection::SUPPLANTED,
+    codes::connection::GATED,
+];
+
 impl Connection {
     /// Closes the connection gracefully, with `code` in the GoAway (see [`codes::connection`]).
     ///
-    /// New streams are refused, then written data and ends of streams are sent, then the GoAway. After that the
-    /// transport is half-closed, and input is discarded until the peer closes, too. Each of the two waits lasts at
-    /// most the drain timeout. A peer other than Septa also gets the first one to read long streams to their end.
+    /// New streams are refused, then written data and ends of streams are sent. The GoAway follows once the peer has
+    /// confirmed the application's data. That wait ends after 60 s without progress, and after 30 minutes. Then the
+    /// transport is half-closed, and input is discarded until the peer closes, too, for at most the drain timeout.
     ///
-    /// Until the GoAway is sent, streams can still be accepted, read, written and finished, and data written by then
-    /// is sent first. Streams that are not finished by then are cut off.
+    /// With a code that blames the peer, reports a limit or names a better connection, the first wait also ends at the
+    /// drain timeout. A second call changes nothing, except that such a code shortens the wait.
     ///
-    /// A connection that is not open yet closes at once. A second call changes nothing. An unfinished application
-    /// handshake is given up, and its queued messages are lost.
+    /// Until the GoAway is sent, streams can still be accepted, read and finished. Writes are taken for at most the
+    /// drain timeout, and then block until the connection has ended. Unfinished streams are cut off after their data.
+    ///
+    /// A connection that is not open yet closes at once. An unfinished application handshake is given up, and its
+    /// queued messages are lost.
     pub fn close(&mut self, now: Instant, code: u32) {
         self.advance(now);
         match self.phase {
-            Phase::Open(_) => self.drain(code),
+            Phase::Open(_) => {
+                self.drain(code);
+                if URGENT_CODES.contains(&code)
+                    && let Some(streams) = self.any_streams()
+                {
+                    streams.drain = None;
+                }
+            }
             Phase::Negotiating(_) | Phase::Handshaking(_) | Phase::QuicHandshake(_) | Phase::Secured(_) => {
                 self.send_go_away(code, CloseReason::Local);
             }
@@ -47,8 +72,10 @@ impl Connection {
     #[doc(hidden)]
     pub fn close_by(&mut self, now: Instant, deadline: Instant) {
         self.close(now, codes::connection::SHUTDOWN);
-        if let Phase::Open(streams) = &mut self.phase {
-            streams.deadline = Some(deadline);
+        if let Phase::Open(streams) = &mut self.phase
+            && let Some(drain) = &mut streams.drain
+        {
+            drain.deadline = Some(deadline);
         }
     }
 
@@ -77,8 +104,9 @@ impl Connection {
     pub(super) fn retire_timed_out(&mut self) {
         let Phase::Open(streams) = &mut self.phase else { return };
         let moved = streams.moved();
+        let is_slow = self.records.is_inside_record() || streams.has_queued_data();
         let Some(retiring) = &mut streams.retiring else { return };
-        if retiring.is_silent(moved) {
+        if retiring.is_silent(moved, is_slow) {
             let code = retiring.code;
             return self.drain(code);
         }
@@ -99,6 +127,7 @@ impl Connection {
 
     /// Starts to drain an open connection, unless it is draining already.
     pub(super) fn drain(&mut self, code: u32) {
+        let is_ready = self.is_ready();
         let Phase::Open(streams) = &mut self.phase else { return };
         if streams.draining.is_none() {
             streams.session.refuse_inbound(codes::stream::SHUTDOWN);
@@ -106,6 +135,9 @@ impl Connection {
             streams.session.yamux_mut().into_iter().for_each(yamux::Session::ping_now);
             streams.answer_all();
             streams.draining = Some(code);
+            if is_ready {
+                streams.allow_long_drain(self.now);
+            }
             streams.announce_close(&mut self.events);
             streams.wake_open(&mut self.events);
             self.timers.stop(Timer::Handshake);
@@ -161,6 +193,12 @@ impl Connection {
     /// Reports that the transport took bytes again. Stops the write-stall timer.
     pub fn handle_transmitted(&mut self, now: Instant) {
         self.advance(now);
+        if self.timers.get(Timer::WriteStall).is_some()
+            && let Phase::Open(streams) = &mut self.phase
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.handle_unblocked(self.now);
+        }
         self.blocked_at = self.last_blocked();
         self.timers.stop(Timer::WriteStall);
     }
@@ -208,10 +246,11 @@ impl Connection {
     }
 
     pub(super) fn drain_timed_out(&mut self) {
-        if let Phase::Open(streams) = &self.phase
-            && let Some(deadline) = streams.deadline.filter(|deadline| self.now < *deadline && !streams.is_flushed())
-        {
-            return self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout).min(deadline));
+        if let Phase::Open(streams) = &mut self.phase {
+            streams.blocks_writes = true;
+            if let Some(limit) = streams.drain_limit(self.now).filter(|limit| self.now < *limit) {
+                return self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout).min(limit));
+            }
         }
         // Over TCP, the kernel goes on sending after the close. Over QUIC, nothing would.
         let last = self.quic().and_then(|session| session.draining_since());
@@ -222,7 +261,7 @@ impl Connection {
             // Without a code, our Reject was not sent in time.
             let code = streams.draining.unwrap_or(codes::connection::GATED);
             // A peer need not end the streams that it has read.
-            let is_sent = streams.is_flushed() && !streams.is_drained();
+            let is_sent = streams.is_delivered();
             self.send_go_away(code, if is_sent { CloseReason::Local } else { CloseReason::DrainTimeout });
         }
     }
@@ -251,7 +290,29 @@ impl Connection {
         self.reason.get_or_insert_with(|| Box::new(reason));
     }
 
+    /// Notes for the node whether an open connection that ends now may lose data of the application.
+    fn record_loss(&mut self, reason: &CloseReason) {
+        let Phase::Open(streams) = &mut self.phase else { return };
+        let outstanding = streams.outstanding();
+        let is_lost = match reason {
+            // Peers usually close right after the last data that they expect, before a ping could confirm it.
+            CloseReason::Local | CloseReason::Remote { .. } | CloseReason::Eof => {
+                outstanding >= Outstanding::Unanswered
+            }
+            _ => outstanding != Outstanding::Nothing,
+        };
+        if is_lost {
+            let deadline = streams.drain.as_ref().and_then(|drain| drain.deadline);
+            *streams.session.loss() = Some(match reason {
+                _ if deadline.is_some_and(|deadline| deadline <= self.now) => UndeliveredCause::Stopped,
+                CloseReason::DrainTimeout | CloseReason::WriteStall => UndeliveredCause::NotTaken,
+                _ => UndeliveredCause::Broken,
+            });
+        }
+    }
+
     pub(super) fn linger(&mut self, reason: CloseReason) {
+        self.record_loss(&reason);
         self.record_reason(reason);
         let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {
@@ -275,6 +336,7 @@ impl Connection {
 
     /// Enters `Closed`.
     pub(super) fn end(&mut self, reason: CloseReason) {
+        self.record_loss(&reason);
         self.record_reason(reason);
         let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {

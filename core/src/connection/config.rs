@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::negotiation::BASIC;
 use crate::{ProtocolId, ProtocolSet, channel::handshake, tls, validation::Checker, yamux};
 
-/// Longest drain timeout that can be configured. Stops a peer that does not read from delaying a shutdown.
+/// Longest drain timeout that can be configured. Stops a dead or banned peer from delaying a close.
 pub const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Smallest send quota of a stream, in bytes. The header of multistream-select and the longest proposal are written
@@ -124,12 +124,13 @@ pub struct Config {
     pub negotiation_timeout: Duration,
     /// How long the streams of a [retiring](super::Connection::retire) connection can carry no data before it closes.
     /// Stops an endless stream from keeping a connection that another one has replaced. Detected at most a quarter of
-    /// this time late. A lower value cuts off requests whose answer takes longer. The async driver does not apply it to
+    /// this time late. Six times as long while data is queued for a slow line or reader.
+    /// A lower value cuts off requests whose answer takes longer. The async driver does not apply it to
     /// a circuit that the application can use. Default: 10 s.
     pub retire_timeout: Duration,
-    /// How long [`close`](super::Connection::close) waits for written data to be sent, and then again for the peer to
-    /// close. At most [`MAX_DRAIN_TIMEOUT`], up to which the first wait grows while a peer on QUIC acknowledges flushed
-    /// data. Default: 1 s.
+    /// How long [`close`](super::Connection::close) takes further writes and waits for built-in services, and then again
+    /// for the peer to close. Data of the application gets more time, unless the peer is banned or evicted. At most
+    /// [`MAX_DRAIN_TIMEOUT`]. Default: 1 s.
     pub drain_timeout: Duration,
     /// How long the transport can refuse bytes before the connection closes. Stops a peer that never reads.
     /// Default: 30 s.

@@ -150,7 +150,7 @@ enum Timer {
     WriteStall,
     /// From `retire`, until the next check of the streams.
     Retire,
-    /// From `close` or `reject` until all data is sent.
+    /// From `close` or `reject`, until the next check of the outstanding data.
     Drain,
     /// From the last byte out until the peer's end of stream.
     Linger,
@@ -314,7 +314,8 @@ impl Connection {
             streams.opening.arm();
             return Err(OpenError::NotReady);
         }
-        let opened = streams.open(negotiation, &mut cx);
+        let purpose = protocols.first().map(|protocol| streams::purpose_of(protocol, false)).unwrap_or_default();
+        let opened = streams.open(negotiation, purpose, &mut cx);
         if opened == Err(yamux::OpenError::Blocked) {
             streams.opening.arm();
         }

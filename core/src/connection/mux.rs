@@ -6,10 +6,12 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::{
-    Instant, quic,
+    Instant,
+    node::UndeliveredCause,
+    quic,
     yamux::{
-        self, Delivery, DeliveryStatus, Event, KeepAliveTimeout, OpenError, Priority, ReadError, StreamId, StreamStats,
-        WriteError,
+        self, Delivery, DeliveryStatus, Event, KeepAliveTimeout, OpenError, Outstanding, Priority, Purpose, ReadError,
+        StreamId, StreamStats, WriteError,
     },
 };
 
@@ -56,6 +58,9 @@ impl Mux {
         stop(self: &mut Self, id: StreamId, code: u32);
         reset(self: &mut Self, id: StreamId, code: u32);
         release(self: &mut Self, id: StreamId);
+        track(self: &mut Self, id: StreamId, purpose: Purpose);
+        outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
+        outstanding_of_released(self: &Self) -> Outstanding;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;
         stream_count(self: &Self) -> usize;
         has_events(self: &Self) -> bool;
@@ -80,6 +85,23 @@ impl Mux {
     #[inline]
     pub(super) fn yamux_mut(&mut self) -> Option<&mut yamux::Session> {
         if let Self::Yamux(session) = self { Some(session) } else { None }
+    }
+
+    /// Whether tracked output was dropped, and that is not reported yet.
+    #[inline]
+    pub(super) fn has_loss(&self) -> bool {
+        match self {
+            Self::Yamux(session) => session.loss.is_some(),
+            Self::Quic(session) => session.loss.is_some(),
+        }
+    }
+
+    /// The cause of that loss.
+    pub(super) fn loss(&mut self) -> &mut Option<UndeliveredCause> {
+        match self {
+            Self::Yamux(session) => &mut session.loss,
+            Self::Quic(session) => &mut session.loss,
+        }
     }
 
     pub(super) fn last_received(&self) -> Instant {

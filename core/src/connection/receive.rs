@@ -52,6 +52,7 @@ impl Connection {
         }
         self.advance(now);
         self.count_received(data.len());
+        self.heard(data.len());
         match self.websocket {
             None => self.recv_bytes(data),
             Some(_) => self.recv_websocket(data),
@@ -89,11 +90,22 @@ impl Connection {
         *inside_record = opened.inside_record;
         self.advance(now);
         self.count_received(opened.received);
+        self.heard(opened.received);
         match self.phase {
             Phase::Lingering(_) => self.discard(opened.received),
             _ => self.recv_opened(opened),
         }
         self.after_input();
+    }
+
+    /// Tells keep-alive of input before it is decrypted.
+    #[inline]
+    fn heard(&mut self, len: usize) {
+        if let Phase::Open(streams) = &mut self.phase
+            && let Some(session) = streams.session.yamux_mut().filter(|_| len > 0)
+        {
+            session.handle_partial_input(self.now);
+        }
     }
 
     pub(super) fn count_received(&mut self, len: usize) {

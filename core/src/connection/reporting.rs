@@ -6,6 +6,7 @@ use super::{Connection, phase::Phase};
 use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
+    node::UndeliveredCause,
 };
 
 /// The last state that the connection has reported to its node. It only advances.
@@ -28,6 +29,8 @@ pub(super) struct Reporting {
     frames_before: Option<u64>,
     /// The last probe that was answered.
     probe: u32,
+    /// See [`Report::loss`].
+    loss: Option<(u16, UndeliveredCause)>,
 }
 
 impl Connection {
@@ -70,6 +73,7 @@ impl Connection {
             Reported::Closed => return None,
             _ if is_closed => {
                 let reason = self.close_reason().cloned()?;
+                self.count_loss();
                 (Reported::Closed, NodeMessage::Closed { reason, last: Box::new(self.report()) })
             }
             Reported::Nothing => match self.peer() {
@@ -83,7 +87,10 @@ impl Connection {
                 (Reported::Opened, NodeMessage::Opened { is_ready: false })
             }
             Reported::Secured | Reported::Opened | Reported::Ready => {
-                self.answer_query()?;
+                let has_loss = self.count_loss();
+                if self.answer_query().is_none() && !has_loss {
+                    return None;
+                }
                 (reported, NodeMessage::Report(Box::new(self.report())))
             }
         };
@@ -95,8 +102,8 @@ impl Connection {
     pub fn wants_node(&self) -> bool {
         let Some(reporting) = &self.reporting else { return false };
         // The usual case, which event loops ask about for every message.
-        if matches!((&reporting.reported, &reporting.query, &self.phase), (Reported::Ready, None, Phase::Open(_))) {
-            return false;
+        if let (Reported::Ready, None, Phase::Open(streams)) = (&reporting.reported, &reporting.query, &self.phase) {
+            return streams.session.has_loss();
         }
         match reporting.reported {
             Reported::Closed => false,
@@ -104,8 +111,18 @@ impl Connection {
             Reported::Nothing => self.peer().is_some() || self.websocket.as_ref().is_some_and(|it| it.has_report()),
             Reported::Secured if matches!(self.phase, Phase::Open(_)) => true,
             Reported::Secured | Reported::Opened if self.is_ready() => true,
-            Reported::Secured | Reported::Opened | Reported::Ready => self.has_answer(),
+            Reported::Secured | Reported::Opened | Reported::Ready => {
+                self.has_answer() || self.streams().is_some_and(|streams| streams.session.has_loss())
+            }
         }
+    }
+
+    /// Moves a new loss into the next report. Returns false if there is none.
+    fn count_loss(&mut self) -> bool {
+        let cause = self.any_streams().and_then(|streams| streams.session.loss().take());
+        let (Some(cause), Some(reporting)) = (cause, &mut self.reporting) else { return false };
+        reporting.loss = Some((reporting.loss.map_or(0, |(number, _)| number.wrapping_add(1)), cause));
+        true
     }
 
     fn query(&mut self, query: Query) {
@@ -150,6 +167,7 @@ impl Connection {
             rtt: self.rtt(),
             probe,
             is_twin,
+            loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
             usage: self.is_closed().then(|| Box::new(self.usage())),
         }
     }

@@ -63,11 +63,13 @@ impl Stream<'_> {
     ///
     /// The quota does not depend on the peer's window: bytes are queued here until the peer grants credit.
     pub fn write(&mut self, data: &[u8]) -> Result<usize, WriteError> {
+        self.check_closing()?;
         self.write_with(|session, id| session.write(id, data))
     }
 
     /// Takes as much from the front of `data` as the send quota allows, and returns the number of bytes.
     pub fn write_chunk(&mut self, data: &mut Bytes) -> Result<usize, WriteError> {
+        self.check_closing()?;
         self.write_with(|session, id| session.write_chunk(id, data))
     }
 
@@ -171,9 +173,23 @@ impl Stream<'_> {
     ///
     /// An unfinished stream is reset with code 0. For a finished one, written data is still sent, and input is
     /// discarded until the peer finishes its half, too. If that takes too long
-    /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset.
+    /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset. If that drops written data, the
+    /// node emits [`Undelivered`](crate::node::Event::Undelivered).
     pub fn release(self) {
         self.connection.release_stream(self.id);
+    }
+
+    /// Blocks a write that comes too late for a close. An error would make the writer reset the stream, and with it the
+    /// data that the close still delivers.
+    #[inline]
+    fn check_closing(&mut self) -> Result<(), WriteError> {
+        if let Phase::Open(streams) = &mut self.connection.phase
+            && streams.blocks_writes
+            && streams.held(self.id).is_some_and(|(_, entry)| !entry.delays_close)
+        {
+            return Err(self.lost());
+        }
+        Ok(())
     }
 
     fn read_with<T>(
@@ -193,7 +209,9 @@ impl Stream<'_> {
         };
         match outcome {
             Ok(read) => {
-                entry.traffic.count_received(len(&read));
+                let len = len(&read);
+                entry.traffic.count_received(len);
+                entry.has_response |= len > 0;
                 Ok(read)
             }
             Err(yamux::ReadError::Blocked) if is_lost => {
@@ -235,6 +253,7 @@ impl Stream<'_> {
         match outcome {
             Ok(count @ 1..) => {
                 entry.traffic.count_sent(count);
+                entry.has_response = false;
                 streams.answered(self.id);
             }
             Err(yamux::WriteError::Blocked) => entry.writable.arm(),

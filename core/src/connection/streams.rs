@@ -2,11 +2,13 @@
 
 mod deadlines;
 mod direct;
+mod draining;
 mod entry;
 mod expiry;
 mod handshake_progress;
 mod holding;
 mod internal;
+mod outstanding;
 mod retiring;
 mod unfinished;
 
@@ -18,8 +20,10 @@ use alloc::{
 use core::time::Duration;
 
 use deadlines::Deadlines;
+use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
+pub(super) use outstanding::purpose_of;
 pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 
 use super::{
@@ -33,9 +37,10 @@ use crate::{
     Instant, PeerId, ProtocolId, ProtocolSet, Role,
     channel::handshake,
     logging::or_unknown,
+    node::UndeliveredCause,
     time::earlier,
     trace::Span,
-    yamux::{self, StreamId, Violation},
+    yamux::{self, Purpose, StreamId, Violation},
 };
 
 /// How long the answer to an inbound stream's proposal waits for the application to write, so that both are sent
@@ -68,8 +73,10 @@ pub(super) struct Streams {
     pub(super) retiring: Option<Retiring>,
     /// Code of the GoAway to send, once `close` was called.
     pub(super) draining: Option<u32>,
-    /// The deadline of a shutdown.
-    pub(super) deadline: Option<Instant>,
+    /// Set during a close that can outlast the drain timeout.
+    pub(super) drain: Option<Box<Drain>>,
+    /// Whether a close takes no more writes, except on streams that delay it. Stops an endless writer from prolonging it.
+    pub(super) blocks_writes: bool,
     /// Whether the connection can no longer send or receive.
     lost: bool,
     /// Traffic of the streams that have ended.
@@ -109,7 +116,10 @@ impl Context<'_> {
 }
 
 impl Streams {
-    pub(super) fn new(session: Mux, since: Instant, takes_early_end: bool) -> Self {
+    pub(super) fn new(mut session: Mux, since: Instant, takes_early_end: bool) -> Self {
+        if let Some(session) = session.yamux_mut() {
+            session.takes_signs_of_life = takes_early_end;
+        }
         Self {
             session,
             entries: BTreeMap::new(),
@@ -121,7 +131,8 @@ impl Streams {
             since,
             retiring: None,
             draining: None,
-            deadline: None,
+            drain: None,
+            blocks_writes: false,
             lost: false,
             ended: ProtocolCounters::default(),
         }
@@ -159,20 +170,16 @@ impl Streams {
             && !self.entries.values().any(|entry| entry.finish_when_agreed)
     }
 
-    /// Whether the GoAway can be sent. After it, a read of go-libp2p fails if it would grant credit, although the rest
-    /// of the data has arrived. Only Septa is known to read on.
-    pub(super) fn is_drained(&self) -> bool {
-        self.is_flushed() && (self.takes_early_end || !self.session.yamux().is_some_and(yamux::Session::awaits_reader))
-    }
-
     /// Opens a stream and queues its negotiation, which is sent with the first data.
     pub(super) fn open(
         &mut self,
         negotiation: Negotiation,
+        purpose: Purpose,
         cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
         let id = self.session.open()?;
         let mut entry = Entry::new(negotiation, cx.negotiation_deadline(), false);
+        entry.purpose = purpose;
         entry.transmit_negotiation(id, &mut self.session);
         self.deadlines.insert(entry.deadline, id);
         self.entries.insert(id, Box::new(entry));
@@ -283,6 +290,7 @@ impl Streams {
             direction = direction,
             peer = or_unknown(cx.peer),
         );
+        entry.purpose = purpose_of(&protocol, entry.unaccepted);
         entry.state = EntryState::Agreed(protocol);
         self.deadlines.remove(entry.deadline, id);
         if entry.internal {
@@ -335,6 +343,9 @@ impl Streams {
     fn refuse(&mut self, id: StreamId, reason: RefuseReason, cx: &mut Context<'_>) {
         cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
         let Some(entry) = self.entries.get_mut(&id) else { return };
+        if entry.released && entry.current_purpose(id, &self.session) != Purpose::Untracked {
+            *self.session.loss() = Some(UndeliveredCause::Broken);
+        }
         if entry.unaccepted && reason == RefuseReason::Unsupported {
             // Our `na` is the better answer, and a reset would overtake it.
             let _ = self.session.finish(id);
@@ -404,6 +415,9 @@ impl Streams {
         } else {
             session.finish(id)?;
             entry.finished = true;
+            if !entry.delays_close {
+                entry.track(id, session);
+            }
             self.answered(id);
         }
         Ok(())
@@ -422,6 +436,7 @@ impl Streams {
     /// Resets the stream for the application and forgets it.
     pub(super) fn reset(&mut self, id: StreamId, code: u32, events: &mut Events) {
         let Some((session, _)) = self.held(id) else { return };
+        session.track(id, Purpose::Untracked);
         session.reset(id, code);
         self.forget(id, events);
     }
@@ -451,13 +466,14 @@ impl Streams {
     }
 
     fn forget(&mut self, id: StreamId, events: &mut Events) {
-        self.session.release(id);
         if let Some(entry) = self.entries.remove(&id) {
+            entry.track(id, &mut self.session);
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
                 self.ended.add(protocol, entry.traffic, false);
             }
         }
+        self.session.release(id);
         events.remove_stream(id);
     }
 

@@ -48,7 +48,7 @@ impl Connection {
                 Phase::Open(streams) => {
                     streams.session.wants_transmit()
                         || streams.is_retired()
-                        || (streams.draining.is_some() && streams.is_drained())
+                        || (streams.draining.is_some() && (streams.is_drained() || streams.needs_confirmation()))
                 }
                 Phase::Lingering(_) if self.records.framer().is_some_and(|framer| !framer.has_closed()) => true,
                 _ => self.quic_ref().is_some_and(|session| session.may_transmit && !self.is_holding_back()),
@@ -251,6 +251,12 @@ impl Connection {
         if let (Phase::Open(streams), Some(rest)) = (&mut self.phase, body.get_mut(len..)) {
             if let Some(session) = streams.session.yamux_mut().filter(|_| rest.len() >= yamux::MIN_TRANSMIT_LEN) {
                 len = len.saturating_add(session.poll_transmit(self.now, rest));
+            }
+            if streams.needs_confirmation()
+                && let Some(session) = streams.session.yamux_mut()
+            {
+                session.confirm();
+                len = len.saturating_add(session.poll_transmit(self.now, body.get_mut(len..).unwrap_or_default()));
             }
             if let Some(code) = streams.draining.filter(|_| streams.is_drained()) {
                 // The GoAway is sent after all data, because the peer drops every stream when it arrives.

@@ -6,6 +6,7 @@ use core::time::Duration;
 use crate::{
     Instant, PeerId, ProtocolSet,
     connection::{CloseReason, DenyReason, Stats},
+    node::UndeliveredCause,
 };
 
 /// Number of slots in a [`Mailbox`], and so the maximum number of messages that it holds.
@@ -107,6 +108,8 @@ pub(crate) struct Report {
     pub(crate) probe: u32,
     /// Whether the peer is another node with this end's identity.
     pub(crate) is_twin: bool,
+    /// The serial number and the cause of the last possible loss of written data.
+    pub(crate) loss: Option<(u16, UndeliveredCause)>,
     /// Only in the last report.
     pub(crate) usage: Option<Box<crate::connection::Usage>>,
 }

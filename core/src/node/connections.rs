@@ -3,8 +3,8 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, Scope, dial::Target, loss::Loss,
-    transition::Input,
+    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, Scope, Undelivered, dial::Target,
+    loss::Loss, transition::Input,
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
@@ -177,9 +177,7 @@ impl Node {
             NodeMessage::Closed { reason, last } => {
                 let loss = Loss::of(&reason);
                 last.usage.iter().for_each(|usage| self.handle_usage(from, usage));
-                if let Some(entry) = self.connections.get_mut(&from) {
-                    entry.report = Some(last);
-                }
+                self.store_report(from, last);
                 self.actions.push_back(Action::Send { to: from, message: ToConnection(ConnectionMessage::Retired) });
                 self.closed(from, reason, loss);
             }
@@ -231,10 +229,20 @@ impl Node {
         self.trim_opened(id);
     }
 
-    fn reported(&mut self, id: ConnectionId, report: Box<Report>) {
+    /// Keeps the latest report of a connection, and tells the application of a new loss in it.
+    fn store_report(&mut self, id: ConnectionId, report: Box<Report>) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
-        entry.report = Some(report);
-        if let Some(peer) = entry.peer {
+        let loss = report.loss;
+        let known = entry.report.replace(report).and_then(|before| before.loss);
+        if let Some((_, cause)) = loss.filter(|_| loss != known) {
+            let undelivered = Undelivered::new(entry.peer, None, 0, cause);
+            self.tell(Event::Undelivered(undelivered));
+        }
+    }
+
+    fn reported(&mut self, id: ConnectionId, report: Box<Report>) {
+        self.store_report(id, report);
+        if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
             self.settle_duplicates(peer);
             self.settle_peer(peer);
         }
@@ -314,10 +322,13 @@ impl Node {
         self.settle_peer(peer);
     }
 
-    /// Closes a connection gracefully. Does nothing if it is closing already.
+    /// Closes a connection gracefully. If it is closing already, only a ban has an effect: it ends the wait for data.
     pub(super) fn close_connection(&mut self, id: ConnectionId, code: u32) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
-        if let Phase::Leaving { .. } = entry.phase {
+        if let Phase::Leaving { since } = entry.phase {
+            if since.is_some() && code == codes::connection::GATED {
+                self.send_close(id, code);
+            }
             return;
         }
         if entry.counts_as_open() {

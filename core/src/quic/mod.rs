@@ -4,6 +4,7 @@
 
 mod datagrams;
 mod interface;
+mod outstanding;
 mod receiving;
 mod sending;
 mod session;

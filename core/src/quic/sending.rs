@@ -11,6 +11,7 @@ use crate::{
     Instant,
     buf::{SendQueue, SpareBlocks},
     connection::codes,
+    node::UndeliveredCause,
     yamux::{Priority, StreamId, WriteError},
 };
 
@@ -68,12 +69,16 @@ impl Session {
     }
 
     pub(crate) fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
-        let stream = self.held(id).ok_or(WriteError::Unknown)?;
+        let stream = held(&mut self.streams, id).ok_or(WriteError::Unknown)?;
         // Stock peers stop every stream that they close, even if they have read all of it but its end.
         if stream.output == Output::Stopped(codes::stream::NO_ERROR) && !stream.is_cut_off {
             return Ok(());
         }
         stream.check_writable()?;
+        if stream.queued() == 0 {
+            // The library answers this only for an open stream.
+            stream.is_acknowledged = self.quic.is_acknowledged(to_wire(id));
+        }
         (stream.output, stream.is_corked, stream.write_armed) = (Output::Finishing, false, false);
         self.schedule(id);
         Ok(())
@@ -111,6 +116,9 @@ impl Session {
         let is_aborted =
             matches!(output, Output::Stopped(code) if code != 0 || matches!(stream.input, Input::Reset(_)));
         stream.is_cut_off = is_aborted || stream.queued() > 0;
+        if stream.has_tracked_queue() {
+            self.loss = Some(UndeliveredCause::Broken);
+        }
         (stream.head, stream.send) = Default::default();
         stream.output = output;
         stream.wake_writer(id, &mut self.events);
@@ -133,6 +141,7 @@ impl Session {
                 stream.stats.bytes_sent = stream.stats.bytes_sent.saturating_add(taken as u64);
                 self.turns = self.turns.saturating_add(1);
                 stream.turn = self.turns;
+                stream.is_acknowledged = false;
             }
             if stream.queued() > 0 {
                 self.ready.insert(stream.place(id));
@@ -164,8 +173,12 @@ impl Session {
             .streams
             .values()
             .any(|stream| stream.queued() > 0 || matches!(stream.output, Output::Finishing | Output::Finished));
-        self.is_flushed = !is_queued
-            && (unfinished.peek().is_none() || unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id))));
+        let is_finished = unfinished.peek().is_none();
+        let is_acknowledged = unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id)));
+        for stream in self.streams.values_mut() {
+            stream.is_acknowledged |= is_acknowledged;
+        }
+        self.is_flushed = !is_queued && (is_finished || is_acknowledged);
     }
 
     pub(crate) fn is_flushed(&self) -> bool {

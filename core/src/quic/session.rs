@@ -17,8 +17,9 @@ use crate::{
     Instant,
     buf::SpareBlocks,
     connection::{CloseReason, codes},
+    node::UndeliveredCause,
     time::earlier,
-    yamux::{self, Account, KeepAliveTimeout, OpenError, StreamId, StreamStats},
+    yamux::{self, Account, KeepAliveTimeout, MAX_PAUSED_CHECKS, OpenError, StreamId, StreamStats},
 };
 
 /// A released stream is aborted after this many checks without progress, which are a
@@ -53,6 +54,8 @@ pub(crate) struct Session {
     pub(crate) secured: Option<Event>,
     /// Until the connection has taken it.
     pub(crate) ended: Option<CloseReason>,
+    /// Why tracked output was dropped, until the connection has reported it.
+    pub(crate) loss: Option<UndeliveredCause>,
     check_released_at: Option<Instant>,
     refusing: Option<u32>,
     /// Once the connection drains: since when, and the acknowledgements at the last check.
@@ -80,6 +83,7 @@ impl Session {
             is_flushed: false,
             secured: None,
             ended: None,
+            loss: None,
             check_released_at: None,
             refusing: None,
             draining: None,
@@ -217,11 +221,18 @@ impl Session {
     fn check_released(&mut self) {
         let mut stuck = Vec::new();
         for (id, stream) in &mut self.streams {
+            let is_tracked = stream.has_tracked_queue();
             let Some((sent, checks)) = &mut stream.released else { continue };
             // What the library holds is under way, however slow the line is.
             let has_moved = mem::replace(sent, stream.stats.bytes_sent) != *sent || stream.output == Output::Finished;
             *checks = if has_moved { 0 } else { checks.saturating_add(1) };
-            stuck.extend((*checks >= LINGER_CHECKS).then_some(*id));
+            // A close has its own limits.
+            if is_tracked && self.draining.is_none() && *checks >= LINGER_CHECKS + MAX_PAUSED_CHECKS {
+                self.loss = Some(UndeliveredCause::NotTaken);
+                stuck.push(*id);
+            } else if !is_tracked && *checks >= LINGER_CHECKS {
+                stuck.push(*id);
+            }
             self.check_released_at = Some(self.now.saturating_add(self.config.linger_timeout));
         }
         for id in stuck {

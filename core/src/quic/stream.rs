@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{
     buf::{ChunkQueue, SendQueue},
-    yamux::{Event, Priority, StreamId, StreamStats, WriteError},
+    yamux::{Event, Priority, Purpose, StreamId, StreamStats, WriteError},
 };
 
 /// Maps a QUIC id. The dialer's streams 0, 4, 8 become 1, 3, 5, and the listener's 1, 5, 9 become 2, 4, 6, so that an odd
@@ -36,6 +36,9 @@ pub(super) struct Stream {
     pub(super) output: Output,
     /// Whether the peer has stopped reading while output was queued, or has aborted the whole stream.
     pub(super) is_cut_off: bool,
+    /// Whether the peer is known to have all data that the library has taken. Checked only at a finish or a close.
+    pub(super) is_acknowledged: bool,
+    pub(super) purpose: Purpose,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,
     /// When it last passed data to the library, in turns of the session.

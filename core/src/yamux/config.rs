@@ -57,7 +57,8 @@ pub struct Config {
     /// applies twice: first until the remote is asked whether it has received everything, then again once it has.
     /// Stops peers that have closed their reader, and so grant no credit and send no reset, from filling the
     /// connection with such streams. A lower value frees their places sooner, but cuts off data that a slow
-    /// application at the other end has not read yet. Default: 8 s.
+    /// application at the other end has not read yet. In a connection, data of the application that waits for credit
+    /// gets 15 more of these timeouts, and its loss is reported. Default: 8 s.
     pub linger_timeout: Duration,
     /// When to ping the remote. With `None`, a silent remote is not detected and windows do not grow.
     /// Default: [`KeepAlive::default`].

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use super::{
     MAX_RTT, Session,
+    flow::ReceiveWindow,
     keep_alive::{PingId, Pinger},
     lifecycle::place,
     stream::RecvHalf,
@@ -22,6 +23,12 @@ const PERIOD: Duration = Duration::from_secs(60);
 const MAX_PERIODS: u8 = 29;
 /// Less traffic than this, in bytes, delays nothing for long: a line of 1 kB/s carries it within the usual timeouts.
 const BACKLOG: u32 = 8 * 1024;
+
+/// The slowest line on which a silent remote gets the time to receive sent data, in bytes per second.
+const MIN_RATE: u32 = 500;
+/// For how long parts of a record count as life. They are not authenticated, so this stops an attacker on the path from
+/// keeping a dead connection open.
+const MAX_RECORD_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// What a remote has done lately.
 #[derive(Clone, Copy)]
@@ -43,6 +50,35 @@ impl Session {
         self.pinger.unconfirmed(self.traffic()) >= BACKLOG || self.rtt() == Some(MAX_RTT)
     }
 
+    /// How long a slow line can take for the traffic that no pong has confirmed.
+    pub(crate) fn backlog_time(&self) -> Duration {
+        Duration::from_secs((self.pinger.unconfirmed(self.traffic()) / MIN_RATE).into())
+    }
+
+    /// Handles input that completes no record yet. On a slow line, one record can outlast the keep-alive timeout.
+    pub(crate) fn handle_partial_input(&mut self, now: Instant) {
+        self.observe(now);
+        if self.now.saturating_duration_since(self.last_received) < MAX_RECORD_TIME {
+            self.heard();
+        }
+    }
+
+    /// Handles a full transport that has made room, which it does only if the other end reads.
+    pub(crate) fn handle_unblocked(&mut self, now: Instant) {
+        self.observe(now);
+        self.pinger.heard(self.now, self.config.keep_alive);
+    }
+
+    /// Counts input as life, and shows the remote that this end reads if the line is slow.
+    #[inline]
+    pub(super) fn heard(&mut self) {
+        self.pinger.heard(self.now, self.config.keep_alive);
+        if self.pinger.take_sign_of_life(self.now) {
+            self.grant_early(|_| true);
+            self.is_sign_of_life_due = self.takes_signs_of_life && self.control.is_empty();
+        }
+    }
+
     /// Body bytes sent and received.
     #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
     pub(super) fn traffic(&self) -> u32 {
@@ -57,9 +93,10 @@ impl Session {
 
     /// Grants the credit for all that was read. On a slow line, half a window can take longer than the remote waits.
     #[cold]
-    pub(super) fn grant_early(&mut self) {
+    pub(super) fn grant_early(&mut self, is_needed: fn(&ReceiveWindow) -> bool) {
         for (id, stream) in &mut self.streams {
-            if stream.recv_half == RecvHalf::Open && stream.recv_window.consumed() > 0 {
+            if stream.recv_half == RecvHalf::Open && stream.recv_window.consumed() > 0 && is_needed(&stream.recv_window)
+            {
                 stream.update_due = true;
                 place(*id, stream, &mut self.control, &mut self.ready, &mut self.account);
             }

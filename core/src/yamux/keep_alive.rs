@@ -13,7 +13,7 @@ pub const MAX_RTT: Duration = Duration::from_secs(1);
 const SIGN_OF_LIFE_SECS: u64 = 5;
 
 /// Identifies a keep-alive ping. Once it is answered, everything sent before it has arrived.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct PingId(u32);
 
 #[derive(Debug)]
@@ -34,6 +34,8 @@ enum State {
     Sent {
         at: Instant,
         until: Instant,
+        /// Periods of [`SIGN_OF_LIFE_SECS`] from `at` to the last input. Wraps around.
+        periods: u8,
     },
 }
 
@@ -96,11 +98,24 @@ impl Pinger {
         !matches!(self.state, State::Off)
     }
 
+    /// Makes a ping due unless one is in flight, even if keep-alive is off.
+    pub(super) fn force(&mut self) {
+        if !self.is_pending() {
+            self.state = State::Due;
+        }
+    }
+
+    /// Whether a ping is due or in flight.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self.state, State::Due | State::Sent { .. })
+    }
+
     /// Returns the value of the ping that is framed now. `keep_alive` is the value passed to [`new`](Self::new).
     pub(super) fn sent(&mut self, now: Instant, keep_alive: Option<KeepAlive>, traffic: u32) -> u32 {
         self.traffic_at_ping = traffic;
         self.value = self.value.wrapping_add(1);
-        self.state = State::Sent { at: now, until: now.saturating_add(keep_alive.unwrap_or_default().timeout) };
+        self.state =
+            State::Sent { at: now, until: now.saturating_add(keep_alive.unwrap_or_default().timeout), periods: 0 };
         self.value
     }
 
@@ -113,26 +128,38 @@ impl Pinger {
         }
         self.confirmed_traffic = self.traffic_at_ping;
         self.rtt = u32::try_from(now.saturating_duration_since(at).min(MAX_RTT).as_nanos()).unwrap_or(u32::MAX);
-        self.state = State::Waiting { next: at.saturating_add(keep_alive.unwrap_or_default().interval).max(now) };
+        self.state = match keep_alive {
+            Some(keep_alive) => State::Waiting { next: at.saturating_add(keep_alive.interval).max(now) },
+            None => State::Off,
+        };
         true
     }
 
     /// Restarts the timeout of the ping in flight: any received data proves that the remote is alive, even if its pong
     /// is queued after other data. `keep_alive` as for [`sent`](Self::sent).
-    ///
-    /// Returns true if the remote is due a sign of life: its own ping may be just as late. Data was last received at
-    /// `before`.
     #[inline]
-    pub(super) fn heard(&mut self, now: Instant, before: Instant, keep_alive: Option<KeepAlive>) -> bool {
-        let (State::Sent { at, until }, Some(keep_alive)) = (&mut self.state, keep_alive) else { return false };
-        *until = now.saturating_add(keep_alive.timeout);
-        let periods = |time: Instant| time.saturating_duration_since(*at).as_secs() / SIGN_OF_LIFE_SECS;
-        periods(now) > periods(before)
+    pub(super) fn heard(&mut self, now: Instant, keep_alive: Option<KeepAlive>) {
+        if let State::Sent { until, .. } = &mut self.state {
+            *until = now.saturating_add(keep_alive.unwrap_or_default().timeout);
+        }
+    }
+
+    /// Returns true if input at `now` makes a sign of life due: the remote's ping may be as late as its pong.
+    #[inline]
+    pub(super) fn take_sign_of_life(&mut self, now: Instant) -> bool {
+        let State::Sent { at, periods, .. } = &mut self.state else { return false };
+        let [current, ..] = (now.saturating_duration_since(*at).as_secs() / SIGN_OF_LIFE_SECS).to_le_bytes();
+        core::mem::replace(periods, current) != current
     }
 
     /// The next ping that will be sent; `None` if keep-alive is off.
     pub(super) fn next_ping(&self) -> Option<PingId> {
-        (!matches!(self.state, State::Off)).then_some(PingId(self.value.wrapping_add(1)))
+        (!matches!(self.state, State::Off)).then_some(self.upcoming())
+    }
+
+    /// The ping whose pong would confirm what is framed now.
+    pub(super) fn upcoming(&self) -> PingId {
+        PingId(self.value.wrapping_add(1))
     }
 
     /// Whether this ping or a later one was answered.

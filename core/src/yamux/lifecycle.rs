@@ -3,12 +3,13 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    OpenError, Priority, Session, StreamId,
+    OpenError, Priority, Purpose, Session, StreamId,
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
+use crate::node::UndeliveredCause;
 
 impl Session {
     /// Opens a stream. Nothing is sent before the first write or [`finish`](Self::finish): the SYN is a flag of the
@@ -121,6 +122,9 @@ impl Session {
     pub(super) fn abort(&mut self, id: StreamId, code: u32) {
         let Some(stream) = self.streams.get(&id) else { return };
         let remote_knows = stream.opening != Opening::Unsent;
+        if stream.released && stream.has_tracked_queue() {
+            self.loss = Some(UndeliveredCause::NotTaken);
+        }
         if remote_knows && !stream.is_closed() && !stream.is_reset() {
             self.owe_reset(id, code);
         }
@@ -175,8 +179,8 @@ impl Session {
     pub(super) fn end_lingering(&mut self) {
         let timeout = self.config.linger_timeout;
         let activity = self.activity();
-        let frames_sent = |id| self.streams.get(&id).map_or(0, |stream| stream.stats.frames_sent);
-        for id in self.lingering.take_stuck(self.now, timeout, &mut self.pinger, activity, frames_sent) {
+        let is_closing = self.refusing.is_some();
+        for id in self.lingering.take_stuck(self.now, timeout, &mut self.pinger, activity, &self.streams, is_closing) {
             self.abort(id, 0);
         }
     }
@@ -216,7 +220,8 @@ impl Session {
             return Err(OpenError::GoneAway);
         }
         let id = self.next_id.ok_or(OpenError::IdsExhausted)?;
-        let full = self.streams.len() >= self.config.max_streams || self.unacknowledged >= self.config.ack_backlog;
+        let full =
+            self.streams.len() >= self.config.max_streams || self.unacknowledged as usize >= self.config.ack_backlog;
         if full { Err(OpenError::Blocked) } else { Ok(id) }
     }
 
@@ -251,6 +256,9 @@ impl Session {
     pub(super) fn forget(&mut self, id: StreamId) {
         let Some(mut stream) = self.streams.remove(&id) else { return };
         self.lingering.remove(id);
+        if stream.purpose != Purpose::Untracked && stream.send_half == SendHalf::Finished {
+            self.confirming_ping = self.confirming_ping.max(stream.confirming_ping);
+        }
         if stream.is_unacknowledged() {
             self.unacknowledged = self.unacknowledged.saturating_sub(1);
         }

@@ -7,6 +7,7 @@ use super::{
     StreamId,
     delivery::{Activity, Delivery, DeliveryStatus},
     keep_alive::Pinger,
+    scheduler::Streams,
 };
 use crate::Instant;
 
@@ -15,6 +16,10 @@ use crate::Instant;
 /// Beyond it, the stream is reset. Enough for what a peer writes before it has read our end of the stream; little
 /// enough to end a download without a reader soon.
 pub const MAX_DISCARDED: u64 = 16 * 1024 * 1024;
+
+/// For how many [linger timeouts](super::Config::linger_timeout) the application's unsent data waits for a reader that
+/// pauses. Stops a peer that never reads from filling the connection with such streams.
+pub(crate) const MAX_PAUSED_CHECKS: u8 = 15;
 
 /// When each lingering stream is checked next. Bounded by [`Config::max_streams`](super::Config::max_streams), as they
 /// are live streams. Takes one word while there are none, which is the usual case.
@@ -33,6 +38,8 @@ struct Lingerer {
     due: Instant,
     /// Frames that the stream had sent by the last check.
     frames_sent: u64,
+    /// Checks since then at which tracked data was queued.
+    paused_checks: u8,
     /// Whether the remote has received them.
     delivery: Delivery,
     /// Total of bytes that the stream can receive before it is reset.
@@ -43,7 +50,9 @@ impl Lingering {
     pub(super) fn insert(&mut self, id: StreamId, due: Instant, frames_sent: u64, bytes_received: u64) {
         let max_received = bytes_received.saturating_add(MAX_DISCARDED);
         let table = self.0.get_or_insert_with(|| Box::new(Table { streams: BTreeMap::new(), next: due }));
-        table.streams.insert(id, Lingerer { due, frames_sent, delivery: Delivery::Sent, max_received });
+        table
+            .streams
+            .insert(id, Lingerer { due, frames_sent, paused_checks: 0, delivery: Delivery::Sent, max_received });
         table.next = table.next.min(due);
     }
 
@@ -69,15 +78,15 @@ impl Lingering {
     /// Removes and returns the streams that have made no progress for `timeout` after the remote received what they
     /// sent.
     ///
-    /// While frames are in flight, on a slow or stalled transport, a reset would destroy them. `frames_sent` returns
-    /// the number of frames that a stream has sent.
+    /// While frames are in flight, on a slow or stalled transport, a reset would destroy them.
     pub(super) fn take_stuck(
         &mut self,
         now: Instant,
         timeout: Duration,
         pinger: &mut Pinger,
         activity: Activity,
-        frames_sent: impl Fn(StreamId) -> u64,
+        streams: &Streams,
+        is_closing: bool,
     ) -> Vec<StreamId> {
         let mut stuck = Vec::new();
         let Some(table) = self.0.as_mut().filter(|table| table.next <= now) else { return stuck };
@@ -85,9 +94,17 @@ impl Lingering {
             if stream.due > now {
                 return true;
             }
-            let sent = frames_sent(*id);
+            let Some(live) = streams.get(id) else { return false };
+            let sent = live.stats.frames_sent;
             if sent != stream.frames_sent {
                 (stream.frames_sent, stream.delivery) = (sent, Delivery::Sent);
+                stream.paused_checks = 0;
+                stream.due = now.saturating_add(timeout);
+                return true;
+            }
+            // A close has its own limits.
+            if live.has_tracked_queue() && (is_closing || stream.paused_checks < MAX_PAUSED_CHECKS) {
+                stream.paused_checks = stream.paused_checks.saturating_add(1);
                 stream.due = now.saturating_add(timeout);
                 return true;
             }

@@ -14,6 +14,7 @@ mod keep_alive;
 mod lifecycle;
 mod lingering;
 mod memory;
+mod outstanding;
 mod owed;
 #[doc(hidden)]
 pub mod raw;
@@ -36,8 +37,10 @@ pub(crate) use header::go_away_frame;
 pub(crate) use header::recode_header;
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
+pub(crate) use lingering::MAX_PAUSED_CHECKS;
 pub(crate) use memory::Account;
 pub use memory::{MemoryLimits, MemoryPool};
+pub(crate) use outstanding::{Outstanding, Purpose};
 pub use scheduler::Priority;
 pub use session::{Event, Session, SessionStats};
 pub use stream::{StreamId, StreamStats};

@@ -3,13 +3,13 @@
 use alloc::boxed::Box;
 
 use super::{
-    INITIAL_WINDOW, Session, StreamId, Violation,
+    INITIAL_WINDOW, Purpose, Session, StreamId, Violation,
     header::{Flags, HEADER_LEN, Header, Kind},
     lifecycle::queue_readable,
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
-use crate::{Instant, Role};
+use crate::{Instant, Role, node::UndeliveredCause};
 
 /// Position of the input within a frame.
 #[derive(Debug)]
@@ -46,10 +46,8 @@ impl Session {
         }
         self.shed_above_share();
         if !plaintext.is_empty() {
-            let before = core::mem::replace(&mut self.last_received, self.now);
-            if self.pinger.heard(self.now, before, self.config.keep_alive) {
-                self.grant_early();
-            }
+            self.last_received = self.now;
+            self.heard();
         }
         self.parse(plaintext).inspect_err(|violation| self.fail(*violation))
     }
@@ -171,6 +169,9 @@ impl Session {
         }
         if flags.has(Flags::SYN) && !self.handle_syn(id, flags, 0)? {
             return Ok(());
+        }
+        if id == StreamId::LAST {
+            self.last_granted = self.now;
         }
         let Some(stream) = self.live_stream(id) else { return self.flood.empty_frame(&self.config) };
         stream.send_window.grant(delta, stream.send_half == SendHalf::Finished)?;
@@ -307,6 +308,10 @@ impl Session {
     /// Ends both halves of a stream that was reset. Data received before stays readable.
     pub(super) fn apply_reset(&mut self, id: StreamId, recv_half: RecvHalf, send_half: SendHalf) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
+        if stream.has_tracked_queue() {
+            self.loss = Some(UndeliveredCause::Broken);
+        }
+        stream.purpose = Purpose::Untracked;
         if stream.released {
             return self.forget(id);
         }

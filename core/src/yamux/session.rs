@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::{
     Config, KeepAliveTimeout, StreamId, StreamStats, Violation,
     flood::FloodGuard,
-    keep_alive::Pinger,
+    keep_alive::{PingId, Pinger},
     lingering::Lingering,
     memory::Account,
     owed::Owed,
@@ -14,7 +14,7 @@ use super::{
     scheduler::{Popped, Ready, Ring, Streams},
     stream::{RecvHalf, RingName, SendHalf},
 };
-use crate::{Instant, Role, buf::SpareBlocks, time::earlier};
+use crate::{Instant, Role, buf::SpareBlocks, node::UndeliveredCause, time::earlier};
 
 /// A Yamux session over an ordered, secure byte stream.
 ///
@@ -35,13 +35,13 @@ pub struct Session {
     pub(super) now: Instant,
     /// When the last input arrived; initially when the session was created.
     pub(crate) last_received: Instant,
-    /// When the remote last granted credit, which shows that it reads; initially when the session was created.
+    /// When the remote last showed that it reads, by credit or a sign of life; initially the time of creation.
     pub(crate) last_granted: Instant,
     pub(super) streams: Streams,
     /// Id of the next stream that we open; `None` once all are used.
     pub(super) next_id: Option<StreamId>,
     /// Streams that we opened and the remote has not acknowledged.
-    pub(super) unacknowledged: usize,
+    pub(super) unacknowledged: u32,
     pub(super) accept_queue: Ring,
     pub(super) events: Ring,
     pub(super) control: Ring,
@@ -49,6 +49,13 @@ pub struct Session {
     pub(super) owed: Owed,
     pub(super) parser: Parser,
     pub(super) pinger: Pinger,
+    /// The first ping after the data of all tracked streams that were forgotten.
+    pub(super) confirming_ping: PingId,
+    /// Why tracked output was dropped, until the connection has reported it.
+    pub(crate) loss: Option<UndeliveredCause>,
+    /// Whether the remote is known to accept a window update for a stream that does not exist.
+    pub(crate) takes_signs_of_life: bool,
+    pub(super) is_sign_of_life_due: bool,
     pub(super) lingering: Lingering,
     pub(super) flood: FloodGuard,
     pub(super) account: Account,
@@ -170,6 +177,10 @@ impl Session {
             ready: Ready::new(),
             owed: Owed::default(),
             parser: Parser::default(),
+            confirming_ping: PingId::default(),
+            loss: None,
+            takes_signs_of_life: false,
+            is_sign_of_life_due: false,
             lingering: Lingering::default(),
             flood: FloodGuard::new(now),
             closed_stream_credit: 0,
@@ -206,6 +217,8 @@ impl Session {
         }
         self.end_lingering();
         if self.pinger.handle_timeout(self.now)? {
+            // A writer that waits for a slow reader learns that it still reads.
+            self.grant_early(|window| window.credit() == 0);
             self.free_idle_memory();
         }
         Ok(())

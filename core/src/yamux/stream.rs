@@ -3,8 +3,9 @@
 use core::{fmt, num::NonZeroU32};
 
 use super::{
-    Priority,
+    Priority, Purpose,
     flow::{ReceiveWindow, SendWindow},
+    keep_alive::PingId,
 };
 use crate::{
     Instant,
@@ -16,6 +17,9 @@ use crate::{
 pub struct StreamId(NonZeroU32);
 
 impl StreamId {
+    /// The highest id. An empty window update for it is a sign of life.
+    pub(super) const LAST: Self = Self(NonZeroU32::MAX);
+
     pub(crate) fn new(id: u32) -> Option<Self> {
         NonZeroU32::new(id).map(Self)
     }
@@ -126,6 +130,9 @@ pub(super) struct Stream {
     pub(super) priority: Priority,
     /// Bytes that the stream can still send in its turn; 0 while it waits for one.
     pub(super) deficit: u32,
+    pub(super) purpose: Purpose,
+    /// The first ping after its last data frame.
+    pub(super) confirming_ping: PingId,
     pub(super) stats: StreamStats,
 }
 
@@ -184,6 +191,8 @@ impl Stream {
             rings: RingFlags::default(),
             priority: Priority::default(),
             deficit: 0,
+            purpose: Purpose::Untracked,
+            confirming_ping: PingId::default(),
             stats: StreamStats::default(),
         }
     }
@@ -264,7 +273,7 @@ impl Stream {
 
     pub(super) fn consumed(&mut self, bytes: usize) {
         self.recv_window.consume(bytes);
-        self.update_due = self.recv_half == RecvHalf::Open && self.recv_window.update_due();
+        self.update_due |= self.recv_half == RecvHalf::Open && self.recv_window.update_due();
     }
 
     pub(super) fn memory_used(&self) -> usize {

@@ -3,7 +3,7 @@
 use super::{
     Session, StreamId,
     frames::{Frames, take_opening_flags},
-    header::{HEADER_LEN, Header},
+    header::{Flags, HEADER_LEN, Header},
     lifecycle::{place, queue_writable},
     scheduler::Popped,
     session::OwnGoAway,
@@ -64,6 +64,7 @@ impl Session {
             if body == 0 {
                 break;
             }
+            stream.confirming_ping = self.pinger.upcoming();
             self.stats.bytes_sent = self.stats.bytes_sent.saturating_add(body.into());
             self.flood.progress();
         }
@@ -72,12 +73,12 @@ impl Session {
     }
 
     fn has_frames(&self) -> bool {
-        !(self.owed.is_empty() && self.control.is_empty() && self.ready.is_empty())
+        self.is_sign_of_life_due || !(self.owed.is_empty() && self.control.is_empty() && self.ready.is_empty())
     }
 
     /// Whether frames other than stream data may be due.
     pub(crate) fn may_frame_control(&self) -> bool {
-        self.pinger.can_piggyback() || !(self.owed.is_empty() && self.control.is_empty())
+        self.pinger.can_piggyback() || self.is_sign_of_life_due || !(self.owed.is_empty() && self.control.is_empty())
     }
 
     fn fill(&mut self, frames: &mut Frames<'_>) {
@@ -119,6 +120,10 @@ impl Session {
             }
             frames.push(Header::ping(self.pinger.sent(self.now, self.config.keep_alive, self.traffic())));
         }
+        if self.is_sign_of_life_due && !frames.push(Header::window_update(StreamId::LAST, Flags::NONE, 0)) {
+            return false;
+        }
+        self.is_sign_of_life_due = false;
         while let Some((id, code)) = self.owed.next_reset() {
             if !frames.push(Header::reset(id, code)) {
                 return false;
@@ -180,6 +185,7 @@ impl Session {
                 let max = stream.send.len().min(turn).min(self.config.max_frame_body);
                 let body = frames.fill_body(id, stream, max, |queue, out| _ = queue.read(out, &mut self.spares));
                 if body > 0 {
+                    stream.confirming_ping = self.pinger.upcoming();
                     self.stats.bytes_sent = self.stats.bytes_sent.saturating_add(body.into());
                     self.flood.progress();
                     // The FIN does not wait for another turn. If it does not fit, it stays due.

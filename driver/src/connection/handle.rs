@@ -136,7 +136,8 @@ impl Connection {
     /// Closes the connection gracefully. Returns immediately; [`closed`](Self::closed) waits.
     ///
     /// New streams are refused and written data is sent. Then the peer is told `code` (see
-    /// [`septa_core::connection::codes::connection`]). A second call changes nothing.
+    /// [`septa_core::connection::codes::connection`]). The close lasts while a slow peer makes progress; see
+    /// [`septa_core::Connection::close`] for its limits.
     pub fn close(&self, code: u32) {
         self.handle.shared().close(code);
     }

@@ -35,7 +35,10 @@ const MAX_CHUNK: usize = 64 * 1024;
 ///
 /// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
 /// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If
-/// the peer takes longer than some seconds, the stream is reset. So to cancel a download, or a request whose response
+/// the peer takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that
+/// pauses, and a node reports its loss as [`Undelivered`](septa_core::node::Event::Undelivered).
+///
+/// To cancel a download, or a request whose response
 /// is no longer needed, call [`reset`](Self::reset). To be sure that the peer has read everything, finish, then read
 /// until the end.
 #[doc(alias("substream", "SendStream", "RecvStream"))]

@@ -16,7 +16,7 @@ pub enum CloseReason {
     /// This end closed the connection, after everything written before was handed to the transport.
     #[error("closed by this node")]
     Local,
-    /// This end closed the connection, but the peer did not take all written data within the drain timeout.
+    /// This end closed the connection, but the peer did not take or confirm all written data in time.
     #[error("closed by this node; the peer did not take all data in time")]
     DrainTimeout,
     /// The peer closed with a Yamux GoAway, or the same code in QUIC. Code 0 is an ordinary close; some peers send it when a connection has

@@ -19,6 +19,7 @@ impl Streams {
         let before = data.len();
         let used = session.frame_write(id, data, out);
         entry.traffic.count_sent(before.saturating_sub(data.len()));
+        entry.has_response = false;
         used
     }
 }

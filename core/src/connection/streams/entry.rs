@@ -12,7 +12,7 @@ use crate::{
         stats::Traffic,
     },
     multistream::Progress,
-    yamux::{self, Delivery, StreamId},
+    yamux::{self, Delivery, Purpose, StreamId},
 };
 
 /// A stream as the application sees it.
@@ -40,7 +40,10 @@ pub(in crate::connection) struct Entry {
     /// Whether the connection itself uses it, for the application handshake.
     pub(super) internal: bool,
     /// Whether a graceful close waits for its release.
-    pub(super) delays_close: bool,
+    pub(in crate::connection) delays_close: bool,
+    pub(super) purpose: Purpose,
+    /// Whether the application has read data since its last write.
+    pub(in crate::connection) has_response: bool,
     pub(in crate::connection) traffic: Traffic,
     /// Set by the application, for itself.
     pub(in crate::connection) tag: u64,
@@ -70,6 +73,8 @@ impl Entry {
             unaccepted,
             internal: false,
             delays_close: false,
+            purpose: Purpose::Untracked,
+            has_response: false,
             traffic: Traffic::default(),
             tag: 0,
             span: Default::default(),

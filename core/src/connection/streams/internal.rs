@@ -16,7 +16,7 @@ impl Streams {
         negotiation: Negotiation,
         cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
-        let id = self.open(negotiation, cx)?;
+        let id = self.open(negotiation, yamux::Purpose::Untracked, cx)?;
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.internal = true;
             self.deadlines.remove(entry.deadline, id);

@@ -1,11 +1,14 @@
 //! Retiring a connection that another one has replaced: it closes once its streams have ended or become idle.
 
 use super::{EntryState, Streams};
-use crate::connection::negotiation::BASIC;
+use crate::connection::{mux::Mux, negotiation::BASIC};
 
 /// Number of checks per [`retire_timeout`](crate::connection::Config::retire_timeout). An idle stream is therefore
 /// detected at most a quarter of the timeout late.
 pub(in crate::connection) const CHECKS: u32 = 4;
+
+/// Number of silent checks while data waits for a slow line or reader, which moves it only in large steps.
+const SLOW_CHECKS: u32 = 6 * CHECKS;
 
 /// State of a retiring connection.
 #[derive(Clone, Copy, Debug)]
@@ -27,11 +30,11 @@ impl Retiring {
     }
 
     /// Updates the bytes that the live streams have carried. Returns true if they have not changed for [`CHECKS`]
-    /// checks.
-    pub(in crate::connection) fn is_silent(&mut self, moved: u64) -> bool {
+    /// checks, or for [`SLOW_CHECKS`] if data is on its way.
+    pub(in crate::connection) fn is_silent(&mut self, moved: u64, is_slow: bool) -> bool {
         let is_same = core::mem::replace(&mut self.moved, moved) == moved;
         self.silent = if is_same && self.is_due { self.silent.saturating_add(1) } else { 0 };
-        self.silent >= CHECKS
+        self.silent >= if is_slow { SLOW_CHECKS } else { CHECKS }
     }
 }
 
@@ -39,6 +42,16 @@ impl Streams {
     /// Whether a retiring connection can close now.
     pub(in crate::connection) fn is_retired(&self) -> bool {
         self.retiring.is_some_and(|retiring| retiring.is_due) && self.draining.is_none() && self.entries.is_empty()
+    }
+
+    /// Whether written data waits for the line or the peer, or received data for the application.
+    pub(in crate::connection) fn has_queued_data(&self) -> bool {
+        match &self.session {
+            Mux::Yamux(session) => {
+                session.has_data_under_way() || (session.may_have_backlog() && !session.can_confirm())
+            }
+            Mux::Quic(session) => session.has_data_under_way(),
+        }
     }
 
     /// Bytes that the live streams have carried in either direction. Excludes ping and identify: peers ping on every

@@ -120,7 +120,7 @@ fn while_draining_no_stream_can_be_opened_from_either_side() {
 }
 
 #[test]
-fn a_peer_that_does_not_take_the_data_delays_a_close_only_until_the_drain_timeout() {
+fn a_peer_that_does_not_take_the_data_delays_a_close_only_for_a_minute() {
     let mut pair = Pair::open(echo_pair());
     let id = open_stream(&mut pair, End::Dialer);
     let data = alloc::vec![1; 600_000];
@@ -132,7 +132,7 @@ fn a_peer_that_does_not_take_the_data_delays_a_close_only_until_the_drain_timeou
     run_to_the_end(&mut pair);
     assert_eq!(pair.dialer.connection.close_reason(), Some(&CloseReason::DrainTimeout));
     let took = pair.now.saturating_duration_since(start);
-    assert!(took <= 2 * Config::default().drain_timeout, "{took:?}");
+    assert!(took.as_secs() == 60, "{took:?}");
 }
 
 #[test]
@@ -207,6 +207,19 @@ fn buffered_data_stays_readable_after_the_transport_is_cut() {
     pair.listener.connection.handle_io_error(now);
     let lost = Err(ReadError::ConnectionLost(CloseReason::Io));
     assert_eq!(read_all(&mut pair.listener.connection, id), (b"last words".to_vec(), lost));
+}
+
+#[test]
+fn a_receiver_can_accept_and_read_after_its_own_close() {
+    let mut pair = open_pair();
+    let id = pair.dialer.connection.open(pair.now, &[ECHO]).unwrap();
+    pair.dialer.connection.stream(id).write(b"arrived").unwrap();
+    pair.dialer.connection.stream(id).finish().unwrap();
+    pair.settle();
+    pair.listener.connection.close(pair.now, 0);
+    run_to_the_end(&mut pair);
+    assert_eq!(pair.listener.connection.accept(), Some(id));
+    assert_eq!(read_all(&mut pair.listener.connection, id), (b"arrived".to_vec(), Ok(())));
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod chaos;
 mod close;
 mod detached;
 mod direct;
+mod draining;
 mod failure;
 mod handshake;
 mod hostile;

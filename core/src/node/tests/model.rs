@@ -311,6 +311,7 @@ impl World {
             | Event::Failing { .. }
             | Event::Recovered { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
+            Event::Undelivered(_) => panic!("no data was sent"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),
             Event::PathChanged { .. } | Event::StaysRelayed { .. } => panic!("no circuit was opened"),
             Event::State { peer, state, .. } => {

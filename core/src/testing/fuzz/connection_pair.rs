@@ -367,7 +367,9 @@ impl World {
             }
             Event::Writable { id } => {
                 self.writers.remove(&(*id, end as usize));
-                assert_ne!(self.write(end, *id, 1000), Err(WriteError::Blocked), "Writable({id}) is not true");
+                let is_blocked = self.write(end, *id, 1000) == Err(WriteError::Blocked);
+                // A close blocks writes that come too late.
+                assert!(!is_blocked || !self.pair.connection(end).is_open(), "Writable({id}) is not true");
             }
             Event::OpenUnblocked => {
                 let opened = self.pair.connection(end).open(now, &[SERVED]);

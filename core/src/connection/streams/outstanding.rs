@@ -1,0 +1,83 @@
+//! Decides which streams carry data of the application, and whether the peer has it.
+
+use super::{Entry, Streams};
+use crate::{
+    ProtocolId,
+    connection::mux::Mux,
+    yamux::{Outstanding, Purpose, StreamId},
+};
+
+/// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
+/// from end to end.
+const SERVICES: [&str; 8] = [
+    "/ipfs/",
+    "/libp2p/",
+    "/perf/",
+    "/septa/cluster/",
+    "/septa/group/",
+    "/septa/handshake/",
+    "/septa/peers/",
+    "/septa/registry/",
+];
+const GOSSIP: [&str; 2] = ["/meshsub/", "/floodsub/"];
+/// The receiver of a channel writes only acknowledgements, whose loss the sender reports.
+const CHANNELS: [&str; 1] = ["/septa/channel/"];
+
+/// Up to this many bytes of output, any response shows that they have arrived. More can still be on a slow line.
+const MAX_ANSWERED_LEN: u64 = 4 * 1024;
+
+/// The purpose of a new stream.
+pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool) -> Purpose {
+    let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| protocol.as_str().starts_with(prefix));
+    if is_among(&SERVICES) || (is_inbound && is_among(&CHANNELS)) {
+        Purpose::Untracked
+    } else if is_among(&GOSSIP) {
+        Purpose::Gossip
+    } else if is_inbound {
+        Purpose::Expected
+    } else {
+        Purpose::Unsolicited
+    }
+}
+
+impl Entry {
+    /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
+    pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
+        if self.traffic.sent == 0 {
+            return Purpose::Untracked;
+        }
+        if self.purpose != Purpose::Unsolicited || !self.has_response {
+            return self.purpose;
+        }
+        let is_complete = self.finished && !session.is_receiving(id);
+        let is_answered = self.delays_close || is_complete || self.traffic.sent <= MAX_ANSWERED_LEN;
+        if is_answered && session.outstanding(id, self.purpose) != Outstanding::Unsent {
+            Purpose::Untracked
+        } else {
+            Purpose::Expected
+        }
+    }
+
+    /// Lets the session report the loss of a finished stream's output.
+    pub(super) fn track(&self, id: StreamId, session: &mut Mux) {
+        if self.finished {
+            session.track(id, self.current_purpose(id, session));
+        }
+    }
+}
+
+impl Streams {
+    /// The state of the application's output: of finished streams, and during a close of all. Excludes streams that
+    /// delay the close, whose owners report for themselves. Looks at every stream.
+    pub(in crate::connection) fn outstanding(&self) -> Outstanding {
+        let of_entry = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
+            Purpose::Untracked => Outstanding::Nothing,
+            _ if entry.delays_close && !entry.released => Outstanding::Nothing,
+            _ if entry.finish_when_agreed => Outstanding::Unsent,
+            purpose if entry.finished || self.draining.is_some() => self.session.outstanding(id, purpose),
+            _ => Outstanding::Nothing,
+        };
+        let live = self.entries.iter().map(|(id, entry)| of_entry(*id, entry));
+        live.fold(self.session.outstanding_of_released(), Ord::max)
+    }
+}

@@ -1,0 +1,52 @@
+//! Written data that the peer has not acknowledged. A graceful close waits for it, and its loss is reported.
+
+use super::{
+    Session,
+    stream::{Input, Stream},
+};
+use crate::yamux::{Outstanding, Purpose, StreamId};
+
+impl Stream {
+    pub(super) fn has_tracked_queue(&self) -> bool {
+        self.purpose != Purpose::Untracked && self.queued() > 0
+    }
+
+    fn is_in_flight(&self) -> bool {
+        !self.is_output_over() && !self.is_acknowledged
+    }
+}
+
+impl Session {
+    pub(crate) fn track(&mut self, id: StreamId, purpose: Purpose) {
+        if let Some(stream) = self.held(id) {
+            stream.purpose = purpose;
+        }
+    }
+
+    pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
+        match self.streams.get(&id).filter(|_| purpose != Purpose::Untracked) {
+            Some(stream) if stream.queued() > 0 => Outstanding::Unsent,
+            Some(stream) if stream.is_in_flight() => purpose.unconfirmed(stream.input == Input::Open),
+            _ => Outstanding::Nothing,
+        }
+    }
+
+    pub(crate) fn outstanding_of_released(&self) -> Outstanding {
+        let released = self.streams.iter().filter(|(_, stream)| stream.released.is_some());
+        released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).max().unwrap_or_default()
+    }
+
+    /// Whether written data is queued, or received data is unread on a stream whose peer can still send.
+    pub(crate) fn has_data_under_way(&self) -> bool {
+        self.streams
+            .values()
+            .any(|stream| stream.queued() > 0 || (!stream.recv.is_empty() && stream.input == Input::Open))
+    }
+
+    /// A number that changes while the output of a draining connection moves.
+    pub(crate) fn progress(&self) -> u64 {
+        // Keep-alive is acknowledged, too. For a stream with queued data, only room in the library is progress.
+        let awaits_acks = self.streams.values().any(|stream| stream.is_in_flight() && stream.queued() == 0);
+        self.turns.wrapping_add(if awaits_acks { self.status.acks_received } else { 0 })
+    }
+}

@@ -1,0 +1,92 @@
+//! Written data that the remote may not have yet. A graceful close waits for it, and its loss is reported.
+
+use super::{
+    Session, StreamId,
+    stream::{RecvHalf, Stream},
+};
+
+/// How much the output of a stream matters to the application.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Purpose {
+    /// Not at all, or its owner watches it.
+    #[default]
+    Untracked,
+    /// It mixes the application's messages with control messages.
+    Gossip,
+    /// The remote has opened the stream or responded on it, so it knows what it gives up by closing.
+    Expected,
+    /// The remote may not know of it.
+    Unsolicited,
+}
+
+/// The state of tracked output, in rising order of doubt.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) enum Outstanding {
+    /// The remote has all of it.
+    #[default]
+    Nothing,
+    /// Gossip was sent, and its arrival is not confirmed.
+    Gossip,
+    /// Other data was sent, and its arrival is not confirmed.
+    Unconfirmed,
+    /// Unconfirmed data is on a stream on which the remote has shown no reaction.
+    Unanswered,
+    /// Data is still queued.
+    Unsent,
+}
+
+impl Purpose {
+    /// The state of sent, unconfirmed output. `is_receiving` is true while the remote's half is open.
+    pub(crate) fn unconfirmed(self, is_receiving: bool) -> Outstanding {
+        match self {
+            Self::Untracked => Outstanding::Nothing,
+            Self::Gossip => Outstanding::Gossip,
+            Self::Unsolicited if is_receiving => Outstanding::Unanswered,
+            Self::Expected | Self::Unsolicited => Outstanding::Unconfirmed,
+        }
+    }
+}
+
+impl Stream {
+    pub(super) fn has_tracked_queue(&self) -> bool {
+        self.purpose != Purpose::Untracked && !self.send.is_empty()
+    }
+}
+
+impl Session {
+    /// Sets the purpose of a finished stream, which also applies after its release.
+    pub(crate) fn track(&mut self, id: StreamId, purpose: Purpose) {
+        if let Some(stream) = self.held_stream(id) {
+            stream.purpose = purpose;
+        }
+    }
+
+    /// The state of a stream's output, if it has this purpose.
+    pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
+        match self.streams.get(&id).filter(|stream| purpose != Purpose::Untracked && !stream.is_reset()) {
+            Some(stream) if !stream.send.is_empty() => Outstanding::Unsent,
+            Some(stream) if !self.pinger.is_answered(stream.confirming_ping) => {
+                purpose.unconfirmed(stream.recv_half == RecvHalf::Open)
+            }
+            _ => Outstanding::Nothing,
+        }
+    }
+
+    /// The state of the output of all released streams. Looks at every stream.
+    pub(crate) fn outstanding_of_released(&self) -> Outstanding {
+        let is_confirmed = self.pinger.is_answered(self.confirming_ping);
+        let forgotten = if is_confirmed { Outstanding::Nothing } else { Outstanding::Unconfirmed };
+        let released = self.streams.iter().filter(|(_, stream)| stream.released);
+        released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).fold(forgotten, Ord::max)
+    }
+
+    /// Whether [`confirm`](Self::confirm) would send a ping.
+    pub(crate) fn can_confirm(&self) -> bool {
+        !self.pinger.is_pending()
+    }
+
+    /// Asks the remote to confirm all that was framed, even if keep-alive is off.
+    pub(crate) fn confirm(&mut self) {
+        self.pinger.force();
+    }
+}
