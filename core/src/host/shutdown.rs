@@ -26,8 +26,9 @@ impl Host {
     /// Shuts the node down: delivers what its machines and streams have accepted, and closes every connection.
     ///
     /// New connections are refused, and the application can no longer dial or send. The shutdown goes on while data
-    /// makes progress, and gives up after 10 s without any. [`Undelivered`](crate::node::Event::Undelivered) reports
-    /// the rest. [`Event::ShutDown`](super::Event::ShutDown) follows once the last socket is closed.
+    /// makes progress. After 10 s without any, dials end, and the connections [close](crate::Connection::close) within
+    /// their own limits. [`Undelivered`](crate::node::Event::Undelivered) reports the rest.
+    /// [`Event::ShutDown`](super::Event::ShutDown) follows once the last socket is closed.
     pub fn shutdown(&mut self, now: Instant) {
         self.advance(now);
         if self.shutdown == Shutdown::Running {

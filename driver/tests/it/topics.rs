@@ -244,3 +244,29 @@ fn the_latest_256_notices_are_kept() {
         assert_eq!(mesh.next_notice().now_or_never(), None);
     }
 }
+
+#[test]
+fn a_shutdown_and_a_disconnect_send_the_queued_messages() {
+    for disconnects in [false, true] {
+        let star = Star::new(2);
+        let (near, far) = (star.topic(0), star.topic(1));
+        star.publish(&near, 16, 50_000);
+        if disconnects {
+            star.nodes[0].disconnect(star.nodes[1].peer_id()).unwrap();
+        }
+        assert_eq!(star.run(star.nodes[0].shutdown_checked(30 * SECOND)), Ok(()));
+        star.run(star.nodes[1].shutdown(SECOND));
+        assert_eq!(std::iter::from_fn(|| star.run(far.next())).count(), 16, "disconnects: {disconnects}");
+    }
+}
+
+#[test]
+fn a_checked_shutdown_names_the_messages_that_no_peer_got() {
+    let star = Star::new(2);
+    let topic = star.topic(0);
+    star.publish(&topic, 3, 1);
+    let start = star.nodes[0].runtime().now();
+    let error = star.run(star.nodes[0].shutdown_checked(30 * SECOND)).unwrap_err();
+    assert!(error.to_string().starts_with("3 messages on /meshsub/"), "{error}");
+    assert!(star.nodes[0].runtime().now() < start.saturating_add(SECOND));
+}

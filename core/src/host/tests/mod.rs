@@ -8,6 +8,7 @@ mod machines;
 mod messages;
 mod scale;
 mod services;
+mod shutdown;
 mod sockets;
 
 /// Hosts with real cryptography.

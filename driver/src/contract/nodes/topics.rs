@@ -1,6 +1,6 @@
 //! Topics, and the discovery of their peers.
 
-use std::{collections::BTreeSet, pin::pin};
+use std::{collections::BTreeSet, iter, pin::pin};
 
 use futures_util::future::{join, select};
 
@@ -77,6 +77,22 @@ pub fn a_message_published_just_before_a_shutdown_arrives(ends: &Ends) {
         alice.shutdown().await;
         assert_eq!(far.recv().await.data, "last");
         end([&bob]).await;
+    });
+}
+
+/// They are more than a host reads while its application takes no events.
+pub fn messages_that_have_arrived_can_be_taken_after_a_shutdown(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let far = bob.subscribe(None, None);
+        let near = alice.subscribe(None, None);
+        near.wait_for_peers(1).await;
+        for number in 0..100 {
+            near.publish(&[number]).await;
+        }
+        alice.shutdown().await;
+        bob.shutdown().await;
+        assert_eq!(iter::from_fn(|| far.try_recv()).count(), 100);
     });
 }
 

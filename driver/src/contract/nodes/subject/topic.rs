@@ -151,6 +151,13 @@ impl Topic {
         }
     }
 
+    pub(in crate::contract::nodes) fn try_recv(&self) -> Option<Message> {
+        match self {
+            Self::Async(topic) => topic.try_recv().ok()?,
+            Self::Host(hosted, _) => hosted.with(|mesh, _| mesh.try_next(NAME)).ok()?,
+        }
+    }
+
     pub(in crate::contract::nodes) async fn recv(&self) -> Message {
         match self {
             Self::Async(topic) => topic.recv().await.unwrap(),

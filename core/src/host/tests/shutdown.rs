@@ -1,0 +1,117 @@
+//! What a shutdown or a disconnect does with the output of machines.
+
+use alloc::{vec, vec::Vec};
+use core::{iter::from_fn, time::Duration};
+
+use super::sockets::connected;
+use crate::{
+    connection,
+    host::{Event, Running},
+    machine::{Question, Runnable},
+    node::{self, DialError, UndeliveredCause},
+    testing::{
+        hosts::{Net, peer},
+        machines::{Messages, Probe, Questions, Seen},
+    },
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+/// More messages than a stream and its window take.
+const COUNT: usize = 16;
+
+fn probes<F: Default + Send + Sync + 'static, K>() -> (Net, [Running<Probe<F>>; 2])
+where
+    Probe<F>: Runnable<K, Event = Seen>,
+{
+    let mut net = connected(&connection::Config::default());
+    let probes = [0, 1].map(|host| net.hosts[host].run(net.now, Probe::<F>::default()).unwrap());
+    net.wait(SECOND);
+    (net, probes)
+}
+
+/// The first host has a backlog for the returned machine of the second, which reads only if `reads`.
+fn with_backlog(reads: bool) -> (Net, Running<Probe<Messages>>) {
+    let (mut net, [near, far]) = probes::<Messages, _>();
+    net.hosts[1][far].form.set_full(!reads);
+    for _ in 0..COUNT {
+        net.hosts[0][near].form.broadcast(vec![7; 60_000]);
+    }
+    (net, far)
+}
+
+fn received(net: &mut Net, far: Running<Probe<Messages>>) -> usize {
+    net.wait(SECOND);
+    from_fn(|| net.hosts[1].next_event(far)).filter(|seen| matches!(seen, Seen::Message(_))).count()
+}
+
+fn ends_within(net: &mut Net, time: Duration) -> bool {
+    net.run(time, |net| net.events[0].contains(&Event::ShutDown))
+}
+
+/// The causes that the first host has reported for its machine before its end.
+fn losses(net: &Net) -> Vec<UndeliveredCause> {
+    let cause = |event: &Event| match event {
+        Event::Node(node::Event::Undelivered(report)) if report.protocol.is_some() => Some(report.cause),
+        _ => None,
+    };
+    net.events[0].iter().take_while(|event| **event != Event::ShutDown).filter_map(cause).collect()
+}
+
+#[test]
+fn a_shutdown_waits_for_a_reader_that_pauses() {
+    let (mut net, far) = with_backlog(false);
+    net.hosts[0].shutdown_within(net.now, 60 * SECOND);
+    assert!(!ends_within(&mut net, 30 * SECOND));
+    assert_eq!(net.hosts[0].node_mut().connect(net.now, peer(2)), Err(DialError::ShuttingDown));
+
+    net.hosts[1][far].form.set_full(false);
+    assert!(ends_within(&mut net, 2 * SECOND));
+    assert_eq!((received(&mut net, far), losses(&net)), (COUNT, vec![]));
+}
+
+#[test]
+fn a_deadline_reports_the_rest_before_the_end() {
+    let (mut net, _) = with_backlog(false);
+    net.hosts[0].shutdown_within(net.now, 3 * SECOND);
+    assert!(ends_within(&mut net, 4 * SECOND));
+    assert_eq!(losses(&net).first(), Some(&UndeliveredCause::Stopped));
+}
+
+#[test]
+fn a_shutdown_without_a_deadline_gives_up_without_progress() {
+    let (mut net, _) = with_backlog(false);
+    net.hosts[0].shutdown(net.now);
+    assert!(!ends_within(&mut net, 9 * SECOND));
+    assert!(ends_within(&mut net, 70 * SECOND));
+    assert_ne!(losses(&net), []);
+}
+
+#[test]
+fn a_disconnect_sends_the_backlog_first() {
+    let (mut net, far) = with_backlog(true);
+    net.hosts[0].node_mut().disconnect(net.now, peer(1));
+    assert_eq!((received(&mut net, far), losses(&net)), (COUNT, vec![]));
+    assert!(net.hosts[0].node().is_idle());
+}
+
+#[test]
+fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
+    for disconnects in [false, true] {
+        let (mut net, [near, far]) = probes::<Questions, _>();
+        let request = Question { id: 1, to: peer(0), body: "?".into(), timeout: 30 * SECOND };
+        net.hosts[1][far].form.unasked.push_back(request);
+        net.wait(SECOND);
+
+        let form = &mut net.hosts[0][near].form;
+        *form.deferred.values_mut().next().unwrap() = vec![7; 1_000_000].into();
+        form.replies = true;
+        if disconnects {
+            net.hosts[0].node_mut().disconnect(net.now, peer(1));
+        } else {
+            net.hosts[0].shutdown(net.now);
+        }
+        net.wait(2 * SECOND);
+        assert!(matches!(net.hosts[1].next_event(far), Some(Seen::Answer(1, Ok(_)))), "disconnects: {disconnects}");
+        assert_eq!(losses(&net), []);
+    }
+}
