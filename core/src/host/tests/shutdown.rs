@@ -7,7 +7,7 @@ use super::sockets::connected;
 use crate::{
     connection,
     host::{Event, Running},
-    machine::{Question, Runnable},
+    machine::{Limits, Question, Runnable},
     node::{self, DialError, UndeliveredCause},
     testing::{
         hosts::{Net, peer},
@@ -102,6 +102,8 @@ fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
         net.hosts[1][far].form.unasked.push_back(request);
         net.wait(SECOND);
 
+        // The peer reads nothing until its events are taken.
+        net.hosts[1][far].seen.extend(vec![Seen::Abandoned; Limits::default().max_events]);
         let form = &mut net.hosts[0][near].form;
         *form.deferred.values_mut().next().unwrap() = vec![7; 1_000_000].into();
         form.replies = true;
@@ -110,6 +112,8 @@ fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
         } else {
             net.hosts[0].shutdown(net.now);
         }
+        net.wait(5 * SECOND);
+        while net.hosts[1].next_event(far).is_some() {}
         net.wait(2 * SECOND);
         assert!(matches!(net.hosts[1].next_event(far), Some(Seen::Answer(1, Ok(_)))), "disconnects: {disconnects}");
         assert_eq!(losses(&net), []);
