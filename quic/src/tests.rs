@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{
-    connection::{CloseReason, Config, ReadError, StreamId, WriteError},
+    connection::{CloseReason, Config, ReadError, StreamId, WriteError, codes},
     crypto::{Provider, RustCrypto},
     host::{Datagrams, Event},
     node,
@@ -272,12 +272,12 @@ fn the_peer_learns_of_a_close_although_the_congestion_window_is_full() {
     let mut net = connected(&Config::default());
     let (id, now) = (stream(&mut net), net.now);
     net.connection(0, 1).unwrap().stream(id).write(&[0; 60_000]).unwrap();
-    net.connection(0, 1).unwrap().close(now, 0);
+    net.connection(0, 1).unwrap().close(now, codes::connection::GATED);
     assert!(net.run(2 * SECOND, |net| {
         net.in_flight.retain(|datagram| datagram.from == socket(0));
         close_reason(net, 1).is_some()
     }));
-    assert_eq!(close_reason(&net, 1), Some(CloseReason::Remote { code: 0 }));
+    assert_eq!(close_reason(&net, 1), Some(CloseReason::Remote { code: codes::connection::GATED }));
 }
 
 #[test]
