@@ -103,7 +103,8 @@ fn keep_alive_spares_a_slow_line_whether_or_not_the_application_reads() {
 
 #[test]
 fn a_read_does_not_withdraw_the_credit_that_shows_life_to_other_implementations() {
-    let mut upload = Upload::new(200_000, 2000, FAST).released();
+    // The reader is slower than the line, so a read follows every input.
+    let mut upload = Upload::new(200_000, 2000, 1500).released();
     upload.pair.listener.connection.any_streams().unwrap().session.yamux_mut().unwrap().takes_signs_of_life = false;
     assert_eq!(upload.run(200), 200);
     upload.assert_delivered(200_000);
