@@ -11,11 +11,15 @@ use crate::PeerId;
 /// peers from filling memory with empty or one-byte messages.
 pub const MESSAGE_OVERHEAD: usize = 288;
 
-/// Maximum number of streams of one peer that are open or hold untaken messages.
+/// Maximum number of streams of one peer that are open or full of untaken messages.
 ///
 /// One connection needs two where both ends send on the same stream. Two more are for a peer that reconnects before all
-/// its messages were taken. Stops a peer that finishes one full stream after another from filling memory.
+/// its messages were taken. A stream that has ended counts by how full it is, and at least as 1/256. Stops a peer that
+/// finishes one full stream after another from filling memory.
 pub const MAX_STREAMS_PER_PEER: usize = 4;
+
+/// The parts into which a stream is divided for [`MAX_STREAMS_PER_PEER`].
+pub(super) const STREAM_PARTS: usize = 256;
 
 /// The limits of a channel across all its peers. A limit of zero lets no message pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,6 +54,8 @@ pub(super) struct StreamCapacity {
 }
 
 impl StreamCapacity {
+    pub(super) const UNLIMITED: Self = Self { max_messages: usize::MAX, max_bytes: usize::MAX };
+
     pub(super) fn new(config: &Config) -> Self {
         Self { max_messages: config.max_received_messages, max_bytes: config.max_received_bytes }
     }
@@ -57,6 +63,12 @@ impl StreamCapacity {
     #[inline]
     pub(super) fn has_room(&self, messages: usize, bytes: usize) -> bool {
         messages < self.max_messages && bytes < self.max_bytes
+    }
+
+    /// Returns the parts of a whole stream, of [`STREAM_PARTS`], that an ended one with these messages counts for.
+    pub(super) fn parts_used(&self, messages: usize, bytes: usize) -> usize {
+        let parts = |used: usize, max: usize| used.saturating_mul(STREAM_PARTS).div_ceil(max.max(1));
+        parts(messages, self.max_messages).max(parts(bytes, self.max_bytes)).min(STREAM_PARTS)
     }
 }
 

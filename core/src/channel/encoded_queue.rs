@@ -142,6 +142,10 @@ impl EncodedQueue {
         if self.is_begun() { length.saturating_sub(self.front_sent) } else { 0 }
     }
 
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.bytes.saturating_sub(self.front_sent)
+    }
+
     /// Appends the message that consists of `head` and `payload`.
     #[inline]
     pub(super) fn push(&mut self, head: &[u8], payload: Payload<'_>) {
@@ -234,7 +238,7 @@ impl EncodedQueue {
 
     /// Removes the first `len` bytes, which were handed out. Returns the messages that are complete now.
     pub(super) fn transmitted(&mut self, len: usize) -> Amount {
-        let len = len.min(self.bytes.saturating_sub(self.front_sent));
+        let len = len.min(self.unsent_bytes());
         self.consume(len);
         self.front_sent = self.front_sent.saturating_add(len);
         let mut whole = Amount::default();

@@ -6,9 +6,9 @@ use crate::ConnectionId;
 
 /// The sequence number of a connection to a peer, starting at 1.
 ///
-/// Within an epoch, messages arrive in order and without gaps. Between two epochs, the messages that were in flight
-/// when the connection was lost may be missing. When one connection replaces another, the last messages of the old one
-/// may arrive after the first ones of the new.
+/// Within an epoch, messages arrive in order and without gaps. On a channel with acknowledgements, that also holds
+/// across epochs. Without them, the messages that were in flight when a connection was lost may be missing, and the last
+/// messages of a replaced connection may arrive after the first ones of the new.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Epoch(u64);
 

@@ -179,6 +179,18 @@ impl Inbox {
         self.outcome().err()
     }
 
+    /// Drops all input that is not a counted message yet, so that the number of received messages is final.
+    pub(super) fn seal(&mut self) {
+        self.queue.drop_input();
+        self.reader = MessageReader::new(0);
+    }
+
+    /// Processes all input from now on, however many messages wait.
+    pub(super) fn lift_limits(&mut self) {
+        self.capacity = StreamCapacity::UNLIMITED;
+        self.advance();
+    }
+
     /// Returns the number of untaken messages and their bytes.
     #[inline]
     pub(super) fn level(&self) -> (usize, usize) {

@@ -68,6 +68,12 @@ impl ChannelName {
         ProtocolId::from_checked(&text)
     }
 
+    /// Returns the protocol ID of the version of a channel that has acknowledgements.
+    pub(super) fn acknowledged_protocol(&self, variant: Variant) -> ProtocolId {
+        let suffix = if variant == Variant::CompressedMessages { "/zstd" } else { "" };
+        ProtocolId::from_checked(&format!("/septa/channel/{self}/2.0.0{suffix}"))
+    }
+
     /// Splits a protocol ID into its name and variant. `None` for any other protocol.
     pub fn from_protocol(protocol: &ProtocolId) -> Option<(Self, Variant)> {
         Variant::ALL.into_iter().find_map(|variant| {

@@ -1,7 +1,12 @@
 //! The sending half of a channel, for one peer.
 
+mod resending;
+
+use alloc::boxed::Box;
+
 use bytes::Bytes;
 
+use self::resending::Unacknowledged;
 use super::{
     Config, DropCounts, DropReason, Epoch, Payload, Ticket, WhenFull,
     encoded_queue::EncodedQueue,
@@ -61,6 +66,18 @@ pub struct OutboxStats {
     pub times_blocked: u64,
     /// Messages that will not arrive.
     pub dropped: DropCounts,
+    /// Sent messages that the peer's application has taken.
+    pub acknowledged: u64,
+    /// Sent messages that are kept until the peer acknowledges them.
+    pub unacknowledged: u64,
+    /// Bytes that are kept for those messages.
+    pub unacknowledged_bytes: usize,
+    /// Sent messages that were reported because they may not have arrived.
+    pub in_doubt: u64,
+    /// Messages that were put back into the queue after a break. They count as sent only once they are sent again.
+    pub requeued_messages: u64,
+    /// Bytes of those messages, including their length prefixes.
+    pub requeued_bytes: u64,
 }
 
 impl OutboxStats {
@@ -74,6 +91,12 @@ impl OutboxStats {
         self.sent_bytes = self.sent_bytes.saturating_add(other.sent_bytes);
         self.times_blocked = self.times_blocked.saturating_add(other.times_blocked);
         self.dropped.merge(&other.dropped);
+        self.acknowledged = self.acknowledged.saturating_add(other.acknowledged);
+        self.unacknowledged = self.unacknowledged.saturating_add(other.unacknowledged);
+        self.unacknowledged_bytes = self.unacknowledged_bytes.saturating_add(other.unacknowledged_bytes);
+        self.in_doubt = self.in_doubt.saturating_add(other.in_doubt);
+        self.requeued_messages = self.requeued_messages.saturating_add(other.requeued_messages);
+        self.requeued_bytes = self.requeued_bytes.saturating_add(other.requeued_bytes);
         self
     }
 }
@@ -107,9 +130,10 @@ pub struct Outbox {
     waiting: WaitQueue,
     max_message_len: usize,
     when_full: WhenFull,
-    sent_messages: u64,
-    sent_bytes: u64,
-    dropped: DropCounts,
+    /// Only the counters are current.
+    counts: OutboxStats,
+    /// `None` unless the peer acknowledges messages.
+    kept: Option<Box<Unacknowledged>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,9 +153,8 @@ impl Outbox {
             waiting: WaitQueue::new(config.max_waiting),
             max_message_len: config.max_message_len,
             when_full: config.when_full,
-            sent_messages: 0,
-            sent_bytes: 0,
-            dropped: DropCounts::default(),
+            counts: OutboxStats::default(),
+            kept: None,
         }
     }
 
@@ -212,7 +235,7 @@ impl Outbox {
         let epoch = self.stream.take()?;
         let is_lost = self.queue.drop_begun();
         if is_lost {
-            self.dropped.add(DropReason::StreamLost, 1);
+            self.counts.dropped.add(DropReason::StreamLost, 1);
             self.update_gate();
         }
         is_lost.then_some(Lost { epoch })
@@ -236,10 +259,13 @@ impl Outbox {
         if self.stream.is_none() {
             return;
         }
-        let whole = self.queue.transmitted(len);
+        let whole = match &mut self.kept {
+            Some(kept) => kept.take_from(&mut self.queue, len),
+            None => self.queue.transmitted(len),
+        };
         if whole.messages > 0 {
-            self.sent_messages = self.sent_messages.saturating_add(as_u64(whole.messages));
-            self.sent_bytes = self.sent_bytes.saturating_add(as_u64(whole.bytes));
+            self.counts.sent_messages = self.counts.sent_messages.saturating_add(as_u64(whole.messages));
+            self.counts.sent_bytes = self.counts.sent_bytes.saturating_add(as_u64(whole.bytes));
             self.update_gate();
         }
         self.drop_unneeded_spares();
@@ -255,6 +281,11 @@ impl Outbox {
     /// losing a message.
     pub fn begun_left(&self) -> usize {
         self.queue.begun_left()
+    }
+
+    /// Bytes that are left to hand out.
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.queue.unsent_bytes()
     }
 
     /// Closes the channel for sending. Queued messages are still handed out; waiting senders are refused.
@@ -273,7 +304,7 @@ impl Outbox {
         self.finish();
         let stream = self.stream.take().filter(|_| self.queue.is_begun());
         let dropped = self.queue.clear();
-        self.dropped.add(reason, as_u64(dropped.messages));
+        self.counts.dropped.add(reason, as_u64(dropped.messages));
         self.update_gate();
         stream.map(|epoch| Lost { epoch })
     }
@@ -285,10 +316,10 @@ impl Outbox {
             messages: level.messages,
             bytes: level.bytes,
             waiting: self.waiting.len(),
-            sent_messages: self.sent_messages,
-            sent_bytes: self.sent_bytes,
             times_blocked: self.gate.times_blocked(),
-            dropped: self.dropped,
+            unacknowledged: self.unacknowledged(),
+            unacknowledged_bytes: self.kept_bytes(),
+            ..self.counts
         }
     }
 
@@ -304,19 +335,19 @@ impl Outbox {
         }
         let (len, max) = (message.as_bytes().len(), self.max_message_len);
         if len > max {
-            self.dropped.add(DropReason::TooLong, 1);
+            self.counts.dropped.add(DropReason::TooLong, 1);
             return Err(PushError::TooLong(TooLong { len, max }));
         }
         match self.admit(ticket) {
             Admission::Queue => {}
             Admission::Wait => return Err(PushError::Full),
             Admission::Drop => {
-                self.dropped.add(DropReason::BufferFull, 1);
+                self.counts.dropped.add(DropReason::BufferFull, 1);
                 return Ok(Pushed::Dropped);
             }
             Admission::Evict => {
                 while self.admit(ticket) == Admission::Evict && self.queue.drop_oldest() {
-                    self.dropped.add(DropReason::BufferFull, 1);
+                    self.counts.dropped.add(DropReason::BufferFull, 1);
                 }
             }
         }

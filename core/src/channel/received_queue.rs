@@ -89,6 +89,12 @@ impl ReceivedQueue {
         Ok(())
     }
 
+    /// Drops the input that was not parsed yet.
+    pub(super) fn drop_input(&mut self) {
+        self.queue_parsed();
+        self.input = Bytes::new();
+    }
+
     /// Takes the oldest message.
     #[inline]
     pub(super) fn pop(&mut self) -> Option<Bytes> {

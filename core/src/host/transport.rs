@@ -12,6 +12,7 @@ use crate::{
     machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
     node::{self, DialFailure, DialId, Endpoints, Scope},
     services::Services,
+    yamux::MemoryPool,
 };
 
 impl<M: Protocol> Carrier<M> {
@@ -75,6 +76,14 @@ impl Transport for Host {
 
     fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
         self.node_mut().dial_addr(now, addr, scope)
+    }
+
+    fn redial(&mut self, now: Instant, peer: PeerId) -> bool {
+        self.node_mut().redial(now, peer)
+    }
+
+    fn memory(&mut self) -> MemoryPool {
+        self.config.yamux.memory.clone()
     }
 
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {

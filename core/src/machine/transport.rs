@@ -11,6 +11,7 @@ use crate::{
     connection::{Priority, ReadError, RefuseReason, WriteError},
     node::{DialFailure, DialId, Event, Node, PeerState, Scope},
     stream_id::StreamId,
+    yamux::MemoryPool,
 };
 
 /// Longest chunk that is read at once, in bytes.
@@ -59,6 +60,18 @@ pub trait Transport {
     /// # Errors
     /// No dial has begun.
     fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure>;
+
+    /// Calls [`Node::redial`].
+    #[doc(hidden)]
+    fn redial(&mut self, _now: Instant, _peer: PeerId) -> bool {
+        false
+    }
+
+    /// The memory that the node's connections share.
+    #[doc(hidden)]
+    fn memory(&mut self) -> MemoryPool {
+        MemoryPool::default()
+    }
 
     /// Calls [`Node::dial_candidates`].
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId>;

@@ -296,6 +296,16 @@ impl Book {
         Ok(())
     }
 
+    pub(super) fn is_redialable(&self, peer: &PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|entry| entry.is_redialable)
+    }
+
+    pub(super) fn set_redialable(&mut self, peer: &PeerId, is_redialable: bool) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.is_redialable = is_redialable;
+        }
+    }
+
     /// Protects a peer from eviction until a matching [`unpin`](Book::unpin). The peer need not be in the book yet.
     pub fn pin(&mut self, peer: PeerId) {
         self.change_pins(peer, |count| count.saturating_add(1));

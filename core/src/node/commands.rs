@@ -153,12 +153,25 @@ impl Node {
         }
     }
 
+    /// Dials a peer whose connection was lost, unless the application has disconnected it or a backoff is running.
+    ///
+    /// Returns whether a dial is running or scheduled.
+    #[doc(hidden)]
+    pub fn redial(&mut self, now: Instant, id: PeerId) -> bool {
+        match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
+            DialState::Idle => self.book.is_redialable(&id) && self.connect(now, id).is_ok(),
+            DialState::Waiting | DialState::Dialing => true,
+            DialState::Cooldown => false,
+        }
+    }
+
     /// Aborts dialing a peer.
     ///
     /// Its connections and its intent stay. A persistent peer is dialed again when its connection is next lost, or
     /// when it is [added](Self::add_peer) or [dialed](Self::connect) again. During a cooldown, this cancels the dial
     /// that would follow it.
     pub fn cancel_reconnect(&mut self, now: Instant, id: PeerId) {
+        self.book.set_redialable(&id, false);
         self.command(now, id, Input::Cancel);
     }
 
@@ -168,6 +181,7 @@ impl Node {
             peer.intent = Intent::Dormant;
         }
         let _ = self.book.set_intent(&id, Intent::Dormant);
+        self.book.set_redialable(&id, false);
         self.command(now, id, Input::Disconnect);
     }
 

@@ -213,6 +213,7 @@ impl Node {
         let (role, attempt, endpoints) = (entry.role, entry.attempt.take(), entry.endpoints.clone());
         self.pending.remove(&id);
         self.book.seen(&peer, now);
+        self.book.set_redialable(&peer, true);
         self.tell(Event::Opened { peer, connection: id, role, endpoints });
         if let Some(attempt) = attempt {
             self.attempt_succeeded(peer, attempt);

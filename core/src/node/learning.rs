@@ -27,11 +27,15 @@ impl Node {
             ClaimedRecord::Valid(record) => (record.addrs(), Provenance::PeerRecord),
             _ => (received.info.listen_addrs.as_slice(), Provenance::Identify),
         };
+        let was_known = self.book.contains(&peer);
         for addr in addrs {
             if self.is_plausible(addr, scope) {
                 // Fails if the book is full, which is harmless here.
                 let _ = self.add_addr(now, peer, addr, provenance);
             }
+        }
+        if !was_known {
+            self.book.set_redialable(&peer, true);
         }
     }
 

@@ -27,6 +27,9 @@ pub enum UndeliveredCause {
     /// The peer does not serve the protocol.
     #[error("the peer has no such channel; check its name, and that both ends or neither compress")]
     Refused,
+    /// The peer accepts no further stream of the channel now.
+    #[error("the peer's channel has too many senders or untaken messages")]
+    PeerFull,
     /// The peer has closed its channel. It can still take the messages that it had received.
     #[error("the peer has closed the channel")]
     PeerClosed,

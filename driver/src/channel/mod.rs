@@ -4,18 +4,19 @@
 
 mod codecs;
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, sync::Arc, task::Poll, time::Duration};
 
 pub use septa_core::channel::{
     ChannelError, ChannelName, ChannelOptions, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage,
-    MESSAGE_OVERHEAD, MessageBody, OutboxStats, Payload, Pushed, Received, SendError, TrySendError, Watermarks,
-    WhenFull,
+    MESSAGE_OVERHEAD, MessageBody, OutboxStats, Payload, Pushed, Received, Returned, SendError, TrySendError,
+    Watermarks, WhenFull,
 };
 #[cfg(feature = "zstd")]
 pub use septa_core::channel::{CompressionLevel, InvalidCompressionLevel};
 use septa_core::{
     PeerId, ProtocolId,
     channel::{Channel as Machine, Encoded, Event, Message, Place, inboxes::Delivery},
+    node::Undelivered,
 };
 
 use self::codecs::Codecs;
@@ -28,13 +29,15 @@ use crate::{
 
 /// A named, bounded and ordered flow of messages to and from each peer of a node. Cheap to clone.
 ///
-/// Messages are queued until the peer is connected; the channel does not dial. The first message opens a stream. Each
-/// peer has a queue of its own, so a slow peer does not delay the others. Once it holds the high [`Watermarks`],
-/// senders wait, in the order in which they came. Received messages stay within each peer's own window until
-/// [`recv`](Self::recv) takes them.
+/// Each accepted message reaches the peer's application once and in order, also across reconnects, or the node reports
+/// it as [`Undelivered`] and the channel [hands it back](Self::returned). [`flush`](Self::flush) waits for the outcome.
+/// Third-party protocols and releases without acknowledgements deliver at most once, and in order within each
+/// [`Epoch`]; there, a break is reported as a possible loss.
 ///
-/// Delivery is at most once, and in order within each [`Epoch`]. When one connection replaces another, for example
-/// after two peers dialed each other at once, messages move to the new one and may overtake the last ones of the old.
+/// Messages are queued until the peer is connected. The channel dials only a peer whose connection was lost. Each peer
+/// has a queue of its own, so a slow peer does not delay the others. Once it holds the high [`Watermarks`], senders
+/// wait, in the order in which they came. Received messages stay within each peer's own window until
+/// [`recv`](Self::recv) takes them.
 ///
 /// Dropping the last clone [closes](Self::close) the channel.
 #[derive(Clone)]
@@ -54,6 +57,8 @@ pub(crate) enum Interest {
     Message,
     Room(PeerId),
     Turn(Place),
+    Flushed(PeerId),
+    Returned,
 }
 
 impl Handled for Machine {
@@ -64,6 +69,8 @@ impl Handled for Machine {
             Event::Readable => Effect::Wakes(Interest::Message),
             Event::Ready(peer) => Effect::Wakes(Interest::Room(peer)),
             Event::Turn(place) => Effect::Wakes(Interest::Turn(place)),
+            Event::Flushed(peer) => Effect::Wakes(Interest::Flushed(peer)),
+            Event::Returned => Effect::Wakes(Interest::Returned),
             Event::Closed => Effect::Ends,
             _ => Effect::None,
         }
@@ -71,6 +78,10 @@ impl Handled for Machine {
 
     fn close(&mut self) {
         self.close();
+    }
+
+    fn abandon(&mut self) {
+        self.abandon();
     }
 
     #[inline]
@@ -132,7 +143,7 @@ impl Node {
 }
 
 impl Channel {
-    /// The protocol ID of the channel's streams.
+    /// The protocol ID of the channel. For a named one it is that of version 1, whichever version a stream has.
     pub fn protocol(&self) -> &ProtocolId {
         &self.shared.protocol
     }
@@ -227,6 +238,45 @@ impl Channel {
         self.shared.machine.wait(|channel| unless_full(channel.check_ready(peer)).ok_or(Interest::Room(peer))).await
     }
 
+    /// Waits until the peer's application has taken every message that was accepted for it so far.
+    ///
+    /// It waits through reconnects, for at most [`keep`](ChannelOptions::keep) each, and for a slow reader without
+    /// limit. Messages that [`WhenFull`] has dropped do not count. Dropping the future loses nothing.
+    ///
+    /// # Errors
+    /// Messages were given up since the last flush, the peer refuses them, or its protocol has no acknowledgements.
+    pub async fn flush(&self, peer: PeerId) -> Result<(), Undelivered> {
+        let flush = self.shared.machine.with(|channel| channel.flush(peer));
+        let check = |channel: &mut Machine| match channel.poll_flush(flush) {
+            Poll::Ready(outcome) => Ok(outcome),
+            Poll::Pending => Err(Interest::Flushed(peer)),
+        };
+        self.shared.machine.wait(check).await
+    }
+
+    /// Waits for the next message that the channel has given up. `None` once it is closed and has no more.
+    ///
+    /// Up to 32 MiB of them wait, also after a shutdown; then the oldest are discarded. Dropping the future loses
+    /// nothing.
+    pub async fn returned(&self) -> Option<Returned> {
+        let check = |channel: &mut Machine| match channel.take_returned() {
+            None if !channel.is_settled() => Err(Interest::Returned),
+            returned => Ok(returned),
+        };
+        self.shared.machine.wait(check).await
+    }
+
+    /// Works like [`returned`](Self::returned) without waiting, as after a [`flush`](Self::flush) that has failed.
+    pub fn take_returned(&self) -> Option<Returned> {
+        self.shared.machine.with(Machine::take_returned)
+    }
+
+    /// Sets whether the messages in doubt are sent again when their receiver has restarted, instead of being handed
+    /// back. Its application can then get a message twice. Default: false.
+    pub fn set_at_least_once(&self, is_at_least_once: bool) {
+        self.shared.machine.with(|channel| channel.set_at_least_once(is_at_least_once));
+    }
+
     /// Waits for the next [`Received`] event, taking messages from each peer in turn.
     ///
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
@@ -296,7 +346,7 @@ impl Channel {
 
     /// Closes the channel for all its handles. When this returns, the channel can be opened again.
     ///
-    /// Messages queued for an open stream are still sent; others are dropped. Waiting senders and receivers are woken.
+    /// Accepted messages are still delivered, or reported. Waiting senders and receivers are woken.
     /// Peers that send are told that their messages are no longer accepted.
     pub fn close(&self) {
         self.shared.machine.close();

@@ -32,6 +32,11 @@ pub(crate) trait Handled: Runnable<AsUnmanaged, Event: Send> + Send + 'static {
     fn sort(event: &Self::Event) -> Effect<Self::Interest>;
     fn close(&mut self);
     fn is_closed(&self) -> bool;
+
+    /// Closes a machine that will get no more rounds, so that no future has to wait.
+    fn abandon(&mut self) {
+        self.close();
+    }
 }
 
 /// What an event means to the futures.
@@ -62,13 +67,21 @@ struct Waiting<M: Handled> {
     wakers: BTreeMap<M::Interest, Waiters>,
     last_key: u64,
     events: BTreeMap<M::Interest, M::Event>,
+    /// Every future was woken because the machine is closed.
+    knows_close: bool,
     has_ended: bool,
 }
 
 impl<M: Handled> Owner<M> {
     /// Serves the protocol of the machine, and runs it in a task called `name`.
     pub(crate) fn run(node: &Node, name: &str, machine: M) -> Result<Self, AcceptError> {
-        let waiting = Waiting { wakers: BTreeMap::new(), last_key: 0, events: BTreeMap::new(), has_ended: false };
+        let waiting = Waiting {
+            wakers: BTreeMap::new(),
+            last_key: 0,
+            events: BTreeMap::new(),
+            knows_close: false,
+            has_ended: false,
+        };
         let futures = Futures(Arc::new(Mutex::new(waiting)));
         let shared = Task::spawn(node, name, Carrier::new(machine), Some(Box::new(Futures(futures.0.clone()))))?;
         let handle = Handle { shared, futures };
@@ -147,8 +160,8 @@ impl<M: Handled> Handle<M> {
         result
     }
 
-    /// Waits until `check` succeeds. Its error is what to wait for before the next call. A closed machine must let it
-    /// succeed.
+    /// Waits until `check` succeeds. Its error is what to wait for before the next call. A machine that has
+    /// ended must let it succeed.
     #[inline]
     pub(crate) async fn wait<T>(&self, mut check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
         let mut entry = Entry { futures: &self.futures, registered: None };
@@ -228,7 +241,8 @@ impl<M: Handled> Waiting<M> {
                 Effect::None | Effect::Wakes(_) => {}
             }
         }
-        if carrier.machine().is_closed() {
+        if carrier.machine().is_closed() && (!self.knows_close || self.has_ended) {
+            self.knows_close = true;
             std::mem::take(&mut self.wakers).into_values().for_each(|mut waiters| waiters.wake_into(woken));
         }
         self.has_ended
@@ -252,7 +266,8 @@ impl<M: Handled> Observer<M> for Futures<M> {
     }
 
     fn after_end(&mut self, carrier: &mut Carrier<M>, woken: &mut Woken) {
-        carrier.machine_mut().close();
+        carrier.machine_mut().abandon();
+        self.lock().has_ended = true;
         self.dispatch(carrier, woken);
     }
 }

@@ -13,6 +13,7 @@ use septa_core::{
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
     node::{DialFailure, DialId, Event, Scope},
+    yamux::MemoryPool,
 };
 
 use super::wakeups::{Source, Wakeups};
@@ -141,6 +142,14 @@ impl Transport for NodeTransport {
     fn dial_addr(&mut self, _: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
         let dial = self.node.command_core(|core, now| core.dial_addr(now, addr, scope));
         dial.unwrap_or(Err(DialFailure::Denied(DenyReason::ShuttingDown)))
+    }
+
+    fn redial(&mut self, _: Instant, peer: PeerId) -> bool {
+        self.node.command_core(|core, now| core.redial(now, peer)).unwrap_or(false)
+    }
+
+    fn memory(&mut self) -> MemoryPool {
+        self.node.memory()
     }
 
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {

@@ -108,6 +108,10 @@ impl Node {
         &self.shared.endpoint.runtime
     }
 
+    pub(crate) fn memory(&self) -> septa_core::yamux::MemoryPool {
+        self.shared.endpoint.config.yamux.memory.clone()
+    }
+
     /// The result of reading the storage when the node was created.
     pub fn recollection(&self) -> &Recollection {
         &self.recollection

@@ -34,20 +34,21 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod acknowledging;
 mod duplex;
 mod interface;
 mod peer;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::mem;
 
 use bytes::Bytes;
 pub use interface::{AddError, Delivery, Ended, InboxKey, Opener, ReadStep, Readers, Stopped};
 
-use self::peer::{Entry, Next, Peer};
+use self::peer::{Entry, Next, Peer, Watch};
 use super::{
     Config, Epoch, Inbox, InboxStats, Message, TotalLimits,
-    capacity::{Capacity, Resume},
+    capacity::{Capacity, Resume, StreamCapacity},
     message,
 };
 use crate::{ConnectionId, PeerId};
@@ -77,6 +78,8 @@ pub struct Inboxes<S> {
     /// Peers with a message to take, each once, in the order in which they are served.
     ready: VecDeque<PeerId>,
     lost: VecDeque<(PeerId, Epoch)>,
+    /// Peers that may be owed an acknowledgement.
+    taken: BTreeSet<PeerId>,
     is_closed: bool,
     /// Counters of the streams that were removed.
     past: InboxStats,
@@ -92,6 +95,7 @@ impl<S> Inboxes<S> {
             last_number: 0,
             ready: VecDeque::new(),
             lost: VecDeque::new(),
+            taken: BTreeSet::new(),
             is_closed: false,
             past: InboxStats::default(),
         }
@@ -116,7 +120,8 @@ impl<S> Inboxes<S> {
         if opener == Opener::Remote && self.remote_streams(&peer, connection).any(is_open) {
             return Err(AddError::Duplicate);
         }
-        if !self.capacity.admits_stream(self.peers.len(), self.peers.get(&peer).map_or(0, |peer| peer.entries.len())) {
+        let streams = self.peers.get(&peer).map_or(0, |peer| peer.streams_used(&StreamCapacity::new(&self.config)));
+        if !self.capacity.admits_stream(self.peers.len(), streams) {
             return Err(AddError::Full);
         }
         self.last_number = self.last_number.saturating_add(1);
@@ -213,7 +218,12 @@ impl<S> Inboxes<S> {
                 entry.wake(readers);
             }
             let (number, connection, is_drained) = (entry.number, entry.connection, entry.is_drained());
-            peer.is_queued = entry.has_messages() || peer.entries.len() > 1;
+            let has_more = entry.has_messages();
+            if peer.watch.is_met(has_more) {
+                peer.watch = Watch::Last;
+                self.taken.insert(id);
+            }
+            peer.is_queued = has_more || peer.entries.len() > 1;
             if !peer.is_queued {
                 self.ready.pop_front();
             } else if self.ready.len() > 1 {
@@ -271,6 +281,13 @@ impl<S> Inboxes<S> {
         self.is_closed = true;
         self.wake_all(readers);
         readers.wake_receivers();
+    }
+
+    /// Takes a chunk that had arrived when the channel was closed, beyond all limits. False if it is invalid.
+    pub(super) fn absorb(&mut self, key: &InboxKey, mut chunk: Bytes) -> bool {
+        let Some(entry) = self.entry(key).filter(|entry| !entry.is_rejected) else { return false };
+        entry.inbox.lift_limits();
+        entry.inbox.handle_chunk(&mut chunk).is_ok()
     }
 
     /// Whether [`close`](Self::close) was called.

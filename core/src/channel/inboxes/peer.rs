@@ -6,7 +6,10 @@ use core::mem;
 use super::{InboxKey, Opener, Readers};
 use crate::{
     ConnectionId,
-    channel::{Inbox, InboxStats, capacity},
+    channel::{
+        Inbox, InboxStats,
+        capacity::{self, STREAM_PARTS, StreamCapacity},
+    },
 };
 
 #[derive(Debug)]
@@ -15,6 +18,27 @@ pub(super) struct Peer<S> {
     pub(super) entries: VecDeque<Entry<S>>,
     /// The peer is queued for its turn.
     pub(super) is_queued: bool,
+    pub(super) watch: Watch,
+}
+
+/// Which of a peer's messages is noted when the application takes it.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Watch {
+    None,
+    /// The last one that a stream holds.
+    Last,
+    Next,
+}
+
+impl Watch {
+    #[inline]
+    pub(super) fn is_met(self, has_more: bool) -> bool {
+        match self {
+            Self::None => false,
+            Self::Last => !has_more,
+            Self::Next => true,
+        }
+    }
 }
 
 /// A stream that is open or holds untaken messages.
@@ -49,7 +73,16 @@ pub(super) enum Next<'a, S> {
 
 impl<S> Peer<S> {
     pub(super) fn new() -> Self {
-        Self { entries: VecDeque::new(), is_queued: false }
+        Self { entries: VecDeque::new(), is_queued: false, watch: Watch::None }
+    }
+
+    /// Counts the streams for [`MAX_STREAMS_PER_PEER`](capacity::MAX_STREAMS_PER_PEER).
+    pub(super) fn streams_used(&self, capacity: &StreamCapacity) -> usize {
+        let parts = |entry: &Entry<S>| {
+            let (messages, bytes) = entry.inbox.level();
+            if entry.stream.is_some() { STREAM_PARTS } else { capacity.parts_used(messages, bytes) }
+        };
+        self.entries.iter().map(parts).sum::<usize>().div_ceil(STREAM_PARTS)
     }
 
     /// Finds the oldest stream that has a message.

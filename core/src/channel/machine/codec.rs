@@ -104,6 +104,13 @@ impl Codec {
         Ok(message)
     }
 
+    /// Whether [`decode`](Self::decode) will refuse a message by its announced length.
+    #[cfg(feature = "zstd")]
+    #[inline]
+    pub(super) fn is_too_long(&self, message: &[u8]) -> bool {
+        !self.is_plain() && compression::split_length(message, self.max_message_len).is_err()
+    }
+
     /// The limits for messages in their wire form.
     pub(super) fn wire_config(&self, config: &Config) -> Config {
         let max_message_len = self.max_message_len;

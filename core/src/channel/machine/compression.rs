@@ -165,7 +165,7 @@ fn new_compressor(level: CompressionLevel) -> CCtx<'static> {
 }
 
 /// Returns the announced length, which is at most `max`, and the bytes after it.
-fn split_length(message: &[u8], max: usize) -> Result<(usize, &[u8]), DecompressError> {
+pub(super) fn split_length(message: &[u8], max: usize) -> Result<(usize, &[u8]), DecompressError> {
     let (announced, len) = match varint::decode(message, varint::MAX_VALUE) {
         Ok(Some(length)) => length,
         Ok(None) | Err(_) => return Err(DecompressError::Length),

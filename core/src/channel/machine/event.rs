@@ -15,17 +15,15 @@ pub enum Received {
     Message {
         /// The sender.
         peer: PeerId,
-        /// The connection that it arrived on. Messages may be missing between two epochs of a peer, and the last ones
-        /// of the older epoch may arrive after the first ones of the newer.
+        /// The connection that it arrived on.
         epoch: Epoch,
         /// The message.
         body: Bytes,
     },
-    /// A message that this node sent was lost, or may have been.
+    /// Messages that this node sent were lost with their stream, or may have been.
     ///
-    /// Either its connection was lost while it was being sent: it will not arrive. Or both ends of a shared channel
-    /// opened a stream at once, and the peer reset this node's stream unread: messages sent on it until then may not
-    /// have arrived.
+    /// The node's [`Undelivered`](crate::node::Event::Undelivered) has their number and the cause. It also reports the
+    /// other losses, and needs no call of `recv`.
     Lost {
         /// The intended receiver.
         peer: PeerId,
@@ -52,15 +50,19 @@ impl From<Delivery> for Received {
 pub enum Event {
     /// [`recv`](super::Channel::recv) has something. It comes again only after that has returned `None`.
     Readable,
-    /// The peer was not connected for [too long](super::ChannelOptions::keep), and its messages were dropped.
+    /// The peer was not connected for [too long](super::ChannelOptions::keep), and its messages were handed back.
     PeerGone(PeerId),
     /// The queue for the peer was found [full](super::TrySendError::Full). Now it has room, or has been dropped.
     Ready(PeerId),
     /// The sender in this place should call [`enter`](super::Channel::enter) again.
     #[doc(hidden)]
     Turn(Place),
-    /// The channel is closed, and the streams have taken all that will be sent. Stopping it now loses nothing.
+    /// The channel is closed, and has delivered or reported every message. Stopping it now loses nothing.
     Closed,
+    /// A [`poll_flush`](super::Channel::poll_flush) for the peer was pending, and should be called again.
+    Flushed(PeerId),
+    /// [`take_returned`](super::Channel::take_returned) has returned `None`, and has a message now.
+    Returned,
 }
 
 /// The position of a sender among those that wait for room in one queue.

@@ -3,27 +3,34 @@
 mod codec;
 #[cfg(feature = "zstd")]
 mod compression;
+mod delivery;
 mod error;
 mod event;
+mod frames;
 mod metrics;
 mod options;
+mod reports;
 mod rounds;
 mod sender;
 mod senders;
+mod sessions;
 mod setup;
 mod streams;
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{collections::BTreeSet, vec, vec::Vec};
 use core::fmt;
 
 pub use codec::{Codec, Encoded, Malformed};
 #[cfg(feature = "zstd")]
 pub use compression::{CompressionLevel, InvalidCompressionLevel};
+pub use delivery::Flush;
 pub use error::{ChannelError, SendError, TrySendError};
 pub use event::{Event, Place, Received};
 pub use options::ChannelOptions;
+pub use reports::Returned;
 
 use self::{
+    reports::Reports,
     senders::Senders,
     setup::{Mode, Setup},
     streams::Streams,
@@ -37,17 +44,22 @@ use crate::{ConnectionId, PeerId, ProtocolId};
 /// A named, bounded and ordered flow of messages to and from each peer of a node. [`Host::run`](crate::Host::run) runs
 /// it, and the async `Channel` is a handle to one.
 ///
-/// Messages are queued until the peer is connected; the channel does not dial. The first message opens a stream. Each
-/// peer has a queue of its own, so a slow peer does not delay the others. Received messages stay within each peer's own
-/// window until [`recv`](Self::recv) takes them.
+/// Each accepted message reaches the peer's application once and in order, also across reconnects, or the node reports
+/// it as [`Undelivered`](crate::node::Event::Undelivered) and the channel [hands it back](Self::take_returned).
+/// Third-party protocols and releases without acknowledgements deliver at most once, and in order within each
+/// [`Epoch`](super::Epoch); there, a break is reported as a possible loss.
 ///
-/// Delivery is at most once, and in order within each [`Epoch`](super::Epoch). When one connection replaces another,
-/// messages move to the new one and may overtake the last ones of the old.
+/// Messages are queued until the peer is connected. The channel dials only a peer whose connection was lost. Each peer
+/// has a queue of its own, so a slow peer does not delay the others. Received messages stay within each peer's own
+/// window until [`recv`](Self::recv) takes them.
 pub struct Channel {
     setup: Setup,
     codec: Codec,
     senders: Senders,
     streams: Streams,
+    reports: Reports,
+    /// A call of `take_returned` has found nothing since the last [`Event::Returned`].
+    awaits_returned: bool,
     /// Connections with a message that was too long to inflate, until the next round. One for each stream at most.
     too_long: BTreeSet<(PeerId, ConnectionId)>,
     /// [`Event::Readable`] was returned, and `recv` has not returned `None` since.
@@ -62,7 +74,11 @@ impl Channel {
     /// The name or the options are not valid.
     pub fn named(local: PeerId, name: &str, options: ChannelOptions) -> Result<Self, ChannelError> {
         let variant = if Codec::new(&options).is_plain() { Variant::Messages } else { Variant::CompressedMessages };
-        Self::new(local, ChannelName::new(name)?.protocol(variant), Mode::Named, options)
+        let name = ChannelName::new(name)?;
+        let mut channel = Self::new(local, name.protocol(variant), Mode::Named, options)?;
+        channel.setup.proposed.insert(0, name.acknowledged_protocol(variant));
+        channel.setup.served.push(name.acknowledged_protocol(variant));
+        Ok(channel)
     }
 
     /// Creates a channel of a third-party protocol on which both ends share one stream.
@@ -94,19 +110,30 @@ impl Channel {
             return Err(ChannelError::ForeignCompression);
         }
         options.validate()?;
-        let setup = Setup { local, protocol, mode, wire: codec.wire_config(&options.config), options };
+        let setup = Setup {
+            local,
+            proposed: vec![protocol.clone()],
+            served: vec![protocol.clone()],
+            protocol,
+            mode,
+            wire: codec.wire_config(&options.config),
+            options,
+            is_at_least_once: false,
+        };
         Ok(Self {
             streams: Streams::new(&setup),
             setup,
             codec,
             senders: Senders::default(),
+            reports: Reports::default(),
+            awaits_returned: false,
             too_long: BTreeSet::new(),
             is_readable_reported: false,
             is_closed_reported: false,
         })
     }
 
-    /// The protocol ID of the channel's streams.
+    /// The protocol ID of the channel. For a named one it is that of version 1, whichever version a stream has.
     pub fn protocol(&self) -> &ProtocolId {
         &self.setup.protocol
     }
@@ -172,11 +199,11 @@ impl Channel {
 
     /// Closes the channel, as a shutdown of the node does. [`Event::Closed`] follows.
     ///
-    /// Messages queued for an open stream are still sent; others are dropped. Those received can still be taken. Peers
+    /// Accepted messages are still delivered, or reported. Those that have arrived can still be taken. Peers
     /// that send are told that their messages are no longer accepted.
     pub fn close(&mut self) {
         if !self.is_closed() {
-            self.streams.inboxes.close(&mut self.streams.readers);
+            self.streams.close();
             self.senders.close();
         }
     }
@@ -229,6 +256,13 @@ impl Channel {
         if delivery.is_none() {
             (self.streams.readers.is_readable, self.is_readable_reported) = (false, false);
         }
+        // A scheduler that decodes without the lock could acknowledge the message before it rejects it.
+        #[cfg(feature = "zstd")]
+        if let Some(Delivery::Message { key, message, .. }) = &delivery
+            && self.codec.is_too_long(&message.body)
+        {
+            self.streams.forget_session(key);
+        }
         delivery
     }
 
@@ -246,6 +280,7 @@ impl Channel {
 
     /// Resets the stream of a message that could not be decoded, and drops its later messages.
     pub fn reject(&mut self, key: &InboxKey, connection: ConnectionId, error: &Malformed) {
+        self.streams.forget_session(key);
         self.streams.inboxes.reject(key, error.is_too_long, &mut self.streams.readers);
         self.too_long.extend(error.is_too_long.then_some((key.peer(), connection)));
     }

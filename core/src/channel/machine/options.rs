@@ -24,8 +24,8 @@ pub struct ChannelOptions {
     /// the limit, reading stops and the peers' windows fill. To avoid a deadlock, one peer at a time is still read,
     /// chunk by chunk: one that has finished a stream which blocks its later ones. Default: 64 MiB.
     pub max_received_bytes: usize,
-    /// How long messages are kept for a peer that is not connected. Then they are dropped, and waiting senders get an
-    /// error. Stops peers that send a request and disconnect from filling the channel. Default: 10 min.
+    /// How long messages are kept for a peer that is not connected. Then they are handed back, and waiting senders get
+    /// an error. Stops peers that send a request and disconnect from filling the channel. Default: 10 min.
     pub keep: Duration,
     /// Compresses each message on its own with zstd. Both ends must enable it, at any level: compressed channels have a
     /// protocol of their own, and there is no fallback.

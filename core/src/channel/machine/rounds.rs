@@ -1,6 +1,6 @@
 //! Runs a channel on a carrier.
 
-use core::{mem, slice};
+use core::mem;
 
 use super::{Channel, Event, sender::Turn, streams::report_too_long};
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
     machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
     metrics::Metrics,
     stream_id::StreamId,
+    time::earlier,
 };
 
 impl Runnable<AsUnmanaged> for Channel {
@@ -21,7 +22,11 @@ impl Protocol for Channel {
     type Event = Event;
 
     fn protocols(&self) -> &[ProtocolId] {
-        slice::from_ref(&self.setup.protocol)
+        &self.setup.proposed
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        &self.setup.served
     }
 
     #[inline]
@@ -32,14 +37,17 @@ impl Protocol for Channel {
         if !self.senders.events.is_empty() {
             return self.senders.events.pop_first();
         }
-        let is_done = self.is_closed() && self.senders.is_empty() && self.streams.is_empty();
+        if self.reports.has_returned() && mem::take(&mut self.awaits_returned) {
+            return Some(Event::Returned);
+        }
+        let is_done = self.is_settled() && self.streams.is_empty();
         (is_done && !mem::replace(&mut self.is_closed_reported, true)).then_some(Event::Closed)
     }
 
     #[inline]
     fn poll_timeout(&self) -> Option<Instant> {
-        let is_due = self.streams.readers.due.len() > 0 || !self.too_long.is_empty();
-        if is_due { Some(Instant::EPOCH) } else { self.senders.poll_timeout() }
+        let is_due = self.streams.is_due() || !self.too_long.is_empty();
+        if is_due { Some(Instant::EPOCH) } else { earlier(self.senders.poll_timeout(), self.streams.poll_timeout()) }
     }
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
@@ -75,6 +83,7 @@ impl Unmanaged for Channel {
         while let Some(from) = self.too_long.pop_first() {
             report_too_long(io, &self.setup, from);
         }
+        self.streams.schedule_receipts(io);
         for _ in 0..self.streams.readers.due.len() {
             let Some(stream) = self.streams.readers.due.pop() else { break };
             let Some(end) = self.streams.read(io, &self.setup, stream) else { continue };
@@ -89,7 +98,13 @@ impl Unmanaged for Channel {
                 sender.handle_unanswered_reset(io.now, stream.connection);
             }
         }
-        self.senders.drive(&mut Turn { io, setup: &self.setup, streams: &mut self.streams });
+        self.senders.drive(&mut Turn {
+            io,
+            setup: &self.setup,
+            streams: &mut self.streams,
+            reports: &mut self.reports,
+        });
+        self.report_to_node(io);
     }
 
     fn close(&mut self) {
@@ -101,12 +116,19 @@ impl Unmanaged for Channel {
     }
 
     fn release_all(&mut self, io: &mut Io<'_>) {
-        self.senders.clear();
+        self.abandon();
+        self.report_to_node(io);
         self.streams.release_all(io);
     }
 }
 
 impl Channel {
+    fn report_to_node(&mut self, io: &mut Io<'_>) {
+        for report in mem::take(&mut self.reports.pending) {
+            io.report_undelivered(report);
+        }
+    }
+
     /// Reports that both ends opened a stream at once, and that the peer uses its own and has not read the other.
     fn report_unread(&mut self, peer: PeerId, connection: ConnectionId) {
         self.streams.inboxes.report_lost(peer, Epoch::of(connection), &mut self.streams.readers);

@@ -1,24 +1,41 @@
 //! Sends to one peer: opens a stream, reopens it, and moves to another connection.
 
-use core::{mem, slice, task::Poll, time::Duration};
+mod redial;
+mod reporting;
+pub(super) mod session;
 
+use core::{
+    mem,
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use self::{
+    redial::Redial,
+    session::{Link, Session, Window},
+};
 use super::{
+    reports::Reports,
     setup::{Mode, Setup},
     streams::Streams,
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
-    channel::{
-        Config, DropReason, Epoch, Outbox,
-        inboxes::{InboxKey, Opener},
-        transmit::Source,
+    channel::{Config, Epoch, Outbox, inboxes::InboxKey, transmit::Source},
+    connection::{
+        ReadError, RefuseReason,
+        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Failure, Io},
+    node::UndeliveredCause,
     stream_id::StreamId,
+    time::earlier,
 };
 
 /// First and longest pause before retrying a peer that does not accept the channel. It may open the channel later.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// Longest pause that a closed channel waits out. Stops a peer that resets every stream from delaying a shutdown.
+const MAX_RETRY_WHEN_CLOSED: Duration = Duration::from_secs(4);
 /// How long after a reset another stream of the peer counts as opened at the same time. Such a stream was on its way.
 const CROSSING: Duration = Duration::from_secs(1);
 
@@ -45,6 +62,19 @@ pub(super) struct Sender {
     is_served: bool,
     /// When and on which connection the peer last reset a stream on which it had sent nothing.
     unread: Option<(ConnectionId, Instant)>,
+    /// `None` unless the peer acknowledges messages.
+    session: Option<Session>,
+    link: Link,
+    window: Window,
+    redial: Redial,
+    /// The bytes that are still to be written on a connection that is closing.
+    last_bytes: Option<usize>,
+    /// Why the backlog cannot be delivered, until the peer accepts a stream.
+    obstacle: Option<UndeliveredCause>,
+    /// The obstacle was met since the last flush began.
+    is_obstacle_current: bool,
+    /// The number of acknowledged messages that the earliest flush waits for.
+    pub(super) flush_target: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -81,16 +111,22 @@ struct Attempt {
 /// How sending on a stream ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// Every message was sent and the channel is closed, or messages move to another stream or connection.
+    /// The last message for this stream was sent and, in a session, acknowledged.
     Graceful,
-    /// The peer does not support the protocol or reset the stream, or the connection was lost.
-    Lost,
+    /// Messages continue on another stream or connection.
+    Moved,
+    /// The peer has the last message, and its application has stopped taking them.
+    NotTaken,
+    /// The peer has ended the stream or broken the protocol, or the connection was lost.
+    Lost(Failure),
 }
 
 /// Why a sender has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gone {
     Done,
+    /// The channel is closed, and waiting would not help.
+    Closed(UndeliveredCause),
     /// The peer was not connected for too long.
     GivenUp,
 }
@@ -100,6 +136,7 @@ pub(super) struct Turn<'a, 'io> {
     pub(super) io: &'a mut Io<'io>,
     pub(super) setup: &'a Setup,
     pub(super) streams: &'a mut Streams,
+    pub(super) reports: &'a mut Reports,
 }
 
 impl Sender {
@@ -117,6 +154,14 @@ impl Sender {
             has_inbound: false,
             is_served: false,
             unread: None,
+            session: None,
+            link: Link::new(),
+            window: Window::default(),
+            redial: Redial::default(),
+            last_bytes: None,
+            obstacle: None,
+            is_obstacle_current: false,
+            flush_target: None,
         }
     }
 
@@ -127,16 +172,24 @@ impl Sender {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self.state {
-            State::Connecting { until } | State::Paused { until, .. } => Some(until),
-            _ => None,
+            State::Connecting { until } => earlier(Some(until), self.redial.next),
+            State::Paused { until, .. } => Some(until),
+            State::Sending(_) => self.link.deadline(),
+            State::Start | State::Blocked | State::Opening(_) => None,
         }
     }
 
-    /// Accepts no more messages. Those for an open stream are still sent.
+    /// Accepts no more messages. The backlog is still delivered.
     pub(super) fn close(&mut self) {
-        match self.state {
-            State::Sending(_) => self.outbox.finish(),
-            _ => _ = self.outbox.close(DropReason::Closed),
+        self.outbox.finish();
+        self.try_again();
+    }
+
+    /// Ends a pause, because the peer may have opened its channel since it refused.
+    pub(super) fn try_again(&mut self) {
+        self.is_obstacle_current = false;
+        if let State::Paused { .. } = self.state {
+            self.state = State::Start;
         }
     }
 
@@ -154,44 +207,41 @@ impl Sender {
     /// Goes on as far as possible. Returns the reason once the sender has ended and holds no stream.
     pub(super) fn drive(&mut self, turn: &mut Turn<'_, '_>) -> Option<Gone> {
         self.is_idle = false;
-        let (now, is_closed) = (turn.io.now, turn.streams.inboxes.is_closed());
+        let now = turn.io.now;
+        let is_closed = turn.streams.inboxes.is_closed();
         loop {
             self.state = match self.state {
                 State::Sending(attempt) => {
-                    let end = self.send(turn, &attempt, is_closed)?;
-                    self.end(turn, &attempt, end)
-                }
-                State::Opening(attempt) if is_closed => {
-                    turn.streams.end_sending(turn.io, attempt.stream, false);
-                    State::Start
-                }
-                _ if is_closed => return Some(Gone::Done),
-                State::Start => {
-                    let stats = self.outbox.stats();
-                    if stats.messages == 0 && stats.waiting == 0 {
-                        return Some(Gone::Done);
+                    let end = self.send(turn, &attempt)?;
+                    let next = self.end(turn, &attempt, end);
+                    if is_closed && end == End::NotTaken {
+                        self.state = next;
+                        return Some(Gone::Closed(UndeliveredCause::NotTaken));
                     }
-                    State::Connecting { until: now.saturating_add(turn.setup.options.keep) }
+                    next
                 }
+                State::Start if self.backlog() == 0 && self.outbox.stats().waiting == 0 => return Some(Gone::Done),
+                State::Start => State::Connecting { until: now.saturating_add(turn.setup.options.keep) },
                 State::Connecting { .. } | State::Blocked => match (turn.io.connection_to(self.peer), self.state) {
                     (Some(connection), _) => {
                         self.state = State::Blocked;
                         self.begin(turn, connection)?
                     }
-                    (None, State::Connecting { until }) => return (until <= now).then_some(Gone::GivenUp),
+                    (None, State::Connecting { until }) if until <= now => return Some(Gone::GivenUp),
+                    (None, State::Connecting { .. }) => return self.await_connection(turn, is_closed),
                     (None, _) => State::Start,
                 },
                 State::Opening(attempt) => match self.poll_accepted(turn, attempt) {
-                    Poll::Ready(Some(attempt)) => self.start_sending(attempt),
-                    Poll::Ready(None) => {
-                        turn.streams.end_sending(turn.io, attempt.stream, false);
-                        self.after_loss(turn, &attempt)
-                    }
+                    Poll::Ready(Ok(attempt)) => self.start_sending(turn.setup, attempt),
+                    Poll::Ready(Err(failure)) => self.after_refusal(turn, &attempt, failure),
                     Poll::Pending => return None,
                 },
+                State::Paused { .. } if is_closed && !self.is_worth_a_pause() => {
+                    return Some(Gone::Closed(self.obstacle.unwrap_or(UndeliveredCause::Broken)));
+                }
                 State::Paused { until, connection } => {
                     // After each of these, the peer may support the protocol.
-                    let has_moved = turn.io.connection_to(self.peer).is_some_and(|other| other != connection);
+                    let has_moved = turn.io.connection_to(self.peer) != Some(connection);
                     if self.is_newly_listed(turn, connection) || self.has_inbound || has_moved {
                         self.retry = RETRY.0;
                     } else if until <= now {
@@ -205,6 +255,30 @@ impl Sender {
         }
     }
 
+    /// Redials the peer. A closed channel waits only for a peer that is expected back and has not turned it away.
+    fn await_connection(&mut self, turn: &mut Turn<'_, '_>, is_closed: bool) -> Option<Gone> {
+        if is_closed && let Some(refusal) = self.refusal() {
+            return Some(Gone::Closed(refusal));
+        }
+        if self.redial.poll(turn.io, self.peer) {
+            return None;
+        }
+        if self.last_bytes.is_some() {
+            // The last connection was closed on purpose, with these messages left over.
+            self.obstruct(turn, UndeliveredCause::NotConnected);
+        }
+        is_closed.then_some(Gone::Closed(UndeliveredCause::NotConnected))
+    }
+
+    fn refusal(&self) -> Option<UndeliveredCause> {
+        self.obstacle.filter(|cause| matches!(cause, UndeliveredCause::Refused | UndeliveredCause::PeerClosed))
+    }
+
+    /// Whether a closed channel tries again after the current pause.
+    fn is_worth_a_pause(&self) -> bool {
+        self.backlog() > 0 && self.refusal().is_none() && self.retry <= MAX_RETRY_WHEN_CLOSED
+    }
+
     /// Whether identify has begun to list the protocol. A peer that lists it and refuses it ends only one pause.
     fn is_newly_listed(&mut self, turn: &mut Turn<'_, '_>, connection: ConnectionId) -> bool {
         let Some(remote) = turn.io.transport.arrival(connection).and_then(|to| to.info) else { return false };
@@ -214,68 +288,128 @@ impl Sender {
 
     /// Takes the stream that both ends share, or opens one. `None` if the connection takes none now.
     fn begin(&mut self, turn: &mut Turn<'_, '_>, connection: ConnectionId) -> Option<State> {
-        let Turn { io, setup, streams } = turn;
+        let Turn { io, setup, streams, .. } = turn;
         self.has_inbound = false;
         let role = (setup.mode == Mode::Shared).then(|| io.transport.arrival(connection)).flatten().map(|to| to.role);
         let shared = role.and_then(|role| streams.inboxes.preferred(&self.peer, connection, role));
         let (inbox, stream) = match shared {
             Some((key, stream)) => (Some(key), *stream),
-            None => {
-                let protocols = slice::from_ref(&setup.protocol);
-                (None, io.open((self.peer, connection), protocols, setup.options.config.priority)?)
-            }
+            None => (None, io.open((self.peer, connection), &setup.proposed, setup.options.config.priority)?),
         };
+
+        io.transport.hold(stream);
         streams.begin_sending(self.peer, stream);
-        let attempt = Attempt { stream, begun: io.now, sent: self.outbox.stats().sent_messages, role, inbox };
-        Some(if inbox.is_some() { self.start_sending(attempt) } else { State::Opening(attempt) })
+        self.link = Link::new();
+        self.last_bytes = None;
+        self.obstacle.take_if(|cause| *cause == UndeliveredCause::NotConnected);
+        let attempt = Attempt { stream, begun: io.now, sent: 0, role, inbox };
+        Some(if inbox.is_some() { self.start_sending(setup, attempt) } else { State::Opening(attempt) })
     }
 
-    /// `None` if the peer has refused the stream.
-    fn poll_accepted(&mut self, turn: &mut Turn<'_, '_>, attempt: Attempt) -> Poll<Option<Attempt>> {
-        let Turn { io, setup, streams } = turn;
-        let Poll::Ready(agreed) = io.transport.poll_protocol(attempt.stream) else { return Poll::Pending };
+    /// Ready once the peer accepts messages on the stream, or has refused it.
+    fn poll_accepted(&mut self, turn: &mut Turn<'_, '_>, mut attempt: Attempt) -> Poll<Result<Attempt, Failure>> {
+        let stream = attempt.stream;
+        let agreed = ready!(turn.io.transport.poll_protocol(stream));
         self.is_served |= agreed != Err(Failure::Unsupported);
-        match setup.mode {
-            _ if agreed.is_err() => Poll::Ready(None),
-            // A peer that accepts messages finishes its own half at once.
-            Mode::Named => {
-                io.transport.poll_read(attempt.stream, 1).map(|read| (read == Err(Failure::Closed)).then_some(attempt))
-            }
-            Mode::OneWay => Poll::Ready(Some(attempt)),
+        match turn.setup.mode {
+            _ if turn.setup.is_acknowledged(&agreed?) => ready!(self.poll_session(turn, stream))?,
+            // In version 1, a peer that accepts messages finishes its own half at once.
+            Mode::Named => match ready!(turn.io.transport.poll_read(stream, 1)) {
+                Err(Failure::Closed) => self.end_session(turn, UndeliveredCause::Forgotten),
+                other => return Poll::Ready(Err(other.err().unwrap_or(Failure::Violation))),
+            },
+            Mode::OneWay => {}
             Mode::Shared => {
-                let key = streams.begin_reading(io, self.peer, attempt.stream, Opener::Local).ok();
-                Poll::Ready(key.map(|_| Attempt { inbox: key, ..attempt }))
+                attempt.inbox = turn.streams.begin_sharing(turn.io, self.peer, stream).map_err(|_| Failure::Reset)?;
             }
         }
+        Poll::Ready(Ok(attempt))
     }
 
-    fn start_sending(&mut self, attempt: Attempt) -> State {
-        self.is_served = true;
-        self.outbox.stream_opened(Epoch::of(attempt.stream.connection));
-        State::Sending(attempt)
-    }
-
-    /// Writes as much as the stream accepts.
-    fn send(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt, is_closed: bool) -> Option<End> {
-        if !turn.streams.holds(attempt.stream) {
-            return Some(End::Lost);
+    fn after_refusal(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt, failure: Failure) -> State {
+        match failure {
+            Failure::Unsupported => self.obstruct(turn, UndeliveredCause::Refused),
+            Failure::Reset => match reset_code(turn.io, attempt.stream) {
+                Some(RESOURCE_LIMIT) => self.obstruct(turn, UndeliveredCause::PeerFull),
+                Some(NO_ERROR) => self.obstruct(turn, UndeliveredCause::PeerClosed),
+                _ => {}
+            },
+            _ => {}
         }
-        let elsewhere = if is_closed { None } else { self.elsewhere(turn, attempt) };
-        // A message that was begun on this stream must end on it.
-        let limit = if elsewhere.is_some() { self.outbox.begun_left() } else { usize::MAX };
-        let written = self.outbox.write_up_to(turn.io.transport, attempt.stream, limit);
-        if let Some(key) = attempt.inbox.filter(|_| self.has_sent(attempt)) {
+        turn.streams.end_sending(turn.io, attempt.stream, false);
+        self.after_loss(turn, attempt)
+    }
+
+    fn start_sending(&mut self, setup: &Setup, attempt: Attempt) -> State {
+        self.is_served = true;
+        self.redial = Redial::default();
+        if self.obstacle.take().is_some() {
+            crate::log!(INFO, "delivery resumed", peer = self.peer, protocol = setup.protocol);
+        }
+        if self.session.is_none() {
+            self.outbox.stream_opened(Epoch::of(attempt.stream.connection));
+        }
+        State::Sending(Attempt { sent: self.outbox.stats().sent_messages, ..attempt })
+    }
+
+    /// Reads the receipts, and writes as much as the stream accepts.
+    fn send(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> Option<End> {
+        let stream = attempt.stream;
+        if !turn.streams.holds(stream) {
+            return Some(End::Lost(Failure::Reset));
+        }
+        if let Some(end) = self.read_receipts(turn, stream) {
+            return Some(end);
+        }
+        let elsewhere = self.elsewhere(turn, attempt);
+        if elsewhere.is_some() && self.session.is_some() {
+            // The next stream resumes wherever this one stops.
+            return elsewhere;
+        }
+
+        let written = self.write(turn.io, stream, elsewhere.is_some());
+        if let Some(key) = attempt.inbox.filter(|_| self.sent_on(attempt) > 0) {
             turn.streams.inboxes.mark_sent(&key);
         }
         match written {
             Poll::Ready(Ok(())) => self.is_idle = true,
-            Poll::Ready(Err(_)) => return Some(End::Lost),
-            Poll::Pending => return None,
+            Poll::Ready(Err(failure)) if !self.has_more_receipts() => return Some(End::Lost(failure)),
+            _ => return None,
         }
-        elsewhere.or(self.outbox.is_finished().then_some(End::Graceful))
+
+        // Without receipts, no read would notice a break.
+        if self.session.is_none()
+            && !turn.streams.is_at_end(stream)
+            && let Poll::Ready(failure) = turn.io.transport.poll_lost(stream)
+        {
+            return Some(End::Lost(failure));
+        }
+        if elsewhere.is_none() && (self.last_bytes.is_some() || self.outbox.is_finished()) {
+            self.last_bytes = Some(0);
+            return self.await_last_receipt(turn.io, stream);
+        }
+        elsewhere
     }
 
-    /// How this stream ends once no message is partly written, if messages are to continue on another.
+    /// Ready once the stream has taken all messages that are meant for it. One that was begun on it always is.
+    fn write(&mut self, io: &mut Io<'_>, stream: StreamId, is_moving: bool) -> Poll<Result<(), Failure>> {
+        loop {
+            let before = self.outbox.unsent_bytes();
+            let wanted = if is_moving { 0 } else { self.last_bytes.unwrap_or(before).min(before) };
+            let limit = wanted.min(self.window_room(io)).max(self.outbox.begun_left());
+            if limit == 0 {
+                return if wanted == 0 { Poll::Ready(Ok(())) } else { Poll::Pending };
+            }
+
+            let written = self.outbox.write_up_to(io.transport, stream, limit);
+            if let Some(left) = &mut self.last_bytes {
+                *left = left.saturating_sub(before.saturating_sub(self.outbox.unsent_bytes()));
+            }
+            ready!(written)?;
+        }
+    }
+
+    /// How this stream ends, if messages are to continue on another.
     fn elsewhere(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> Option<End> {
         let Attempt { stream, role, .. } = *attempt;
         if mem::take(&mut self.is_changed) {
@@ -283,26 +417,45 @@ impl Sender {
             turn.io.connection_to(self.peer);
         }
         if !turn.io.transport.takes_streams(stream.connection) {
-            return Some(End::Graceful);
+            if turn.io.connection_to(self.peer).is_some() {
+                return Some(End::Moved);
+            }
+            // Later messages wait for the next connection, or a busy sender would keep this one open.
+            self.last_bytes.get_or_insert(self.outbox.unsent_bytes());
+        }
+        if turn.streams.inboxes.is_closed() {
+            return None;
         }
         match turn.streams.inboxes.preferred(&self.peer, stream.connection, role?) {
-            Some((_, preferred)) => (*preferred != stream).then_some(End::Graceful),
-            None if turn.streams.is_at_end(stream) && self.has_sent(attempt) => Some(End::Graceful),
-            None => Some(End::Lost),
+            Some((_, preferred)) => (*preferred != stream).then_some(End::Moved),
+            None if turn.streams.is_at_end(stream) && self.sent_on(attempt) > 0 => Some(End::Moved),
+            None => Some(End::Lost(Failure::Reset)),
         }
     }
 
-    fn has_sent(&self, attempt: &Attempt) -> bool {
-        self.outbox.stats().sent_messages > attempt.sent
+    /// The number of messages that a stream has taken completely.
+    fn sent_on(&self, attempt: &Attempt) -> u64 {
+        self.outbox.stats().sent_messages.saturating_sub(attempt.sent)
     }
 
     fn end(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt, end: End) -> State {
         self.is_idle = false;
-        if let Some(lost) = self.outbox.stream_lost() {
-            turn.streams.inboxes.report_lost(self.peer, lost.epoch, &mut turn.streams.readers);
+        let failure = if let End::Lost(failure) = end { Some(failure) } else { None };
+        let finishes = (failure.is_none() && self.outbox.begun_left() == 0) || turn.setup.mode == Mode::Shared;
+        match failure {
+            _ if self.session.is_none() => self.report_unacknowledged(turn, attempt, failure),
+            Some(Failure::Closed) => {
+                self.end_session(turn, UndeliveredCause::PeerClosed);
+                self.obstruct(turn, UndeliveredCause::PeerClosed);
+            }
+            Some(Failure::Violation) => self.end_session(turn, UndeliveredCause::Broken),
+            Some(Failure::Reset) if reset_code(turn.io, attempt.stream) == Some(PROTOCOL_VIOLATION) => {
+                self.end_session(turn, UndeliveredCause::Rejected);
+            }
+            _ => {}
         }
-        turn.streams.end_sending(turn.io, attempt.stream, end == End::Graceful || turn.setup.mode == Mode::Shared);
-        if end == End::Lost { self.after_loss(turn, attempt) } else { State::Start }
+        turn.streams.end_sending(turn.io, attempt.stream, finishes);
+        if failure.is_some() { self.after_loss(turn, attempt) } else { State::Start }
     }
 
     fn after_loss(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> State {
@@ -311,10 +464,18 @@ impl Sender {
             return State::Start;
         }
         // The stream was accepted for a while, so its loss was an accident or the peer has restarted.
-        if now.saturating_duration_since(attempt.begun) >= self.retry {
+        if now.saturating_duration_since(attempt.begun) >= self.retry && self.obstacle.is_none() {
             self.retry = RETRY.0;
             return State::Start;
         }
         State::Paused { until: now.saturating_add(self.retry), connection }
+    }
+}
+
+/// Returns the code with which the peer has reset a stream.
+fn reset_code(io: &mut Io<'_>, stream: StreamId) -> Option<u32> {
+    match io.transport.poll_read_chunk(stream) {
+        Poll::Ready(Err(ReadError::Reset(code) | ReadError::Refused(RefuseReason::Reset(code)))) => Some(code),
+        _ => None,
     }
 }

@@ -1,12 +1,13 @@
 //! The queues of a channel, one for each peer: admits messages, and schedules the queues.
 
 use alloc::collections::{BTreeMap, BTreeSet, btree_map::Entry};
-use core::mem;
+use core::{mem, task::Poll};
 
 use super::{
     codec::Encoded,
     error::{SendError, TrySendError},
     event::{Event, Place},
+    reports::Reports,
     sender::{Gone, Sender, Turn},
     setup::Setup,
 };
@@ -15,6 +16,7 @@ use crate::{
     channel::{DropReason, OutboxStats, PushError, Pushed, message::TooLong},
     machine::{Deadlines, UniqueQueue},
     metrics::Stopwatch,
+    node::{Undelivered, UndeliveredCause},
 };
 
 /// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
@@ -26,7 +28,7 @@ pub(super) struct Senders {
     past: OutboxStats,
     due: UniqueQueue<PeerId>,
     deadlines: Deadlines<PeerId>,
-    /// At most two for each peer that the application has sent to, and one for each waiting sender.
+    /// At most three for each peer that the application has sent to, and one for each waiting sender.
     pub(super) events: BTreeSet<Event>,
     /// The number of queues whose stream takes no more, and the time for which there has been any.
     stalled: usize,
@@ -167,15 +169,51 @@ impl Senders {
                 self.stalled = self.stalled.saturating_add_signed(if sender.is_stalled { 1 } else { -1 });
                 self.backpressure.set(turn.io.now, self.stalled > 0);
             }
-            match (gone, sender.deadline()) {
-                (Some(Gone::Done), _) => self.remove(peer, DropReason::Closed),
-                (Some(Gone::GivenUp), _) => {
-                    self.remove(peer, DropReason::PeerGone);
+            if sender.flush_target.is_some_and(|target| {
+                sender.poll_flushed(turn.setup, target).is_ready() || turn.reports.has_untold_loss(&peer)
+            }) {
+                sender.flush_target = None;
+                self.events.insert(Event::Flushed(peer));
+            }
+
+            match gone {
+                None => {
+                    self.deadlines.update(peer, sender.deadline());
+                    continue;
+                }
+                Some(Gone::Done) => {}
+                Some(Gone::Closed(cause)) => sender.give_up(turn.setup, turn.reports, DropReason::Closed, cause),
+                Some(Gone::GivenUp) => {
+                    sender.give_up(turn.setup, turn.reports, DropReason::PeerGone, UndeliveredCause::NotConnected);
                     self.events.insert(Event::PeerGone(peer));
                 }
-                (None, deadline) => self.deadlines.update(peer, deadline),
             }
+            self.remove(peer);
         }
+    }
+
+    /// Returns the number of a peer's queue, and how many of its messages are acknowledged once its backlog is.
+    pub(super) fn flush_target(&mut self, peer: PeerId) -> Option<(u64, u64)> {
+        let sender = self.wake(peer)?;
+        sender.try_again();
+        Some((sender.number, sender.outbox.stats().acknowledged.saturating_add(sender.backlog())))
+    }
+
+    /// After `Pending`, [`Event::Flushed`] follows.
+    pub(super) fn poll_flushed(
+        &mut self,
+        setup: &Setup,
+        peer: PeerId,
+        (queue, target): (u64, u64),
+    ) -> Poll<Result<(), Undelivered>> {
+        let Some(sender) = self.of.get_mut(&peer).filter(|sender| sender.number == queue) else {
+            return Poll::Ready(Ok(()));
+        };
+        let outcome = sender.poll_flushed(setup, target);
+        if outcome.is_pending() {
+            sender.flush_target = Some(sender.flush_target.unwrap_or(target).min(target));
+        }
+        outcome
     }
 
     #[inline]
@@ -188,10 +226,11 @@ impl Senders {
         self.wake_all(Sender::close);
     }
 
-    /// Drops every queue, and counts its messages.
-    pub(super) fn clear(&mut self) {
-        while let Some(peer) = self.of.keys().next().copied() {
-            self.remove(peer, DropReason::Closed);
+    /// Gives up every queue.
+    pub(super) fn clear(&mut self, setup: &Setup, reports: &mut Reports) {
+        while let Some((&peer, sender)) = self.of.iter_mut().next() {
+            sender.give_up(setup, reports, DropReason::Closed, sender.cause_of_stop());
+            self.remove(peer);
         }
     }
 
@@ -207,12 +246,12 @@ impl Senders {
         self.of.values().fold(self.past, |sum, sender| sum.plus(&sender.outbox.stats()))
     }
 
-    fn remove(&mut self, peer: PeerId, reason: DropReason) {
+    fn remove(&mut self, peer: PeerId) {
         let Some(mut sender) = self.of.remove(&peer) else { return };
         self.deadlines.stop(peer);
-        sender.outbox.close(reason);
         report_room(&mut sender, &mut self.events);
         self.events.extend(sender.is_watched.then_some(Event::Ready(peer)));
+        self.events.extend(sender.flush_target.map(|_| Event::Flushed(peer)));
         self.past = self.past.plus(&sender.outbox.stats());
     }
 }

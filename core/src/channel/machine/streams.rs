@@ -1,5 +1,7 @@
 //! The streams of a channel: accepts them, reads them, and gives each up once it is neither read nor sent on.
 
+mod receipts;
+
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec,
@@ -8,12 +10,16 @@ use core::{mem, task::Poll};
 
 use bytes::Bytes;
 
-use super::setup::{Mode, Setup};
+use self::receipts::Receipts;
+use super::{
+    sessions::Sessions,
+    setup::{Mode, Setup},
+};
 use crate::{
-    ConnectionId, PeerId,
+    ConnectionId, Instant, PeerId,
     channel::inboxes::{AddError, InboxKey, Inboxes, Opener, Readers, Stopped},
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Failure, Io, MAX_CHUNK, UniqueQueue},
+    machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
     stream_id::StreamId,
 };
 
@@ -21,6 +27,9 @@ use crate::{
 const CHUNKS_PER_TURN: usize = 16;
 /// Size of a full block of a stream, in bytes.
 const BLOCK_LEN: usize = 16 * 1024;
+/// Maximum number of bytes that a closing channel takes from one stream: the largest default window. Stops a peer that
+/// goes on sending from delaying the close.
+const MAX_ABSORBED: usize = 32 * 1024 * 1024;
 
 /// Bounded by the limits of [`Inboxes`], and by one stream for each peer with a queue.
 pub(super) struct Streams {
@@ -29,6 +38,11 @@ pub(super) struct Streams {
     by_peer: BTreeSet<(PeerId, StreamId)>,
     pub(super) inboxes: Inboxes<StreamId>,
     pub(super) readers: Wakes,
+    sessions: Sessions,
+    /// The inbound streams with acknowledgements. One that is no longer read stays until its messages were taken.
+    receipts: BTreeMap<StreamId, Receipts>,
+    /// When the receipts that are held back are due.
+    delayed: Deadlines<StreamId>,
 }
 
 struct Entry {
@@ -77,6 +91,8 @@ enum End {
     /// The channel was closed.
     Closed,
     Violation,
+    /// Its session continues on another stream.
+    Replaced,
 }
 
 impl From<Stopped> for End {
@@ -97,8 +113,34 @@ pub(super) struct ReadEnd {
 
 impl Streams {
     pub(super) fn new(setup: &Setup) -> Self {
-        let (table, by_peer, readers) = Default::default();
-        Self { table, by_peer, inboxes: Inboxes::new(&setup.wire, setup.options.limits()), readers }
+        Self {
+            table: BTreeMap::new(),
+            by_peer: BTreeSet::new(),
+            inboxes: Inboxes::new(&setup.wire, setup.options.limits()),
+            readers: Wakes::default(),
+            sessions: Sessions::default(),
+            receipts: BTreeMap::new(),
+            delayed: Deadlines::default(),
+        }
+    }
+
+    /// Whether a stream needs a turn now.
+    #[inline]
+    pub(super) fn is_due(&self) -> bool {
+        self.readers.due.len() > 0 || self.inboxes.has_taken()
+    }
+
+    #[inline]
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.delayed.next()
+    }
+
+    /// Accepts no more streams. The next round takes what has arrived on the others, and stops reading them.
+    pub(super) fn close(&mut self) {
+        self.inboxes.close(&mut self.readers);
+        for stream in self.receipts.keys() {
+            self.readers.due.push(*stream);
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -113,7 +155,7 @@ impl Streams {
     /// Schedules a turn for the reader of a stream. Returns its peer, and whether this end sends on it.
     pub(super) fn handle_ready(&mut self, stream: StreamId) -> Option<(PeerId, bool)> {
         let entry = self.table.get(&stream)?;
-        if entry.inbox.is_some() || entry.is_discarding {
+        if entry.inbox.is_some() || entry.is_discarding || self.receipts.contains_key(&stream) {
             self.readers.due.push(stream);
         }
         Some((entry.peer, entry.is_sent_on))
@@ -122,9 +164,12 @@ impl Streams {
     /// Starts reading a stream that a peer opened. False if it was reset instead.
     pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) -> bool {
         let code = match self.begin_reading(io, peer, stream, Opener::Remote) {
-            Ok(_) => {
+            Ok(inbox) => {
                 io.transport.set_priority(stream, setup.options.config.priority);
-                if setup.mode == Mode::Named {
+                if matches!(io.transport.poll_protocol(stream), Poll::Ready(Ok(agreed)) if setup.is_acknowledged(&agreed))
+                {
+                    self.offer_session(io, inbox, stream);
+                } else if setup.mode == Mode::Named {
                     // This end sends nothing on the stream. Finishing tells the peer that messages are accepted.
                     io.transport.finish(stream);
                 }
@@ -138,7 +183,22 @@ impl Streams {
         false
     }
 
-    pub(super) fn begin_reading(
+    /// Reads a stream that this end has opened, and on which both ends send. A closed channel discards its input.
+    pub(super) fn begin_sharing(
+        &mut self,
+        io: &mut Io<'_>,
+        peer: PeerId,
+        stream: StreamId,
+    ) -> Result<Option<InboxKey>, AddError> {
+        if !self.inboxes.is_closed() {
+            return self.begin_reading(io, peer, stream, Opener::Local).map(Some);
+        }
+        self.entry(peer, stream).is_discarding = true;
+        self.readers.due.push(stream);
+        Ok(None)
+    }
+
+    fn begin_reading(
         &mut self,
         io: &mut Io<'_>,
         peer: PeerId,
@@ -177,11 +237,31 @@ impl Streams {
 
     /// Gives the reader of a stream one turn.
     pub(super) fn read(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<ReadEnd> {
+        // Before, because new messages would hide that the application has caught up.
+        self.acknowledge(io, stream);
+        let end = self.read_messages(io, setup, stream);
+        self.acknowledge(io, stream);
+        end
+    }
+
+    fn read_messages(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<ReadEnd> {
         let entry = self.table.get(&stream)?;
         if entry.is_discarding && matches!(io.transport.poll_read(stream, MAX_CHUNK), Poll::Ready(Ok(_))) {
             self.readers.due.push(stream);
         }
         let key = entry.inbox?;
+        if self.has_lost_session(stream) {
+            return self.end_reading(io, setup, stream, End::Violation);
+        }
+        match self.read_greeting(io, setup, key, stream) {
+            Ok(true) => {}
+            Ok(false) => return None,
+            Err(end) => return self.end_reading(io, setup, stream, end),
+        }
+        if self.inboxes.is_closed() {
+            self.absorb(io, &key, stream);
+        }
+
         for _ in 0..CHUNKS_PER_TURN {
             match self.read_chunk(io, &key, stream) {
                 Ok(true) => {}
@@ -200,6 +280,17 @@ impl Streams {
                 io.transport.finish(stream);
             }
             io.transport.release(stream, None);
+        }
+    }
+
+    /// Moves all that has arrived on a stream into its inbox, where it can be taken after the connection has gone.
+    fn absorb(&mut self, io: &mut Io<'_>, key: &InboxKey, stream: StreamId) {
+        let mut room = MAX_ABSORBED;
+        let mut chunk = Bytes::new();
+        while self.inboxes.absorb(key, chunk) && room > 0 {
+            let Poll::Ready(Ok(next)) = io.transport.poll_read(stream, MAX_CHUNK) else { break };
+            room = room.saturating_sub(next.len());
+            chunk = next;
         }
     }
 
@@ -243,11 +334,19 @@ impl Streams {
         let entry = self.table.get_mut(&stream)?;
         let (key, peer, is_sent_on) = (entry.inbox.take()?, entry.peer, entry.is_sent_on);
         (entry.is_at_end, entry.is_discarding) = (end == End::Finished, end == End::Closed);
+        let session = self.receipts.get(&stream).map(|receipts| receipts.session);
+        if let Some(session) = &session {
+            self.sessions.seal(session, &mut self.inboxes);
+        }
         let ended = self.inboxes.end(&key, &mut self.readers);
         self.readers.ended.remove(&stream);
         self.by_peer.remove(&(peer, stream));
         match end {
             End::Violation => self.release(io, stream, Some(PROTOCOL_VIOLATION)),
+            End::Replaced => {}
+            // The last receipt ends the stream.
+            End::Finished | End::Closed if session.is_some() => {}
+            End::Disconnected | End::Reset if session.is_some() => self.release(io, stream, Some(NO_ERROR)),
             End::Closed if is_sent_on => self.readers.due.push(stream),
             _ if is_sent_on => {}
             // Tells the peer at once that its messages are no longer accepted.
@@ -265,6 +364,10 @@ impl Streams {
 
     fn release(&mut self, io: &mut Io<'_>, stream: StreamId, reset: Option<u32>) {
         self.table.remove(&stream);
+        if let Some(receipts) = self.receipts.remove(&stream) {
+            self.sessions.detach(receipts.session);
+            self.delayed.stop(stream);
+        }
         io.transport.release(stream, reset);
     }
 

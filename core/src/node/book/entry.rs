@@ -108,12 +108,22 @@ pub(super) struct Entry {
     pub(super) last_seen: Moment,
     /// Boxed, since few peers have one. [`PEER_COST`] includes it.
     pub(super) backoff: Option<Box<Backoff>>,
+    /// The peer has been connected, and the application has not disconnected it since. Not stored.
+    pub(super) is_redialable: bool,
 }
 
 impl Entry {
     pub(super) fn new(last_seen: Moment) -> Self {
         let (addrs, metadata) = (Vec::new(), BTreeMap::new());
-        Self { addrs, metadata, protected: false, intent: Intent::default(), last_seen, backoff: None }
+        Self {
+            addrs,
+            metadata,
+            protected: false,
+            intent: Intent::default(),
+            last_seen,
+            backoff: None,
+            is_redialable: false,
+        }
     }
 
     /// Bytes that count towards [`BookLimits::max_bytes`](super::BookLimits::max_bytes).

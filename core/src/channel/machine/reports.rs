@@ -1,0 +1,127 @@
+//! Holds what the application has yet to learn about undelivered messages, and those messages.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+
+use bytes::Bytes;
+
+use crate::{PeerId, node::Undelivered};
+
+/// Maximum number of bytes of messages that wait to be handed back, including their entries. Beyond it, the oldest are
+/// discarded, but none of the latest report. Stops an application that never takes them from filling memory.
+pub(in crate::channel) const MAX_RETURNED_BYTES: usize = 32 * 1024 * 1024;
+/// Maximum number of peers whose last loss is remembered for a flush. Beyond it, the oldest is forgotten. Stops
+/// throwaway identities from filling memory.
+pub(in crate::channel) const MAX_LOSSES: usize = 4096;
+
+/// A message that a channel has accepted and has given up delivering.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Returned {
+    /// The intended receiver.
+    pub peer: PeerId,
+    /// The message.
+    pub body: Bytes,
+    /// Whether the peer may have taken it. If not, sending it again cannot double it.
+    pub is_in_doubt: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Reports {
+    /// Reports for the node, until the end of the round.
+    pub(super) pending: Vec<Undelivered>,
+    /// The bodies are in their wire form.
+    returned: VecDeque<Returned>,
+    returned_bytes: usize,
+    losses: BTreeMap<PeerId, Loss>,
+    /// The peers in `losses`, by the serial number of their loss.
+    loss_order: BTreeMap<u64, PeerId>,
+    last_serial: u64,
+}
+
+/// The losses of one peer since a flush last returned one.
+struct Loss {
+    report: Undelivered,
+    serial: u64,
+    is_told: bool,
+}
+
+impl Reports {
+    /// Reports messages that the channel has given up.
+    pub(super) fn lose(&mut self, peer: PeerId, report: Undelivered) {
+        self.pending.push(report.clone());
+        self.remember(peer, report);
+    }
+
+    /// Makes the next flush for the peer fail.
+    pub(super) fn remember(&mut self, peer: PeerId, mut report: Undelivered) {
+        if let Some(earlier) = self.losses.remove(&peer) {
+            self.loss_order.remove(&earlier.serial);
+            if !earlier.is_told {
+                report.messages = report.messages.saturating_add(earlier.report.messages);
+            }
+        }
+        if self.losses.len() >= MAX_LOSSES
+            && let Some((_, oldest)) = self.loss_order.pop_first()
+        {
+            self.losses.remove(&oldest);
+        }
+        self.last_serial = self.last_serial.saturating_add(1);
+        self.loss_order.insert(self.last_serial, peer);
+        self.losses.insert(peer, Loss { report, serial: self.last_serial, is_told: false });
+    }
+
+    /// Returns the serial number up to which a flush that begins now ignores the losses of a peer.
+    pub(super) fn told_until(&self, peer: &PeerId) -> u64 {
+        self.losses.get(peer).filter(|loss| loss.is_told).map_or(0, |loss| loss.serial)
+    }
+
+    pub(super) fn has_untold_loss(&self, peer: &PeerId) -> bool {
+        self.losses.get(peer).is_some_and(|loss| !loss.is_told)
+    }
+
+    /// Returns the losses of a peer if there was one after `serial`.
+    pub(super) fn tell_loss(&mut self, peer: &PeerId, serial: u64) -> Option<Undelivered> {
+        let loss = self.losses.get_mut(peer).filter(|loss| loss.serial > serial)?;
+        loss.is_told = true;
+        Some(loss.report.clone())
+    }
+
+    pub(super) fn hand_back(&mut self, peer: PeerId, in_doubt: Vec<Bytes>, unsent: Vec<Bytes>) {
+        let count = in_doubt.len().saturating_add(unsent.len());
+        for (bodies, is_in_doubt) in [(in_doubt, true), (unsent, false)] {
+            for body in bodies {
+                // A slice would keep a whole block in memory.
+                let message = Returned { peer, body: Bytes::copy_from_slice(&body), is_in_doubt };
+                self.returned_bytes = self.returned_bytes.saturating_add(cost(&message));
+                self.returned.push_back(message);
+            }
+        }
+        while self.returned_bytes > MAX_RETURNED_BYTES && self.returned.len() > count {
+            self.take_returned();
+        }
+    }
+
+    pub(super) fn has_returned(&self) -> bool {
+        !self.returned.is_empty()
+    }
+
+    pub(super) fn take_returned(&mut self) -> Option<Returned> {
+        let message = self.returned.pop_front()?;
+        self.returned_bytes = self.returned_bytes.saturating_sub(cost(&message));
+        if self.returned.is_empty() {
+            self.returned = VecDeque::new();
+        }
+        Some(message)
+    }
+
+    pub(super) fn returned_bytes(&self) -> usize {
+        self.returned_bytes
+    }
+}
+
+fn cost(message: &Returned) -> usize {
+    message.body.len().saturating_add(size_of::<Returned>())
+}

@@ -1,0 +1,117 @@
+//! Tells the application of the messages for one peer that wait, are in doubt, or were given up.
+
+use core::task::Poll;
+
+use super::{Attempt, Sender, State, Turn};
+use crate::{
+    channel::{
+        DropReason, Epoch,
+        machine::{reports::Reports, setup::Setup},
+    },
+    machine::Failure,
+    node::{Undelivered, UndeliveredCause},
+};
+
+impl Sender {
+    /// The number of messages that are queued or unacknowledged.
+    pub(in crate::channel::machine) fn backlog(&self) -> u64 {
+        self.outbox.unacknowledged().saturating_add(self.outbox.stats().messages as u64)
+    }
+
+    /// Ready once `target` messages are acknowledged or none is left, or if waiting for that would not help.
+    pub(in crate::channel::machine) fn poll_flushed(
+        &self,
+        setup: &Setup,
+        target: u64,
+    ) -> Poll<Result<(), Undelivered>> {
+        if let State::Sending(attempt) = &self.state
+            && self.session.is_none()
+        {
+            let unconfirmed = self.report(setup, self.sent_on(attempt), UndeliveredCause::Unconfirmed);
+            return if self.backlog() == 0 { Poll::Ready(Err(unconfirmed)) } else { Poll::Pending };
+        }
+        if self.backlog() == 0 || self.outbox.stats().acknowledged >= target {
+            return Poll::Ready(Ok(()));
+        }
+        match self.obstacle {
+            Some(cause) if self.is_obstacle_current => Poll::Ready(Err(self.report_of_backlog(setup, cause))),
+            _ => Poll::Pending,
+        }
+    }
+
+    /// Hands back and reports all that is left.
+    pub(in crate::channel::machine) fn give_up(
+        &mut self,
+        setup: &Setup,
+        reports: &mut Reports,
+        reason: DropReason,
+        cause: UndeliveredCause,
+    ) {
+        if self.backlog() > 0 {
+            reports.lose(self.peer, self.report(setup, self.backlog(), cause));
+            let in_doubt = self.outbox.end_session();
+            let unsent = self.outbox.take_queued(u64::MAX, reason);
+            reports.hand_back(self.peer, in_doubt, unsent);
+        }
+        self.outbox.close(reason);
+    }
+
+    /// Why the backlog was not delivered, if the channel is stopped now.
+    pub(in crate::channel::machine) fn cause_of_stop(&self) -> UndeliveredCause {
+        match self.state {
+            State::Connecting { .. } => UndeliveredCause::NotConnected,
+            _ => self.obstacle.unwrap_or(UndeliveredCause::Stopped),
+        }
+    }
+
+    /// Notes why the backlog cannot be delivered, and reports that once.
+    pub(super) fn obstruct(&mut self, turn: &mut Turn<'_, '_>, cause: UndeliveredCause) {
+        self.is_obstacle_current = true;
+        // A peer that has closed its channel refuses it from then on, although the name is right.
+        let is_explained = cause == UndeliveredCause::Refused && self.obstacle == Some(UndeliveredCause::PeerClosed);
+        if self.backlog() == 0 || self.obstacle == Some(cause) || is_explained {
+            return;
+        }
+        self.obstacle = Some(cause);
+        // A closed channel reports the backlog when it gives it up.
+        if !turn.streams.inboxes.is_closed() {
+            turn.reports.pending.push(self.report_of_backlog(turn.setup, cause));
+        }
+    }
+
+    /// Reports the end of a stream without acknowledgements. If it has failed, any of its messages may be lost.
+    pub(super) fn report_unacknowledged(
+        &mut self,
+        turn: &mut Turn<'_, '_>,
+        attempt: &Attempt,
+        failure: Option<Failure>,
+    ) {
+        let was_begun = self.outbox.stream_lost().is_some();
+        let sent = self.sent_on(attempt);
+        let count = sent.saturating_add(u64::from(was_begun));
+        if count == 0 {
+            return;
+        }
+        let Some(failure) = failure else {
+            return turn.reports.remember(self.peer, self.report(turn.setup, count, UndeliveredCause::Unconfirmed));
+        };
+
+        self.outbox.count_in_doubt(sent);
+        turn.reports.lose(self.peer, self.report(turn.setup, count, UndeliveredCause::Broken));
+        if was_begun || failure == Failure::Disconnected {
+            turn.streams.inboxes.report_lost(
+                self.peer,
+                Epoch::of(attempt.stream.connection),
+                &mut turn.streams.readers,
+            );
+        }
+    }
+
+    pub(super) fn report(&self, setup: &Setup, messages: u64, cause: UndeliveredCause) -> Undelivered {
+        Undelivered::new(Some(self.peer), Some(setup.protocol.clone()), messages, cause)
+    }
+
+    fn report_of_backlog(&self, setup: &Setup, cause: UndeliveredCause) -> Undelivered {
+        Undelivered { is_queued: true, ..self.report(setup, self.backlog(), cause) }
+    }
+}

@@ -1,0 +1,189 @@
+//! Keeps the sent messages of an outbox until they are acknowledged, and puts them back into its queue after a break.
+//!
+//! The messages of a *session* are numbered from 0, in the order in which they are sent. A message that is put back
+//! gives up its number.
+
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
+use core::mem;
+
+use bytes::Bytes;
+
+use super::{Outbox, as_u64};
+use crate::{
+    buf::{SendQueue, SpareBlocks},
+    channel::{
+        DropReason, Epoch, Payload,
+        encoded_queue::{Amount, EncodedQueue},
+        message,
+    },
+};
+
+/// Maximum number of drained blocks that are kept for reuse while more messages are about to be sent.
+const MAX_SPARE_BLOCKS: usize = 64;
+
+/// A copy of the bytes that the streams of a session have taken. It starts at the start of a message.
+#[derive(Debug)]
+pub(super) struct Unacknowledged {
+    bytes: SendQueue,
+    /// The messages that each write has completed. They are freed together, so that none needs to be parsed.
+    writes: VecDeque<Amount>,
+    spares: SpareBlocks,
+    /// The number of the first message in `bytes`.
+    first: u64,
+    /// The number of the first message that is not acknowledged.
+    taken: u64,
+    /// The number of the first message that is not completely sent.
+    end: u64,
+}
+
+impl Unacknowledged {
+    fn starting_at(first: u64) -> Self {
+        Self {
+            bytes: SendQueue::default(),
+            writes: VecDeque::new(),
+            spares: SpareBlocks::new(MAX_SPARE_BLOCKS),
+            first,
+            taken: first,
+            end: first,
+        }
+    }
+
+    /// Moves up to `len` contiguous bytes from the front of `queue`. Returns the messages that are complete now.
+    pub(super) fn take_from(&mut self, queue: &mut EncodedQueue, len: usize) -> Amount {
+        let quota = self.bytes.len().saturating_add(len);
+        let len = match queue.peek_shared() {
+            Some(mut chunk) => self.bytes.write_chunk(&mut chunk, quota, &mut self.spares),
+            None => self.bytes.write(queue.peek(), quota, &mut self.spares),
+        };
+
+        let whole = queue.transmitted(len);
+        if whole.messages > 0 {
+            self.writes.push_back(whole);
+            self.end = self.end.saturating_add(as_u64(whole.messages));
+        }
+        whole
+    }
+
+    fn take_all(&mut self, queue: &mut EncodedQueue) {
+        while !queue.is_empty() {
+            self.take_from(queue, usize::MAX);
+        }
+    }
+
+    fn acknowledge(&mut self, taken: u64) {
+        self.taken = taken;
+        while let Some(write) = self.writes.front().copied()
+            && let next = self.first.saturating_add(as_u64(write.messages))
+            && next <= taken
+        {
+            self.bytes.consume(write.bytes, &mut self.spares);
+            self.writes.pop_front();
+            self.first = next;
+        }
+    }
+
+    /// Returns the unacknowledged messages, followed by those of `queue`, which is left empty.
+    fn into_messages(mut self, queue: &mut EncodedQueue) -> Vec<Bytes> {
+        self.take_all(queue);
+
+        let mut reader = message::MessageReader::new(usize::MAX);
+        let mut messages = Vec::new();
+        while let Some(mut chunk) = self.bytes.take_chunk(usize::MAX, &mut self.spares) {
+            while let Ok(Some(message)) = reader.handle_chunk(&mut chunk) {
+                messages.push(message);
+            }
+        }
+        split_off(&mut messages, self.taken.saturating_sub(self.first))
+    }
+}
+
+/// Methods for a peer that acknowledges messages. Within a session, they replace `stream_opened` and `stream_lost`.
+impl Outbox {
+    /// Begins a session on a stream of the connection `epoch`. An earlier session must have ended.
+    pub(in crate::channel) fn begin_session(&mut self, epoch: Epoch) {
+        self.stream = Some(epoch);
+        self.kept = Some(Box::new(Unacknowledged::starting_at(0)));
+    }
+
+    /// The number of messages that were completely sent in this session.
+    pub(in crate::channel) fn sent_in_session(&self) -> u64 {
+        self.kept.as_ref().map_or(0, |kept| kept.end)
+    }
+
+    pub(in crate::channel) fn unacknowledged(&self) -> u64 {
+        self.kept.as_ref().map_or(0, |kept| kept.end.saturating_sub(kept.taken))
+    }
+
+    pub(in crate::channel) fn kept_bytes(&self) -> usize {
+        self.kept.as_ref().map_or(0, |kept| kept.bytes.len())
+    }
+
+    /// Frees the messages before number `taken`, which must not decrease or exceed the number of sent messages.
+    pub(in crate::channel) fn acknowledge(&mut self, taken: u64) {
+        let Some(kept) = &mut self.kept else { return };
+        self.counts.acknowledged = self.counts.acknowledged.saturating_add(taken.saturating_sub(kept.taken));
+        kept.acknowledge(taken);
+        if kept.bytes.is_empty() && self.queue.is_empty() && self.waiting.len() == 0 {
+            **kept = Unacknowledged::starting_at(taken);
+        }
+    }
+
+    /// Puts the unacknowledged messages from number `from` on back into the queue, and the one that was begun.
+    pub(in crate::channel) fn rewind(&mut self, from: u64) {
+        let Some(kept) = self.kept.as_deref_mut().filter(|kept| from < kept.end || self.queue.is_begun()) else {
+            return;
+        };
+        let old = mem::replace(kept, Unacknowledged::starting_at(kept.taken));
+        let before = self.queue.level();
+        let mut staying = old.into_messages(&mut self.queue);
+        let requeued = split_off(&mut staying, from.saturating_sub(kept.taken));
+        kept.take_all(&mut queue_of(&staying));
+        self.queue = queue_of(&requeued);
+
+        let messages = as_u64(self.queue.level().messages.saturating_sub(before.messages));
+        let bytes = as_u64(self.queue.level().bytes.saturating_sub(before.bytes));
+        self.counts.sent_messages = self.counts.sent_messages.saturating_sub(messages);
+        self.counts.sent_bytes = self.counts.sent_bytes.saturating_sub(bytes);
+        self.counts.requeued_messages = self.counts.requeued_messages.saturating_add(messages);
+        self.counts.requeued_bytes = self.counts.requeued_bytes.saturating_add(bytes);
+        self.update_gate();
+    }
+
+    /// Ends the session, if there is one, and returns the messages that were sent and not acknowledged.
+    pub(in crate::channel) fn end_session(&mut self) -> Vec<Bytes> {
+        self.rewind(self.sent_in_session());
+        let Some(kept) = self.kept.take() else { return Vec::new() };
+        self.stream = None;
+        let in_doubt = kept.into_messages(&mut EncodedQueue::new());
+        self.count_in_doubt(as_u64(in_doubt.len()));
+        in_doubt
+    }
+
+    pub(in crate::channel) fn count_in_doubt(&mut self, messages: u64) {
+        self.counts.in_doubt = self.counts.in_doubt.saturating_add(messages);
+    }
+
+    /// Removes and returns the first `count` queued messages, outside a session. One that was begun is only counted.
+    pub(in crate::channel) fn take_queued(&mut self, count: u64, reason: DropReason) -> Vec<Bytes> {
+        let was_begun = self.queue.drop_begun();
+        let mut taken = Unacknowledged::starting_at(0).into_messages(&mut self.queue);
+        self.queue = queue_of(&split_off(&mut taken, count));
+
+        self.counts.dropped.add(reason, as_u64(taken.len()).saturating_add(u64::from(was_begun)));
+        self.update_gate();
+        taken
+    }
+}
+
+fn queue_of(messages: &[Bytes]) -> EncodedQueue {
+    let mut queue = EncodedQueue::new();
+    for message in messages {
+        queue.push(&[], Payload::Shared(message));
+    }
+    queue
+}
+
+/// Works like [`Vec::split_off`], for any index.
+fn split_off(messages: &mut Vec<Bytes>, at: u64) -> Vec<Bytes> {
+    messages.split_off(usize::try_from(at).unwrap_or(usize::MAX).min(messages.len()))
+}
