@@ -16,6 +16,8 @@ mod senders;
 mod sessions;
 mod setup;
 mod streams;
+#[cfg(test)]
+mod tests;
 
 use alloc::{collections::BTreeSet, vec, vec::Vec};
 use core::fmt;

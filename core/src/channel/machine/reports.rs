@@ -11,10 +11,10 @@ use crate::{PeerId, node::Undelivered};
 
 /// Maximum number of bytes of messages that wait to be handed back, including their entries. Beyond it, the oldest are
 /// discarded, but none of the latest report. Stops an application that never takes them from filling memory.
-pub(in crate::channel) const MAX_RETURNED_BYTES: usize = 32 * 1024 * 1024;
+pub(super) const MAX_RETURNED_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum number of peers whose last loss is remembered for a flush. Beyond it, the oldest is forgotten. Stops
 /// throwaway identities from filling memory.
-pub(in crate::channel) const MAX_LOSSES: usize = 4096;
+pub(super) const MAX_LOSSES: usize = 4096;
 
 /// A message that a channel has accepted and has given up delivering.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 mod redial;
 mod reporting;
-pub(super) mod session;
+mod session;
 
 use core::{
     mem,

@@ -11,9 +11,9 @@ use crate::{
 
 /// Maximum number of sessions of one peer that have no stream. Beyond it, the oldest is forgotten. Stops a peer that
 /// opens one stream after another from displacing the sessions of others.
-pub(in crate::channel) const MAX_IDLE_SESSIONS_PER_PEER: usize = 16;
+const MAX_IDLE_SESSIONS_PER_PEER: usize = 16;
 /// Maximum number of sessions of all peers that have no stream. Stops throwaway identities from filling memory.
-pub(in crate::channel) const MAX_IDLE_SESSIONS: usize = 16_384;
+pub(super) const MAX_IDLE_SESSIONS: usize = 16_384;
 
 pub(super) type SessionKey = (PeerId, u64);
 

@@ -4,6 +4,8 @@ use crate::{Host, Instant, connection, crypto::RustCrypto, host::Output, node, t
 
 mod bare;
 mod chaos;
+mod delivery;
+mod delivery_wire;
 mod machines;
 mod messages;
 mod scale;

@@ -22,12 +22,12 @@ use crate::{
 };
 
 /// Bytes of unacknowledged messages that each peer can have. More is borrowed from the node, in steps of this size.
-pub(in crate::channel) const MIN_WINDOW: usize = 256 * 1024;
+const MIN_WINDOW: usize = 256 * 1024;
 /// Maximum number of bytes of unacknowledged messages for one peer, plus the rest of one message. It fills 1 Gbit/s at a
 /// round trip of 130 ms. Stops a peer that reads and never acknowledges from filling memory.
-pub(in crate::channel) const MAX_WINDOW: usize = 16 * 1024 * 1024;
+const MAX_WINDOW: usize = 16 * 1024 * 1024;
 /// Number of unacknowledged messages at which sending stops. Each takes an entry when it is handed back.
-pub(in crate::channel) const MAX_UNACKNOWLEDGED: u64 = 256 * 1024;
+const MAX_UNACKNOWLEDGED: u64 = 256 * 1024;
 /// Receipts that are read in one turn. Then the other peers get theirs.
 const RECEIPTS_PER_TURN: usize = 64;
 /// How long a sender that is leaving waits for a peer that has all its messages and takes none.
