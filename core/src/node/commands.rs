@@ -159,7 +159,7 @@ impl Node {
     #[doc(hidden)]
     pub fn redial(&mut self, now: Instant, id: PeerId) -> bool {
         match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
-            DialState::Idle => self.book.is_redialable(&id) && self.connect(now, id).is_ok(),
+            DialState::Idle => self.book.is_redialable(&id) && self.connect_for_machine(now, id).is_ok(),
             DialState::Waiting | DialState::Dialing => true,
             DialState::Cooldown => false,
         }

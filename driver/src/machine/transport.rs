@@ -145,7 +145,7 @@ impl Transport for NodeTransport {
     }
 
     fn redial(&mut self, _: Instant, peer: PeerId) -> bool {
-        self.node.command_core(|core, now| core.redial(now, peer)).unwrap_or(false)
+        self.node.command_for_machine(|core, now| core.redial(now, peer)).unwrap_or(false)
     }
 
     fn memory(&mut self) -> MemoryPool {

@@ -112,7 +112,7 @@ impl Unmanaged for Channel {
     }
 
     fn backlog(&self) -> usize {
-        self.senders.totals().messages.saturating_add(usize::from(!self.senders.is_empty()))
+        self.senders.backlog()
     }
 
     fn release_all(&mut self, io: &mut Io<'_>) {

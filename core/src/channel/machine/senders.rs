@@ -238,6 +238,12 @@ impl Senders {
         self.of.is_empty()
     }
 
+    /// Counts the messages that are queued or unacknowledged, and the queues, each of which has a stream to end.
+    pub(super) fn backlog(&self) -> usize {
+        let messages = self.of.values().map(Sender::backlog).fold(0, u64::saturating_add);
+        usize::try_from(messages).unwrap_or(usize::MAX).saturating_add(self.of.len())
+    }
+
     pub(super) fn stats(&self, peer: &PeerId) -> Option<OutboxStats> {
         self.of.get(peer).map(|sender| sender.outbox.stats())
     }

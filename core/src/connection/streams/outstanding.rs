@@ -9,27 +9,32 @@ use crate::{
 
 /// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
 /// from end to end.
-const SERVICES: [&str; 8] = [
+const SERVICES: [&str; 9] = [
     "/ipfs/",
     "/libp2p/",
     "/perf/",
     "/septa/cluster/",
-    "/septa/group/",
+    "/septa/content/",
     "/septa/handshake/",
+    "/septa/offer/",
     "/septa/peers/",
     "/septa/registry/",
 ];
 const GOSSIP: [&str; 2] = ["/meshsub/", "/floodsub/"];
-/// The receiver of a channel writes only acknowledgements, whose loss the sender reports.
-const CHANNELS: [&str; 1] = ["/septa/channel/"];
+/// Precedes the name of a protocol that is closed to all but a group.
+const GROUP: &str = "/septa/group/1.0.0";
+const CHANNEL: &str = "/septa/channel/";
 
 /// Up to this many bytes of output, any response shows that they have arrived. More can still be on a slow line.
 const MAX_ANSWERED_LEN: u64 = 4 * 1024;
 
 /// The purpose of a new stream.
 pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool) -> Purpose {
-    let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| protocol.as_str().starts_with(prefix));
-    if is_among(&SERVICES) || (is_inbound && is_among(&CHANNELS)) {
+    let name = protocol.as_str().trim_start_matches(GROUP);
+    let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    // From version 2 on, the sender of a channel repeats or reports what is lost in either direction.
+    let is_acknowledged = name.starts_with(CHANNEL) && !name.contains("/1.0.0");
+    if is_among(&SERVICES) || is_acknowledged {
         Purpose::Untracked
     } else if is_among(&GOSSIP) {
         Purpose::Gossip

@@ -83,7 +83,7 @@ fn a_receiver_drops_the_rest_of_a_stream_that_was_replaced() {
     options.config.max_received_messages = 2;
     let channel = open(net, 0, options);
     let (older, session) = begin(net);
-    assert_eq!(exchange(net, older, &session.to_be_bytes()), []);
+    assert_eq!(exchange(net, older, &session.to_be_bytes()), b"");
     assert_eq!(exchange(net, older, b"\x01a\x01b\x01c"), receipt(session, 0, 2));
     net.hosts[1].stream(older).unwrap().finish().unwrap();
     net.wait(SECOND);
