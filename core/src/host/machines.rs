@@ -11,9 +11,11 @@ use core::{
 
 use super::{Event, Host, MAX_CLOSED, Output, Shutdown, StreamId, traversal::Companion};
 use crate::{
-    Instant, ProtocolId,
+    Connection, ConnectionId, Instant, ProtocolId,
+    connection::codes,
     machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
     metrics::Metrics,
+    node::Path,
     time::earlier,
 };
 
@@ -230,6 +232,18 @@ impl Host {
     /// Lets the machines write what the streams take at once.
     pub(super) fn flush_machines(&mut self) {
         let _ = (0..MAX_ROUNDS).all(|_| self.drive_machines());
+    }
+
+    /// Gives the machines a last round on a connection that the node has given up. Otherwise a message that was queued
+    /// just before a disconnect would find no connection to open its stream on.
+    pub(super) fn flush_before_close(&mut self, id: ConnectionId, code: u32) {
+        let is_restricted = matches!(self.node.path(id), Some(Path::Relayed(circuit)) if circuit.is_restricted);
+        if code == codes::connection::NO_ERROR && !is_restricted {
+            let connection = self.connection_ref(id).filter(|connection| connection.is_ready());
+            self.parting = connection.and_then(Connection::peer).map(|peer| (peer, id));
+        }
+        self.flush_machines();
+        self.parting = None;
     }
 
     pub(super) fn backlog_of_machines(&self) -> usize {

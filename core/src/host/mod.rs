@@ -134,6 +134,8 @@ pub struct Host {
     shutdown: Shutdown,
     /// When a shutdown cuts off the connections that are left.
     cut_at: Option<Instant>,
+    /// The connection that machines can still use, during their last round before it closes.
+    parting: Option<(PeerId, ConnectionId)>,
 }
 
 impl Host {
@@ -189,6 +191,7 @@ impl Host {
             shares_ports: false,
             shutdown: Shutdown::Running,
             cut_at: None,
+            parting: None,
         }
     }
 

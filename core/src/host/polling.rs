@@ -202,9 +202,8 @@ impl Host {
                     None => self.request(Request::Cancel(id)),
                 },
                 node::Action::Send { to, message } => {
-                    // Otherwise a message that was queued just before a disconnect would stay queued.
-                    if matches!(message.0, ConnectionMessage::Close { .. }) && self.shutdown == Shutdown::Running {
-                        self.flush_machines();
+                    if let (ConnectionMessage::Close { code }, Shutdown::Running) = (&message.0, self.shutdown) {
+                        self.flush_before_close(to, *code);
                     }
                     if let Some(connection) = self.connection(to) {
                         connection.handle_node(now, message);

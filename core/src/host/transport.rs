@@ -46,7 +46,12 @@ impl Transport for Host {
     }
 
     fn status(&mut self, peer: &PeerId) -> Status {
-        Status::of(self.node(), peer)
+        match (Status::of(self.node(), peer), self.parting) {
+            (Status::Absent, Some((parting, connection))) if parting == *peer => {
+                Status::Established { connection, has_duplicate: false }
+            }
+            (status, _) => status,
+        }
     }
 
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {

@@ -100,7 +100,7 @@ fn streams_and_peers_count_until_their_messages_are_taken() {
     for _ in 0..MAX_STREAMS_PER_PEER {
         let stream = channel.open(0).unwrap();
         assert_eq!(channel.open(0), Err(AddError::Duplicate));
-        channel.deliver(stream, b"a");
+        channel.deliver(stream, b"full");
         channel.end(stream);
     }
     assert_eq!(channel.open(0), Err(AddError::Full));
@@ -110,7 +110,18 @@ fn streams_and_peers_count_until_their_messages_are_taken() {
     assert_eq!(channel.open(3), Err(AddError::Full));
     channel.drain();
     channel.open(3).unwrap();
-    assert_eq!((channel.inboxes.stats(&peer(0)), channel.inboxes.totals().received_messages), (None, 4));
+    assert_eq!((channel.inboxes.stats(&peer(0)), channel.inboxes.totals().received_messages), (None, 16));
+}
+
+#[test]
+fn an_ended_stream_counts_by_how_full_it_is() {
+    let mut channel = Channel::new(100);
+    while let Ok(stream) = channel.open(0) {
+        channel.deliver(stream, b"a");
+        channel.end(stream);
+    }
+    // Each is a quarter full, and the next needs room for a whole one.
+    assert_eq!(channel.inboxes.totals().messages, 4 * (MAX_STREAMS_PER_PEER - 1) + 1);
 }
 
 #[test]

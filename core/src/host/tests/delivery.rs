@@ -271,8 +271,7 @@ fn the_deadline_of_a_shutdown_hands_back_the_rest() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
     pair.net.hosts[0].shutdown_within(pair.net.now, 20 * SECOND);
-    let taken = pair.take_for(1, 1).len() as u32;
-    pair.net.wait(18 * SECOND);
+    let taken = pair.take_for(19, 1).len() as u32;
     assert!(!pair.has_shut_down());
 
     pair.net.wait(2 * SECOND);

@@ -131,7 +131,8 @@ fn an_impossible_receipt_hands_the_messages_back() {
 #[test]
 fn a_peer_that_never_acknowledges_gets_only_what_the_node_can_lend() {
     const KIB: usize = 1024;
-    let cases = [(64 * KIB, 0, 256 * KIB), (64 * KIB, usize::MAX, 16 * KIB * KIB), (1, usize::MAX, 512 * KIB)];
+    let plenty = MemoryLimits::default().window_loans;
+    let cases = [(64 * KIB, 0, 256 * KIB), (64 * KIB, plenty, 16 * KIB * KIB), (1, plenty, 512 * KIB)];
     for (len, window_loans, limit) in cases {
         let mut config = connection::Config::default();
         let memory = MemoryPool::new(MemoryLimits { window_loans, ..MemoryLimits::default() });

@@ -210,18 +210,18 @@ fn two_ends_of_a_shared_channel_that_close_with_full_queues_both_end() {
 
 #[cfg(feature = "zstd")]
 #[test]
-fn a_compressed_channel_reports_a_message_that_was_cut_off() {
+fn a_compressed_channel_repeats_a_message_that_was_cut_off() {
     let net = &mut connected(&connection::Config::default());
     let options = ChannelOptions { compression: Some(channel::CompressionLevel::MIN), ..ChannelOptions::default() };
     let chat = channels(net, &options);
     let mut incompressible = vec![0; 900_000];
     crate::Seed::from_bytes([1; 32]).public_stream().fill(&mut incompressible);
-    net.hosts[0][chat[0]].try_send(peer(1), incompressible).unwrap();
+    net.hosts[0][chat[0]].try_send(peer(1), &incompressible).unwrap();
     let connection = net.hosts[0].connection_to(&peer(1)).unwrap();
     assert!(net.run(SECOND, |net| net.hosts[0].connection_ref(connection).unwrap().stats().bytes_sent > 100_000));
 
     net.cut((0, connection));
-    net.wait(SECOND);
-    let received = net.hosts[0][chat[0]].recv();
-    assert!(matches!(received, Some(Received::Lost { peer: to, .. }) if to == peer(1)), "{received:?}");
+    net.wait(5 * SECOND);
+    assert!(matches!(net.hosts[1][chat[1]].recv(), Some(Received::Message { body, .. }) if body == incompressible));
+    assert_eq!(net.hosts[0][chat[0]].recv(), None);
 }

@@ -68,7 +68,9 @@ fn streams_that_end_at_once_leave_nothing_behind() {
 fn one_full_stream_after_the_other_does_not_fill_memory() {
     let nodes = Nodes::new(calm(), 2);
     nodes.run(async {
-        let channel = victim(&nodes, ChannelOptions::default()).await;
+        let mut options = ChannelOptions::default();
+        options.config.max_received_bytes = 101;
+        let channel = victim(&nodes, options).await;
         let mut refused = 0;
         for _ in 0..50 {
             let mut stream = attack(&nodes).await;

@@ -151,7 +151,7 @@ fn what_was_not_begun_waits_for_the_next_connection() {
 }
 
 #[test]
-fn a_message_that_was_on_its_way_is_reported_lost_and_the_next_ones_arrive() {
+fn a_message_that_was_on_its_way_is_repeated_and_the_next_ones_follow() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
@@ -171,17 +171,11 @@ fn a_message_that_was_on_its_way_is_reported_lost_and_the_next_ones_arrive() {
         nodes.simulation.reset_connections();
         until(&mut seen, PeerState::Backoff).await;
         until(&mut seen, PeerState::Established).await;
-        let lost = near.recv().await;
-        assert!(matches!(lost, Some(Received::Lost { peer, .. }) if peer == bob.peer_id()), "{lost:?}");
-        let mut last = None;
-        let mut gaps = 0;
-        while last != Some(sent - 1) {
-            let next = number_of(&message(&far).await.1);
-            assert!(last.is_none_or(|last| next > last), "once each, and in order");
-            gaps += usize::from(next != last.map_or(0, |last| last + 1));
-            last = Some(next);
+        for expected in 0..sent {
+            assert_eq!(number_of(&message(&far).await.1), expected);
         }
-        assert_eq!(gaps, 1, "what was under way, and nothing else");
+        assert_eq!(near.flush(bob.peer_id()).await, Ok(()));
+        assert_eq!(near.recv().now_or_never(), None);
     });
     nodes.end();
 }
