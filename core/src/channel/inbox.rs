@@ -167,6 +167,11 @@ impl Inbox {
         Ok(Message { epoch: self.epoch, body })
     }
 
+    /// Returns the length of the message that [`recv`](Self::recv) would return.
+    pub(super) fn next_len(&self) -> Option<usize> {
+        self.queue.next_len()
+    }
+
     /// Whether [`recv`](Self::recv) would return something other than `Blocked`.
     pub fn is_readable(&self) -> bool {
         self.queue.len() > 0 || !matches!(self.state, State::Open)

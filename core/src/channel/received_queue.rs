@@ -95,6 +95,16 @@ impl ReceivedQueue {
         self.input = Bytes::new();
     }
 
+    /// Returns the length of the oldest message.
+    pub(super) fn next_len(&self) -> Option<usize> {
+        let framed = match self.entries.front() {
+            Some(Entry::Framed(messages)) => messages,
+            Some(Entry::Assembled(message)) => return Some(message.len()),
+            None => self.input.get(..self.parsed)?,
+        };
+        Some(message::find_body(framed, usize::MAX)?.len())
+    }
+
     /// Takes the oldest message.
     #[inline]
     pub(super) fn pop(&mut self) -> Option<Bytes> {

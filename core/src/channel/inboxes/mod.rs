@@ -240,6 +240,14 @@ impl<S> Inboxes<S> {
         None
     }
 
+    /// Returns the length of the next message that [`recv`](Self::recv) would return.
+    pub(super) fn next_len(&mut self, readers: &impl Readers<S>) -> Option<usize> {
+        self.ready.iter().find_map(|id| match self.peers.get_mut(id)?.next(readers) {
+            Next::Ready(entry) => entry.inbox.next_len(),
+            Next::BlockedBy(_) | Next::Empty => None,
+        })
+    }
+
     /// Takes up to `max` messages if only one peer has any, with one lookup for all. Call [`recv`](Self::recv) next: a
     /// message is left for it, so that it wakes the readers.
     #[inline]

@@ -268,6 +268,11 @@ impl Channel {
         delivery
     }
 
+    /// Returns the length of the next message without taking it, which would acknowledge it. Only for a plain channel.
+    pub fn next_len(&mut self) -> Option<usize> {
+        self.streams.inboxes.next_len(&self.streams.readers)
+    }
+
     /// Appends up to `limit` results of [`recv`](Self::recv) to `events`. Only for a plain channel.
     #[inline]
     pub fn recv_many(&mut self, events: &mut Vec<Received>, limit: usize) {
