@@ -7,7 +7,7 @@ use septa_core::{
     connection::{OpenError, ReadError, RefuseReason, WriteError, codes},
     host::PingError,
     machine::AcceptError,
-    node::DialError,
+    node::{DialError, Undelivered, UndeliveredCause},
     requests::{Refusal, RequestError, RespondError},
 };
 use septa_mesh::{
@@ -105,6 +105,7 @@ impl ErrorKind {
 pub struct Error {
     kind: ErrorKind,
     reset_code: Option<u32>,
+    messages: Option<u64>,
     cause: Option<Box<str>>,
 }
 
@@ -119,6 +120,37 @@ impl Error {
     #[inline]
     pub fn reset_code(&self) -> Option<u32> {
         self.reset_code
+    }
+
+    /// Returns the number of messages if this reports undelivered data. It is 0 if they were not counted.
+    pub fn messages(&self) -> Option<u64> {
+        self.messages
+    }
+
+    /// Whether this reports messages that are still queued, and are sent once the cause has ended.
+    pub fn is_queued(&self) -> bool {
+        self.messages.is_some() && self.kind != ErrorKind::Lost
+    }
+
+    pub(crate) fn undelivered(report: &Undelivered) -> Self {
+        let Undelivered { protocol, messages, cause, is_queued, .. } = report;
+        let (kind, outcome) = match (is_queued, cause) {
+            (false, _) => (ErrorKind::Lost, "may not have arrived"),
+            (true, UndeliveredCause::NotConnected) => (ErrorKind::NotConnected, "must wait"),
+            (true, _) => (ErrorKind::Refused, "must wait"),
+        };
+        let error = match protocol {
+            // Released programs take the count from the end of the text.
+            Some(protocol) if *messages > 0 => {
+                kind.because(format_args!("{cause}; messages on {protocol} that {outcome}: {messages}"))
+            }
+            _ => kind.because(report),
+        };
+        error.with_messages(*messages)
+    }
+
+    pub(crate) fn with_messages(self, messages: u64) -> Self {
+        Self { messages: Some(messages), ..self }
     }
 
     fn with_code(self, code: u32) -> Self {
@@ -140,7 +172,7 @@ impl std::error::Error for Error {}
 impl From<ErrorKind> for Error {
     #[inline]
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, reset_code: None, cause: None }
+        Self { kind, reset_code: None, messages: None, cause: None }
     }
 }
 

@@ -38,5 +38,6 @@ pub use host::{Host, InfoField, MAX_ANNOUNCED, MAX_LOOKUPS, MAX_PROTOCOLS};
 pub use output::{Message, Output};
 pub use septa_core::{
     PeerId,
+    channel::Returned,
     connection::{MIN_TRANSMIT as MIN_BUFFER, TRANSMIT_BUFFER as BUFFER},
 };

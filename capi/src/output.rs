@@ -38,15 +38,16 @@ pub enum Output {
         /// The peer, for a channel.
         peer: Option<PeerId>,
     },
-    /// Messages to a peer were lost, or some of a topic, usually to a slow reader.
+    /// Accepted data may not have arrived or cannot leave, or messages of a topic were lost to a slow reader.
     Dropped {
-        /// The channel or the topic.
+        /// The channel, the name of requests or the topic. 0 for the bytes of streams, and for published messages that
+        /// have not left.
         handle: u64,
         /// Its user value.
         user: u64,
-        /// The peer, for a channel.
+        /// The intended receiver, if there is a single one.
         peer: Option<PeerId>,
-        /// The cause.
+        /// The cause, with the [number of messages](Error::messages) and [whether they still wait](Error::is_queued).
         error: Error,
     },
     /// A peer no longer waits for a response. The request must still be answered or closed.

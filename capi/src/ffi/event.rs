@@ -135,7 +135,7 @@ impl From<Output> for Fields {
             Output::Receivable { handle, user } => of_handle(SEPTA_RECEIVABLE, handle, user),
             Output::Sendable { handle, user, peer } => of_handle(SEPTA_SENDABLE, handle, user).peer(peer),
             Output::Dropped { handle, user, peer, error } => {
-                of_handle(SEPTA_DROPPED, handle, user).peer(peer).error(&error)
+                of_handle(SEPTA_DROPPED, handle, user).peer(peer).error(&error).value(error.messages().unwrap_or(0))
             }
             Output::Cancelled { request, user } => of_handle(SEPTA_CANCELLED, request, user),
             Output::SendUdp { socket, to, len } => {

@@ -3,6 +3,7 @@
 use std::{
     ffi::{c_char, c_int},
     ptr,
+    time::Duration,
 };
 
 use super::{
@@ -144,6 +145,13 @@ pub unsafe extern "C" fn septa_start(host: *mut septa_host, now: u64) -> c_int {
 pub unsafe extern "C" fn septa_shutdown(host: *mut septa_host, now: u64) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live.
     status(unsafe { enter(host, |host| host.shutdown(now)) })
+}
+
+/// See [`Host::shutdown_within`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_shutdown_within(host: *mut septa_host, now: u64, ms: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.shutdown_within(now, Duration::from_millis(ms))) })
 }
 
 /// See [`Host::metrics`].

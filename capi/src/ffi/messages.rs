@@ -22,6 +22,18 @@ pub struct septa_message {
     pub peer: [c_char; SEPTA_PEER_SIZE],
 }
 
+impl septa_message {
+    /// Stores the length of the data, and fails if a buffer of `capacity` bytes is too short for it.
+    fn set_len(&mut self, len: usize, capacity: usize) -> Result<()> {
+        self.len = len;
+        if len > capacity {
+            Err(ErrorKind::Limit.because(format_args!("the buffer needs {len} bytes")))
+        } else {
+            Ok(())
+        }
+    }
+}
+
 /// Stores the handle that `open` returns for `name`. The arguments must satisfy the [contract](super#safety).
 unsafe fn store_handle(
     host: *mut septa_host,
@@ -64,6 +76,54 @@ pub unsafe extern "C" fn septa_send(
 ) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live, `peer` is terminated and `data` has `len` bytes.
     status(unsafe { enter(host, |host| host.send(now, channel, text(peer)?, bytes(data, len)?)) })
+}
+
+/// See [`Host::flush`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_flush(
+    host: *mut septa_host,
+    channel: u64,
+    peer: *const c_char,
+    flush: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, `peer` is terminated and `flush` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let flush = place(flush)?;
+            flush.write(host.flush(channel, text(peer)?)?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::take_returned`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_take_returned(
+    host: *mut septa_host,
+    channel: u64,
+    buffer: *mut u8,
+    len: usize,
+    message: *mut septa_message,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, `buffer` has `len` bytes and `message` is writable.
+    number(unsafe {
+        enter(host, |host| {
+            check_buffer(buffer, len)?;
+            let message = place(message)?.write(septa_message { request: 0, len: 0, peer: [0; SEPTA_PEER_SIZE] });
+            message.set_len(host.next_returned(channel)?.as_ref().map_or(0, |next| next.body.len()), len)?;
+            let next = host.take_returned(channel)?;
+            write_text(message.peer.as_mut_ptr(), SEPTA_PEER_SIZE, &next.peer.to_string())?;
+            write_bytes(buffer, len, &next.body)?;
+            Ok(c_int::from(next.is_in_doubt))
+        })
+    })
+}
+
+/// See [`Host::set_at_least_once`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_at_least_once(host: *mut septa_host, channel: u64, enabled: c_int) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_at_least_once(channel, enabled != 0)) })
 }
 
 /// See [`Host::subscribe`].
@@ -161,10 +221,7 @@ pub unsafe extern "C" fn septa_receive(
         enter(host, |host| {
             check_buffer(buffer, len)?;
             let message = place(message)?.write(septa_message { request: 0, len: 0, peer: [0; SEPTA_PEER_SIZE] });
-            message.len = host.next_len(handle)?;
-            if message.len > len {
-                return Err(ErrorKind::Limit.because(format_args!("the buffer needs {} bytes", message.len)));
-            }
+            message.set_len(host.next_len(handle)?, len)?;
             let next = host.receive(handle)?;
             message.request = next.request;
             write_text(message.peer.as_mut_ptr(), SEPTA_PEER_SIZE, &next.peer.to_string())?;

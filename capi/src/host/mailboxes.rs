@@ -1,11 +1,14 @@
-//! The handles of channels, topics and requests. They share their numbers with streams.
+//! The handles of channels, topics, requests and flushes. They share their numbers with streams.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use septa_core::{
     PeerId,
-    channel::Channel,
+    channel::{Channel, Flush, Returned},
     host::{self, MachineId},
     requests::{InboundId, OutboundId, Requests},
 };
@@ -23,6 +26,7 @@ pub(super) enum Kind {
     Outbound(host::Running<Requests>, OutboundId, PeerId),
     /// A request of a peer that the program has received.
     Inbound(host::Running<Requests>, InboundId),
+    Flush(host::Running<Channel>, Flush, PeerId),
 }
 
 /// How machines name the subject of an event.
@@ -32,6 +36,8 @@ pub(super) enum Key {
     Topic(Arc<str>),
     Outbound(MachineId, u64),
     Inbound(MachineId, u64),
+    /// With its handle, because several can wait for one peer.
+    Flush(MachineId, PeerId, u64),
 }
 
 pub(super) struct Mailbox {
@@ -42,23 +48,28 @@ pub(super) struct Mailbox {
     /// The next result of receiving: the outcome of a request, or a message for which the program had no room. The
     /// request of a peer has the machine's id here, because it gets its handle only when the program learns it.
     pub(super) next: Option<Result<Message>>,
+    /// A message that was handed back, and for which the program had no room.
+    pub(super) returned: Option<Box<Returned>>,
 }
 
-/// `max_held_streams` bounds the requests of this node, and the machines bound the rest.
+/// `max_held_streams` bounds the requests and flushes of this node, and the machines bound the rest.
 #[derive(Default)]
 pub(super) struct Mailboxes {
     by_handle: BTreeMap<u64, Mailbox>,
     by_key: BTreeMap<Key, u64>,
+    /// The flushes that may have an outcome.
+    pub(super) due_flushes: BTreeSet<u64>,
 }
 
 impl Kind {
-    fn key(&self) -> Key {
+    fn key(&self, handle: u64) -> Key {
         match self {
             Self::Channel(channel) => Key::Machine(channel.id()),
             Self::Requests(requests) => Key::Machine(requests.id()),
             Self::Topic(name) => Key::Topic(name.clone()),
             Self::Outbound(requests, id, _) => Key::Outbound(requests.id(), id.0),
             Self::Inbound(requests, id) => Key::Inbound(requests.id(), id.0),
+            Self::Flush(channel, _, peer) => Key::Flush(channel.id(), *peer, handle),
         }
     }
 }
@@ -83,8 +94,14 @@ impl Mailboxes {
 
     pub(super) fn remove(&mut self, handle: u64) {
         if let Some(mailbox) = self.by_handle.remove(&handle) {
-            self.by_key.remove(&mailbox.kind.key());
+            self.by_key.remove(&mailbox.kind.key(handle));
+            self.due_flushes.remove(&handle);
         }
+    }
+
+    pub(super) fn wake_flushes(&mut self, channel: MachineId, peer: PeerId) {
+        let flushes = self.by_key.range(Key::Flush(channel, peer, 0)..=Key::Flush(channel, peer, u64::MAX));
+        self.due_flushes.extend(flushes.map(|(_, handle)| *handle));
     }
 
     /// Tells the program that it can receive, unless it knows.
@@ -97,17 +114,16 @@ impl Mailboxes {
         self.find(key).map(|(handle, mailbox)| Output::Sendable { handle, user: mailbox.user, peer })
     }
 
-    pub(super) fn dropped(&mut self, key: &Key, peer: Option<PeerId>, cause: String) -> Option<Output> {
-        let error = ErrorKind::Lost.because(cause);
-        self.find(key).map(|(handle, mailbox)| Output::Dropped { handle, user: mailbox.user, peer, error })
+    pub(super) fn dropped(&mut self, key: &Key, error: Error) -> Option<Output> {
+        self.find(key).map(|(handle, mailbox)| Output::Dropped { handle, user: mailbox.user, peer: None, error })
     }
 }
 
 impl Running {
     pub(super) fn add_mailbox(&mut self, kind: Kind) -> u64 {
         let handle = self.new_handle();
-        self.mailboxes.by_key.insert(kind.key(), handle);
-        self.mailboxes.by_handle.insert(handle, Mailbox { kind, user: 0, is_armed: true, next: None });
+        self.mailboxes.by_key.insert(kind.key(handle), handle);
+        self.mailboxes.by_handle.insert(handle, Mailbox { kind, user: 0, is_armed: true, next: None, returned: None });
         handle
     }
 

@@ -13,7 +13,7 @@ impl Host {
     ///
     /// If this is blocked, [`Receivable`](crate::Output::Receivable) follows.
     pub fn receive(&mut self, handle: u64) -> Result<Message> {
-        self.next_len(handle)?;
+        self.fetch(handle)?;
         let running = self.running()?;
         let mailbox = running.mailboxes.get(handle)?;
         let mut message = mailbox.next.take().ok_or(ErrorKind::Blocked)??;
@@ -24,13 +24,27 @@ impl Host {
             Kind::Outbound(..) => {
                 mailbox.next = Some(Err(ErrorKind::Ended.because("the response was received already")))
             }
+            Kind::Flush(..) => mailbox.next = Some(Ok(message.clone())),
             _ => {}
         }
         Ok(message)
     }
 
     /// Returns the length of the message that [`receive`](Self::receive) would return, or its error.
+    #[cfg(feature = "capi")]
     pub(crate) fn next_len(&mut self, handle: u64) -> Result<usize> {
+        let running = self.running()?;
+        // Taking the message of a channel would acknowledge it.
+        if let Some(Kind::Channel(channel)) = running.kind(handle)
+            && let Some(len) = running.core[channel].next_len()
+        {
+            return Ok(len);
+        }
+        self.fetch(handle)
+    }
+
+    /// Moves the next result of receiving into the mailbox, and returns the length of its message.
+    fn fetch(&mut self, handle: u64) -> Result<usize> {
         let running = self.running()?;
         let mailbox = running.mailboxes.get(handle)?;
         let next = match (mailbox.next.take(), mailbox.kind.clone()) {
@@ -39,6 +53,7 @@ impl Host {
             (None, Kind::Requests(requests)) => running.next_request(requests)?.map(Ok),
             (None, Kind::Topic(name)) => running.next_of_topic(name)?.map(Ok),
             (None, Kind::Outbound(..)) => None,
+            (None, Kind::Flush(..)) => running.poll_flush(handle),
             (None, Kind::Inbound(..)) => {
                 return Err(ErrorKind::State.because("respond to the request of a peer, or refuse it"));
             }
@@ -50,12 +65,13 @@ impl Host {
 }
 
 impl Running {
-    /// Leaves a topic, cancels a request of this node, or refuses that of a peer.
+    /// Leaves a topic, ends a flush, cancels a request of this node, or refuses that of a peer.
     pub(super) fn close_mailbox(&mut self, handle: u64) -> Result<()> {
         match self.kind(handle).ok_or_else(|| unknown("stream, topic or request"))? {
             Kind::Channel(_) | Kind::Requests(_) => {
                 return Err(ErrorKind::State.because("a channel and a name of requests last as long as their host"));
             }
+            Kind::Flush(..) => {}
             Kind::Topic(name) => self.unsubscribe(&name),
             Kind::Outbound(requests, id, _) => self.core[requests].cancel(id),
             // It fails only if the peer no longer waits.

@@ -1,6 +1,7 @@
 //! A host in the types that every language has, and its life from creation to shutdown.
 
 mod channels;
+mod delivery;
 mod machines;
 mod mailboxes;
 mod messages;
@@ -252,9 +253,25 @@ impl Host {
         self.publish_info()
     }
 
-    /// Closes all connections after their data was sent. [`Stopped`](crate::Event::Stopped) follows.
+    /// Delivers the accepted data while it makes progress, and closes all connections.
+    ///
+    /// [`Output::Dropped`] reports the rest, and [`Stopped`](crate::Event::Stopped) follows.
     pub fn shutdown(&mut self, now: u64) -> Result<()> {
-        self.at(now)?.0.begin_shutdown();
+        let (running, now) = self.at(now)?;
+        if let machines::Phase::Running = running.phase {
+            running.phase = machines::Phase::Closing;
+            running.core.shutdown(now);
+        }
+        Ok(())
+    }
+
+    /// Works like [`shutdown`](Self::shutdown), but waits for up to `timeout`, whether or not data makes progress.
+    pub fn shutdown_within(&mut self, now: u64, timeout: Duration) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        if let machines::Phase::Running | machines::Phase::Closing = running.phase {
+            running.phase = machines::Phase::Closing;
+            running.core.shutdown_within(now, timeout);
+        }
         Ok(())
     }
 

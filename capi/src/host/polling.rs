@@ -52,7 +52,6 @@ impl Host {
                 return Ok(Some(output));
             }
             let event = match running.core.poll(now, buffer) {
-                None if running.end_lingering() => continue,
                 None => return Ok(if HAS_MACHINES { running.poll_reservations() } else { None }),
                 Some(host::Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
                 #[cfg(not(target_os = "unknown"))]
@@ -77,12 +76,7 @@ impl Host {
         if !running.flushable.is_empty() || running.udp.has_output() {
             return Ok(Some(Duration::ZERO));
         }
-        let deadline = running.core.poll_timeout();
-        let deadline = match running.phase {
-            Phase::Lingering { until, .. } => Some(deadline.map_or(until, |deadline| deadline.min(until))),
-            _ => deadline,
-        };
-        Ok(deadline.map(|deadline| deadline.saturating_duration_since(now)))
+        Ok(running.core.poll_timeout().map(|deadline| deadline.saturating_duration_since(now)))
     }
 
     /// Returns `None` for an event that programs do not get.
@@ -142,6 +136,7 @@ impl Running {
         // Without addresses, being alone is no failure.
         let name = |part: Component| (has_bootstrap || part != Component::Bootstrap).then(|| part.to_string());
         let output = match event {
+            node::Event::Undelivered(report) => self.translate_report(&report),
             node::Event::Failing { component, cause } => Output::Failing { part: name(component)?, cause },
             node::Event::Recovered { component } => Output::Recovered { part: name(component)? },
             #[cfg(target_os = "unknown")]

@@ -11,7 +11,6 @@ use septa_mesh::{
 
 use super::{
     Host, Running,
-    machines::Phase,
     mailboxes::{Key, Kind, message, unknown},
     platform::check_reachable,
 };
@@ -116,9 +115,9 @@ impl Running {
         loop {
             match self.core[mesh].try_next(&name) {
                 Ok(next) => return Ok(next.map(|next| message(next.from, next.data))),
-                Err(error @ RecvError::Lagged(_)) => {
-                    let cause = format!("topic {name:?}: {error}");
-                    self.pending.extend(self.mailboxes.dropped(&Key::Topic(name.clone()), None, cause));
+                Err(error @ RecvError::Lagged(count)) => {
+                    let error = ErrorKind::Lost.because(format_args!("topic {name:?}: {error}")).with_messages(count);
+                    self.pending.extend(self.mailboxes.dropped(&Key::Topic(name.clone()), error));
                 }
                 Err(error) => return Err(ErrorKind::Ended.because(error)),
             }
@@ -147,12 +146,7 @@ impl Running {
                 }
             },
             Event::Notice(ref notice @ Notice::LossBegan(ref name, ..)) => {
-                return self.mailboxes.dropped(&Key::Topic(name.clone()), None, notice.to_string());
-            }
-            Event::Closed => {
-                if let Phase::Lingering { is_mesh_busy, .. } = &mut self.phase {
-                    *is_mesh_busy = false;
-                }
+                return self.mailboxes.dropped(&Key::Topic(name.clone()), ErrorKind::Lost.because(notice));
             }
             _ => {}
         }

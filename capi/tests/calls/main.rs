@@ -13,6 +13,7 @@ macro_rules! take {
     }};
 }
 
+mod delivery;
 #[cfg(feature = "capi")]
 mod ffi;
 mod messages;

@@ -81,23 +81,8 @@ fn a_shutdown_sends_the_first_message_of_a_channel() {
     pair.a.host.send(0, writer, &pair.b.id, b"bye").unwrap();
     pair.a.host.shutdown(0).unwrap();
     pair.settle();
-    take!(pair.a, Event::Stopped => ());
     assert_eq!(pair.b.host.receive(reader).unwrap().data, &b"bye"[..]);
-}
-
-#[test]
-fn a_peer_that_does_not_read_delays_a_shutdown_by_two_seconds() {
-    let mut pair = Pair::joined(&[]);
-    let (writer, _) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());
     pair.settle();
-    while pair.a.host.send(0, writer, &pair.b.id, &[0; 100_000]).is_ok() {
-        pair.settle();
-    }
-    pair.a.host.shutdown(0).unwrap();
-    pair.settle();
-    assert_eq!(pair.a.host.timeout(0), Ok(Some(Duration::from_secs(2))));
-    pair.settle_at(2 * SECOND);
-    pair.settle_at(3 * SECOND);
     take!(pair.a, Event::Stopped => ());
 }
 

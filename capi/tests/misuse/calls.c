@@ -6,7 +6,7 @@
 
 #include "arguments.h"
 
-enum { MAX_PUBLISHED = 56000 };
+enum { MAX_PUBLISHED = 56000, MAX_SHUTDOWN_MS = 60000 };
 
 /* In the order of septa.h: those after START need a started host. */
 enum function {
@@ -23,6 +23,7 @@ enum function {
     POLL,
     TIMEOUT_MS,
     SHUTDOWN,
+    SHUTDOWN_WITHIN,
     ACCEPTED,
     CONNECTED,
     ACCEPTED_AT,
@@ -53,6 +54,9 @@ enum function {
     CLOSE,
     CHANNEL,
     SEND,
+    FLUSH,
+    TAKE_RETURNED,
+    SET_AT_LEAST_ONCE,
     SUBSCRIBE,
     PUBLISH,
     SUBSCRIBERS,
@@ -78,6 +82,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [POLL] = {.name = "septa_poll", .buffer = BYTES_OUT, .min_len = SEPTA_MIN_BUFFER, .out_size = sizeof(septa_event)},
     [TIMEOUT_MS] = {.name = "septa_timeout_ms"},
     [SHUTDOWN] = {.name = "septa_shutdown"},
+    [SHUTDOWN_WITHIN] = {.name = "septa_shutdown_within"},
     [ACCEPTED] = {.name = "septa_accepted", .texts = {IPS}, .out_size = sizeof(uint64_t)},
     [CONNECTED] = {.name = "septa_connected", .handle = SOCKET},
     [FAILED] = {.name = "septa_failed", .handle = SOCKET},
@@ -111,6 +116,14 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [RELAY_ADDRESSES] = {.name = "septa_relay_addresses", .buffer = TEXT_OUT},
     [CHANNEL] = {.name = "septa_channel", .texts = {NAME}, .out_size = sizeof(uint64_t)},
     [SEND] = {.name = "septa_send", .handle = MAILBOX, .role = A_CHANNEL, .texts = {PEER}, .buffer = PATTERN_IN},
+    [FLUSH] =
+        {.name = "septa_flush", .handle = MAILBOX, .role = A_CHANNEL, .texts = {PEER}, .out_size = sizeof(uint64_t)},
+    [TAKE_RETURNED] = {.name = "septa_take_returned",
+                       .handle = MAILBOX,
+                       .role = A_CHANNEL,
+                       .buffer = BYTES_OUT,
+                       .out_size = sizeof(septa_message)},
+    [SET_AT_LEAST_ONCE] = {.name = "septa_set_at_least_once", .handle = MAILBOX, .role = A_CHANNEL},
     [SUBSCRIBE] = {.name = "septa_subscribe", .texts = {NAME}, .out_size = sizeof(uint64_t)},
     [PUBLISH] = {.name = "septa_publish", .handle = MAILBOX, .role = A_TOPIC, .buffer = PATTERN_IN},
     [SUBSCRIBERS] = {.name = "septa_subscribers", .handle = MAILBOX, .role = A_TOPIC},
@@ -141,6 +154,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case POLL: return septa_poll(a->host, a->now, a->buffer, a->len, a->out);
     case TIMEOUT_MS: return septa_timeout_ms(a->host, a->now);
     case SHUTDOWN: return septa_shutdown(a->host, a->now);
+    case SHUTDOWN_WITHIN: return septa_shutdown_within(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
     case METRICS: return septa_metrics(a->host, a->now, a->buffer, a->len);
     case ACCEPTED: return septa_accepted(a->host, a->now, a->texts[0], (uint16_t)a->value, a->out);
     case CONNECTED: return septa_connected(a->host, a->now, a->number);
@@ -178,6 +192,9 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case RELAY_ADDRESSES: return septa_relay_addresses(a->host, a->buffer, a->len);
     case CHANNEL: return septa_channel(a->host, a->now, a->texts[0], a->out);
     case SEND: return septa_send(a->host, a->now, a->number, a->texts[0], a->buffer, a->len);
+    case FLUSH: return septa_flush(a->host, a->number, a->texts[0], a->out);
+    case TAKE_RETURNED: return septa_take_returned(a->host, a->number, a->buffer, a->len, a->out);
+    case SET_AT_LEAST_ONCE: return septa_set_at_least_once(a->host, a->number, (int)a->value);
     case SUBSCRIBE: return septa_subscribe(a->host, a->now, a->texts[0], a->out);
     case PUBLISH: return septa_publish(a->host, a->now, a->number, a->buffer, a->len);
     case SUBSCRIBERS: return septa_subscribers(a->host, a->number, a->value);
@@ -272,6 +289,10 @@ static void record_name(struct side *side, enum role role, const struct argument
 
 static void record_message(struct world *world, struct side *side, const struct arguments *a) {
     const septa_message *message = a->out;
+    if (a->handle && a->handle->role == A_FLUSH) {
+        CHECK(message->len == 0);
+        return;
+    }
     CHECK(message->len <= a->len && strcmp(message->peer, side->other->peer) == 0);
     for (size_t i = 0; i < message->len; i++) CHECK(((const uint8_t *)a->buffer)[i] == pattern(i));
     CHECK(a->handle && (message->request != 0) == (a->handle->role == A_NAME_OF_REQUESTS));
@@ -291,6 +312,7 @@ static void record_success(struct world *world, struct side *side, enum function
     case SUBSCRIBE: record_name(side, A_TOPIC, a); break;
     case REQUESTS: record_name(side, A_NAME_OF_REQUESTS, a); break;
     case REQUEST: add_mailbox(side, OWN_REQUEST, *(uint64_t *)a->out); break;
+    case FLUSH: add_mailbox(side, A_FLUSH, *(uint64_t *)a->out); break;
     case RECEIVE: record_message(world, side, a); break;
     case ACCEPTED_AT:
     case ACCEPTED: add_handle(side, SOCKET, *(uint64_t *)a->out); break;
@@ -404,7 +426,8 @@ static void step(struct world *world) {
         call(world, side, COMMON[choose(world, COUNT(COMMON))]);
     } else if (action < 96) {
         enum function function = (enum function)choose(world, FUNCTIONS);
-        if (function != SHUTDOWN || choose(world, 16) == 0) call(world, side, function);
+        if ((function != SHUTDOWN && function != SHUTDOWN_WITHIN) || choose(world, 32) == 0)
+            call(world, side, function);
     } else if (action < 106) {
         poll_and_answer(world, side);
     } else if (action < 118) {
@@ -450,8 +473,8 @@ void check_coverage(const struct coverage *coverage) {
     complete &= occurred(coverage->messages, "data of", "a message");
     size_t calls = 0;
     for (int function = 0; function < FUNCTIONS; function++) {
-        /* That takes a relay, which is a third host. */
-        if (function != RELAY_ADDRESSES)
+        /* That takes a relay, which is a third host. main.c covers a message that is handed back. */
+        if (function != RELAY_ADDRESSES && function != TAKE_RETURNED)
             complete &= occurred(coverage->succeeded[function], "success of", SIGNATURES[function].name);
         complete &= occurred(coverage->failed[function], "failure of", SIGNATURES[function].name);
         calls += coverage->succeeded[function] + coverage->failed[function];

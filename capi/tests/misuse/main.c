@@ -144,6 +144,16 @@ static void pass_seconds(struct world *world, uint64_t seconds) {
     world_settle(world);
 }
 
+/* Returns the outcome that a flush to the other side has after a second. */
+static int flush(struct world *world, struct side *side, uint64_t channel) {
+    uint64_t handle;
+    CHECK(septa_flush(side->host, channel, side->other->peer, &handle) == SEPTA_OK);
+    add_mailbox(side, A_FLUSH, handle);
+    pass_seconds(world, 1);
+    septa_message message;
+    return septa_receive(side->host, handle, NULL, 0, &message);
+}
+
 /* Events that need minutes and a certain order, and a buffer that is too short. */
 static void late_peer(struct coverage *coverage) {
     struct world world = {.coverage = coverage};
@@ -166,8 +176,14 @@ static void late_peer(struct coverage *coverage) {
     uint8_t *data = allocate(5);
     CHECK(septa_receive(late->host, theirs, NULL, 5, &message) == SEPTA_INVALID);
     CHECK(septa_receive(late->host, theirs, data + 1, 4, &message) == SEPTA_LIMIT && message.len == 5);
+    CHECK(septa_take_returned(side->host, channel, data + 2, 3, &message) == SEPTA_LIMIT && message.len == 4);
+    CHECK(septa_take_returned(side->host, channel, data + 1, 4, &message) == 0 && memcmp(data + 1, "lost", 4) == 0);
+    CHECK(flush(&world, side, channel) == SEPTA_LOST);
+    /* A message that did not fit is not acknowledged. */
+    CHECK(flush(&world, side, channel) == SEPTA_BLOCKED);
     CHECK(septa_receive(late->host, theirs, data, 5, &message) == SEPTA_OK && memcmp(data, "hello", 5) == 0);
     CHECK(septa_receive(late->host, theirs, data, 5, &message) == SEPTA_BLOCKED);
+    CHECK(flush(&world, side, channel) == SEPTA_OK);
     free(data);
     world_stop(&world);
     world_free(&world);

@@ -142,7 +142,9 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     case SEPTA_NEGOTIATED: subject(side, STREAM, event); break;
     case SEPTA_RECEIVABLE: subject(side, MAILBOX, event)->awaits_receivable = false; break;
     case SEPTA_SENDABLE: CHECK((subject(side, MAILBOX, event)->role == A_CHANNEL) == (event->peer[0] != 0)); break;
-    case SEPTA_DROPPED: CHECK(subject(side, MAILBOX, event)->role == A_CHANNEL || !event->peer[0]); break;
+    case SEPTA_DROPPED:
+        CHECK(event->stream ? (subject(side, MAILBOX, event)->role == A_TOPIC) == !event->peer[0] : !event->user);
+        break;
     case SEPTA_CANCELLED: CHECK(subject(side, MAILBOX, event)->role == REQUEST_OF_PEER); break;
     default: break;
     }
@@ -239,7 +241,7 @@ static void stop(struct world *world, struct side *side) {
         if (handle->stale || handle->aborted) continue;
         CHECK(handle->type != SOCKET);
         CHECK(!handle->awaits_readable);
-        CHECK(!handle->awaits_receivable || handle->role != OWN_REQUEST);
+        CHECK(!handle->awaits_receivable || (handle->role != OWN_REQUEST && handle->role != A_FLUSH));
         CHECK(!handle->awaits_writable || handle->finished);
     }
 }

@@ -13,7 +13,7 @@
 enum handle_type { NO_HANDLE, SOCKET, LOOKUP, STREAM, MAILBOX };
 
 /* What a MAILBOX is. */
-enum role { ANY_ROLE, A_CHANNEL, A_TOPIC, A_NAME_OF_REQUESTS, OWN_REQUEST, REQUEST_OF_PEER };
+enum role { ANY_ROLE, A_CHANNEL, A_TOPIC, A_NAME_OF_REQUESTS, OWN_REQUEST, REQUEST_OF_PEER, A_FLUSH };
 
 /* A number that a host has issued. The record outlives it, so that stale numbers are tried and reuse is noticed. */
 struct handle {

@@ -130,7 +130,10 @@ enum {
     SEPTA_RECEIVABLE = 30,
     /* septa_send was blocked for `peer`, or septa_publish or septa_subscribers for the topic. Try again. */
     SEPTA_SENDABLE = 31,
-    /* Messages to `peer` were lost, or to any at a shutdown, or some of a topic. `text` has the details. */
+    /* Reports `value` messages for `peer`, and `text` says why. If `error` is SEPTA_LOST, they may not have arrived;
+     * see septa_take_returned. With SEPTA_REFUSED or SEPTA_NOT_CONNECTED, they stay queued until that has ended.
+     * For the bytes of streams, and for published messages that have not left, `stream` is 0 and `user` is NULL.
+     * A topic also reports the messages that it could not keep. `value` is 0 without a count; `peer` can be empty. */
     SEPTA_DROPPED = 32,
     /* The peer no longer waits for the response to its request. You must still answer or close it. */
     SEPTA_CANCELLED = 33,
@@ -169,7 +172,7 @@ typedef struct septa_event {
     char text[SEPTA_TEXT_SIZE]; /* a reason that does not fit ends in "..." */
 } septa_event;
 
-/* A result of septa_receive. */
+/* A result of septa_receive or septa_take_returned. */
 typedef struct septa_message {
     uint64_t request;           /* for septa_respond if the message is a request; otherwise 0 */
     size_t len;                 /* the length of the data */
@@ -221,7 +224,7 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   upgrade_timeout_ms      10000      for the handshake of a connection
  *   negotiation_timeout_ms  10000      to agree on the protocol of a stream
  *   write_stall_timeout_ms  30000      for a full socket to take data again
- *   drain_timeout_ms        1000       to send what is left when a connection closes; at most 10000
+ *   drain_timeout_ms        1000       for a peer to close its end, once it has all data; at most 10000
  *   max_streams             256        streams of one connection
  *   max_held_streams        262144     streams that you have not closed, and requests; peers' further streams are reset
  *   send_quota              262144     unsent bytes of one stream
@@ -269,10 +272,15 @@ int septa_poll(septa_host *host, uint64_t now, uint8_t *buffer, size_t len, sept
  * error it returns 0, so that septa_poll reports the error. */
 int septa_timeout_ms(septa_host *host, uint64_t now);
 
-/* Closes all connections after their data was sent, and admits no more. Run the loop until SEPTA_STOPPED.
- * Before that, the queued messages of channels and topics get up to 2 seconds. No event need follow an earlier
- * SEPTA_BLOCKED of theirs. */
+/* Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
+ * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
+ * SEPTA_DROPPED reports the rest. No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
+ * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown(septa_host *host, uint64_t now);
+
+/* Works like septa_shutdown, but waits for up to `ms` milliseconds, whether or not data makes progress. It can follow
+ * septa_shutdown. Of several calls, the earliest deadline counts. */
+int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
 
 /* ---- Sockets. Make them non-blocking, and set TCP_NODELAY. ---- */
 
@@ -356,7 +364,7 @@ int septa_connect(septa_host *host, uint64_t now, const char *address);
  */
 int septa_keep(septa_host *host, uint64_t now, const char *address);
 
-/* Closes the connections to a peer after their data was sent, and stops dialing it. */
+/* Closes the connections to a peer after delivering their data as septa_shutdown does, and stops dialing it. */
 int septa_disconnect(septa_host *host, uint64_t now, const char *peer);
 
 /* Disconnects a peer and denies it for `ms` milliseconds, or until septa_unban if `ms` is 0. */
@@ -407,11 +415,11 @@ int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
 int septa_reset_code(septa_host *host, uint64_t stream, uint32_t *code);
 
 /* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
- * After septa_finish, written data is still sent. Without it, the stream is reset with code 0.
- * It also leaves a topic, gives up a request of yours, and refuses one of a peer. */
+ * After septa_finish, written data is still delivered, or SEPTA_DROPPED follows. Without it, the stream is reset with
+ * code 0. It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */
 int septa_close(septa_host *host, uint64_t stream);
 
-/* ---- Messages. Each has at most 1 MiB, or 56000 bytes on a topic, and arrives whole. No function here dials. ---- */
+/* ---- Messages. Each has at most 1 MiB, or 56000 bytes on a topic, and arrives whole. Connect to peers first. ---- */
 
 /* Stores the handle of the channel `name`, which is the same if the call is repeated. It lasts as long as the host.
  * A name has 1 to 64 of A-Z, a-z, 0-9, '_' and '-'.
@@ -419,8 +427,26 @@ int septa_close(septa_host *host, uint64_t stream);
 int septa_channel(septa_host *host, uint64_t now, const char *name, uint64_t *channel);
 
 /* Queues a copy of a message for a peer. It waits there until the peer is connected and has opened the channel, and
- * arrives in order. SEPTA_BLOCKED: the peer's queue is full; wait for SEPTA_SENDABLE. */
+ * reaches the peer's program once and in order, or SEPTA_DROPPED reports it. If the connection breaks, the host dials
+ * again and sends the rest. SEPTA_BLOCKED: the peer's queue is full; wait for SEPTA_SENDABLE. */
 int septa_send(septa_host *host, uint64_t now, uint64_t channel, const char *peer, const uint8_t *data, size_t len);
+
+/* Stores the handle of a wait until the peer's program has taken all messages that were queued for it so far. The
+ * handle gets SEPTA_RECEIVABLE, and needs septa_close. septa_receive on it returns an empty message, or:
+ *   SEPTA_LOST           messages were given up since the last flush, or the peer's release acknowledges nothing
+ *   SEPTA_REFUSED        the peer does not accept the channel now; the messages stay queued
+ *   SEPTA_NOT_CONNECTED  the peer was disconnected; the messages stay queued
+ * SEPTA_LIMIT: max_held_streams is reached. */
+int septa_flush(septa_host *host, uint64_t channel, const char *peer, uint64_t *flush);
+
+/* Takes the oldest message that a channel has given up, in the way of septa_receive. `message->peer` is its intended
+ * receiver. Returns 1 if that peer may have taken it, and 0 if not. Beyond 32 MiB of them, the oldest are discarded.
+ * SEPTA_BLOCKED: there is none; try again after SEPTA_DROPPED. */
+int septa_take_returned(septa_host *host, uint64_t channel, uint8_t *buffer, size_t len, septa_message *message);
+
+/* Unless `enabled` is 0, a receiver that has restarted gets the messages in doubt again, and can see one twice. By
+ * default they are given up. */
+int septa_set_at_least_once(septa_host *host, uint64_t channel, int enabled);
 
 /* Joins a topic of gossipsub and stores its handle, which is the same if the call is repeated before septa_close.
  * From the first call on, the host asks its peers for further peers, and dials those while it has few. */
@@ -450,9 +476,10 @@ int septa_refuse(septa_host *host, uint64_t request, const char *reason);
 /* Takes the next message of a channel or a topic, the next request of a peer, or the response to a request of yours,
  * and copies its data to `buffer`. Receive until SEPTA_BLOCKED to get the next SEPTA_RECEIVABLE. While you do not, the
  * peers of a channel and of requests have to wait, and a topic drops all but its latest 1024 messages or 8 MiB.
+ * The message of a channel is acknowledged to its sender once this has returned it.
  *
  * SEPTA_LIMIT with a `message->len` above `len`: the buffer is too short, and the next call returns the same message.
- * SEPTA_ENDED: the host is shutting down, or you have received the response already.
+ * SEPTA_ENDED: the host is shutting down and no message is left, or you have received the response already.
  * A request of yours can also end with:
  *   SEPTA_REFUSED        the peer does not serve the name, or has refused; septa_last_error is then its reason
  *   SEPTA_NOT_CONNECTED  the peer did not connect in time, and nothing was sent
