@@ -14,6 +14,7 @@ import_exception!(septa.errors, Error);
 import_exception!(septa.errors, RequestRefusedError);
 import_exception!(septa.errors, StreamRefusedError);
 import_exception!(septa.errors, StreamResetError);
+import_exception!(septa.errors, UndeliveredError);
 
 /// libp2p's reset code for a protocol that is not served.
 const NEGOTIATION_FAILED: u32 = 0x1001;
@@ -37,8 +38,11 @@ pub(crate) fn exception(error: septa_capi::Error) -> PyErr {
     }
 }
 
-/// Works like [`exception`] for the outcome of a request, whose refusal without a code has the peer's reason.
+/// Works like [`exception`] for the outcome of a flush or a request. A refusal without a code has the peer's reason.
 pub(crate) fn request_exception(error: septa_capi::Error) -> PyErr {
+    if let Some(messages) = error.messages() {
+        return UndeliveredError::new_err((error.to_string(), messages, error.is_queued()));
+    }
     match (error.kind(), error.reset_code()) {
         (ErrorKind::Refused, None) => RequestRefusedError::new_err(error.to_string()),
         _ => exception(error),

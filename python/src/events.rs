@@ -28,7 +28,8 @@ pub(crate) fn convert<'py>(
         Output::Receivable { handle, .. } => return new!(Receivable, handle),
         Output::Sendable { handle, peer, .. } => return new!(Sendable, handle, peer.map(|peer| peer.to_string())),
         Output::Dropped { handle, peer, error, .. } => {
-            return new!(Dropped, handle, peer.map(|peer| peer.to_string()), error.to_string());
+            let peer = peer.map(|peer| peer.to_string());
+            return new!(Dropped, handle, peer, error.to_string(), error.messages().unwrap_or(0), error.is_queued());
         }
         Output::Cancelled { request, .. } => return new!(Cancelled, request),
         Output::SendUdp { socket, to, .. } => return new!(SendUdp, socket, to.ip().to_string(), to.port(), data),

@@ -134,9 +134,15 @@ impl Host {
         Ok(self.timed(septa_capi::Host::timeout)?.map(|timeout| timeout.as_secs_f64()))
     }
 
-    /// Close all connections after their data was sent, and admit no more. Run the loop until `Stopped`.
-    fn shutdown(&self) -> PyResult<()> {
-        self.timed(septa_capi::Host::shutdown)
+    /// Deliver the accepted data, and close all connections. Run the loop until `Stopped`.
+    ///
+    /// This lasts for up to `seconds`, or without them while data makes progress. `Dropped` reports the rest.
+    #[pyo3(signature = (seconds = None))]
+    fn shutdown(&self, seconds: Option<f64>) -> PyResult<()> {
+        match seconds.map(duration).transpose()? {
+            Some(timeout) => self.timed(|host, now| host.shutdown_within(now, timeout)),
+            None => self.timed(septa_capi::Host::shutdown),
+        }
     }
 
     /// Return the current metrics in the text format of Prometheus.
@@ -310,7 +316,7 @@ impl Host {
 
     /// Give up a stream, however it ended. After `finish`, queued data is still sent; without it, the stream is reset.
     ///
-    /// This also leaves a topic, gives up a request of yours, and refuses one of a peer.
+    /// This also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer.
     fn close(&self, stream: u64) -> PyResult<()> {
         self.with(|host, _| host.close(stream))
     }
@@ -323,6 +329,28 @@ impl Host {
     /// Queue a message for a peer, without dialing it. Return False if its queue is full: `Sendable` follows.
     fn send(&self, channel: u64, peer: &str, data: &[u8]) -> PyResult<bool> {
         Ok(self.timed(|host, now| unless_blocked(host.send(now, channel, peer, data)))?.is_some())
+    }
+
+    /// Begin to wait until a peer's program has taken the messages that were queued for it so far.
+    ///
+    /// Return a number, which gets `Receivable` and needs `close`. `receive` returns no data or raises UndeliveredError.
+    fn flush(&self, channel: u64, peer: &str) -> PyResult<u64> {
+        self.with(|host, _| host.flush(channel, peer))
+    }
+
+    /// Return the oldest message that a channel has given up, as (peer, data, whether it may have arrived), or None.
+    fn take_returned<'py>(
+        &self,
+        py: Python<'py>,
+        channel: u64,
+    ) -> PyResult<Option<(String, Bound<'py, PyBytes>, bool)>> {
+        let message = self.with(|host, _| unless_blocked(host.take_returned(channel)))?;
+        Ok(message.map(|message| (message.peer.to_string(), PyBytes::new(py, &message.body), message.is_in_doubt)))
+    }
+
+    /// Set whether a channel sends the messages in doubt again when their receiver has restarted.
+    fn set_at_least_once(&self, channel: u64, enabled: bool) -> PyResult<()> {
+        self.with(|host, _| host.set_at_least_once(channel, enabled))
     }
 
     /// Return the number of the topic `name`, which the first call joins. `close` leaves it.

@@ -9,7 +9,7 @@
 """
 
 from . import events
-from ._channel import Channel
+from ._channel import Channel, Returned
 from ._handlers import Handler
 from ._keys import load_or_create_key
 from ._mailboxes import Message
@@ -27,6 +27,7 @@ from .errors import (
     RequestTimeoutError,
     StreamRefusedError,
     StreamResetError,
+    UndeliveredError,
 )
 
 __all__ = [
@@ -43,10 +44,12 @@ __all__ = [
     "RequestRefusedError",
     "RequestTimeoutError",
     "Requests",
+    "Returned",
     "Stream",
     "StreamRefusedError",
     "StreamResetError",
     "Topic",
+    "UndeliveredError",
     "__version__",
     "events",
     "load_or_create_key",

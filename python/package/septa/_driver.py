@@ -3,6 +3,7 @@
 import asyncio
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from ._native import Host
@@ -13,6 +14,7 @@ from .errors import Error
 from .events import (
     Close,
     Connect,
+    Dropped,
     Event,
     Negotiated,
     Readable,
@@ -40,9 +42,11 @@ class Driver:
         self.new_wakeup = partial(Wakeup, loop=self.loop)
         self.readers: dict[int, Wakeup] = {}
         self.writers: dict[int, Wakeup] = {}
+        self.polls = 0
         self._refusals: dict[int, Error | None] = {}
         self._on_event = on_event
         self._will_poll = False
+        self._has_stopped = False
         self._timer: asyncio.TimerHandle | None = None
         self._deadline = math.inf
 
@@ -70,16 +74,27 @@ class Driver:
                 wakeup.wake_soon()
 
     def abort(self) -> None:
-        """Drop all sockets and stop polling."""
+        """Drop all sockets, report the data that has not arrived, and stop polling."""
         self.sockets.abort()
         self.udp.close()
         if self._timer:
             self._timer.cancel()
+        # The host may be disabled.
+        with suppress(RuntimeError):
+            self._report_losses()
+
+    def _report_losses(self) -> None:
+        self.host.shutdown(0)
+        while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):
+            self._has_stopped = isinstance(event, Stopped)
+            if isinstance(event, Dropped):
+                self._on_event(event)
 
     def _poll(self) -> None:
         if self.sockets.aborted:
             return
         self._will_poll = True
+        self.polls += 1
         ready: list[Wakeup] = []
         try:
             self._drain(ready)
@@ -141,4 +156,5 @@ class Driver:
             elif isinstance(event, Connect | Resolve | Shutdown | Close):
                 self.sockets.handle(event)
             else:
+                self._has_stopped = isinstance(event, Stopped)
                 self._on_event(event)

@@ -5,10 +5,15 @@ from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
 from typing import Self, TypeVar
 
+from ._driver import Driver
 from ._native import Host
+from ._pacer import Pacer
 from .errors import ClosedError
 
 T = TypeVar("T")
+
+# The most calls on messages in one turn of the event loop. Stops a loop of them from starving other tasks.
+CALLS_PER_TURN = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,12 +27,39 @@ class Message:
 class Mailboxes:
     """The way from the handles of a node to its host. Holds an entry only while its task waits."""
 
-    def __init__(self, command: Callable[[], Host], connect: Callable[[str], Awaitable[str]]) -> None:
+    def __init__(self, host: Host, command: Callable[[], Host], connect: Callable[[str], Awaitable[str]]) -> None:
+        self.host = host
         self.command, self.connect = command, connect
         self._waiters: dict[Hashable, dict[asyncio.Future[None], None]] = {}
+        self._driver: Driver | None = None
+        self._pacer: Pacer | None = None
+
+    def start(self, driver: Driver) -> None:
+        """Note that the node has started."""
+        self._driver = driver
+        self._pacer = Pacer(driver, CALLS_PER_TURN)
+
+    async def pace(self) -> None:
+        """Let the event loop take a turn if one is due."""
+        if self._pacer and self._pacer.is_due():
+            await self._pacer.pause()
+
+    def command_even_if_closed(self) -> Host:
+        """Work like `command`, for a call that is also allowed while and after the node closes."""
+        try:
+            return self.command()
+        except ClosedError:
+            if self._driver and not self.has_stopped():
+                self._driver.poll_soon()
+            return self.host
+
+    def has_stopped(self) -> bool:
+        """Return whether no further event will come."""
+        return self._driver is not None and self._driver.sockets.aborted
 
     async def retry(self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Return the first result of `attempt` that is not None. Nothing is lost if this is cancelled."""
+        await self.pace()
         while (result := attempt(self.command())) is None:
             await self.wait(key)
         return result
@@ -57,7 +89,7 @@ class Mailboxes:
 
 
 class Receiver:
-    """A source of messages. `async for` yields them until it or its node is closed."""
+    """A source of messages. `async for` yields them until it or its node is closed, and none is left."""
 
     def __init__(self, mailboxes: Mailboxes, handle: int, name: str) -> None:
         self._mailboxes, self._handle, self._name = mailboxes, handle, name
@@ -68,8 +100,18 @@ class Receiver:
         return self._name
 
     async def recv(self) -> Message:
-        """Wait for the next message. Each goes to one caller, and a cancelled call loses none."""
-        sender, data, _ = await self._mailboxes.retry(self._handle, lambda host: host.receive(self._open_handle()))
+        """Wait for the next message. Each goes to one caller, and a cancelled call loses none.
+
+        Once the node closes, this returns the messages that have arrived, and then raises ClosedError.
+        """
+        try:
+            sender, data, _ = await self._mailboxes.retry(self._handle, self._take)
+        except ClosedError:
+            # The host can need a poll to reach further messages.
+            await asyncio.sleep(0)
+            if not (received := self._take(self._mailboxes.command_even_if_closed())):
+                raise
+            sender, data, _ = received
         return Message(sender, data)
 
     def __aiter__(self) -> Self:
@@ -83,6 +125,9 @@ class Receiver:
 
     def __repr__(self) -> str:
         return f"<septa.{type(self).__name__} {self._name!r}>"
+
+    def _take(self, host: Host) -> tuple[str, bytes, int] | None:
+        return host.receive(self._open_handle())
 
     def _open_handle(self) -> int:
         return self._handle

@@ -19,7 +19,7 @@ from ._multicast import Multicast
 from ._named import Named
 from ._native import Host, peer_id_of
 from ._peers import News, Peers
-from ._requests import Requests
+from ._requests import NO_TIMEOUT, Requests
 from ._sockets import Socket, share_port
 from ._stream import Stream
 from ._topic import Topic
@@ -76,7 +76,7 @@ class Node:
         self._host = Host(key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, **settings)
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None
-        self._mailboxes = Mailboxes(self._command, self._reach)
+        self._mailboxes = Mailboxes(self._host, self._command, self._reach)
         self._named = Named(self._host, self._mailboxes)
         self._listen, self._listen_quic = split_listen(listen)
         self._first_dials = " ".join([*(relays or []), *(bootstrap or [])])
@@ -158,20 +158,8 @@ class Node:
 
         Through a relay that limits its circuits, this returns once a hole is punched.
         """
-        peer_id = peer_id_of(peer)
-        self._running().udp.prepare(peer)
-        try:
-            connected = self._command().connect(peer)
-        except ValueError as error:
-            if "/" in peer:
-                raise
-            # The id is valid, but the peer has left and its address is unknown.
-            raise DialError(f"cannot connect to {peer_id}: {error}") from None
-        if not connected:
-            event = await self._peers.wait(peer_id, events.Opened, events.DialFailed)
-            if isinstance(event, events.DialFailed):
-                raise DialError(f"cannot connect to {peer_id}: {event.reason}")
-        return peer_id
+        await self._mailboxes.pace()
+        return await self._connect(peer)
 
     async def open(self, peer: str, protocol: str) -> Stream:
         """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
@@ -179,7 +167,7 @@ class Node:
         Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
         its own limit is asked again for 10 seconds, and then StreamResetError is raised.
         """
-        peer, driver = await self.connect(peer), self._running()
+        peer, driver = await self._connect(peer), self._running()
         # Yamux has no credit for streams, and the two ends count them at different moments. So the peer can be full
         # while this end is not. Asking again is safe, because the program has not written anything yet.
         give_up: float | None = None
@@ -234,8 +222,10 @@ class Node:
         self._command().keep(peer)
 
     def disconnect(self, peer: str) -> None:
-        """Close the connections to a peer after their data was sent, and stop dialing it."""
+        """Close the connections to a peer after delivering their data as `aclose` does, and stop dialing it."""
         self._command().disconnect(peer)
+        if (peer_id := peer_id_of(peer)) in self._peers.connections:
+            self._peers.leaving.add(peer_id)
         self._fail_dial(peer, "this program has disconnected it")
 
     def ban(self, peer: str, seconds: float | None = None) -> None:
@@ -262,6 +252,7 @@ class Node:
         if self._driver or self._closing:
             raise RuntimeError("a node starts only once; create another with the same key")
         driver = self._driver = Driver(self._host, self._handle)
+        self._mailboxes.start(driver)
         try:
             bound: list[tuple[str, int, str]] = []
             for address, transports in self._listen:
@@ -284,13 +275,25 @@ class Node:
             await self.aclose()
             raise
 
-    async def aclose(self) -> None:
+    async def aclose(
+        self,
+        timeout: float | None = None,  # noqa: ASYNC109 - it also prolongs the wait for a peer that pauses
+    ) -> None:
         """Stop the node, as the end of `async with` does.
 
-        This cancels the handlers, closes all streams, and gives queued messages 2 seconds and then queued data
-        `drain_timeout_ms` to leave. If it is cancelled, it drops the connections at once.
+        This cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams have
+        accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
+        cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`.
+
+        Messages and bytes that have arrived can still be read afterwards.
         """
+        if timeout is not None:
+            if not timeout >= 0:
+                raise ValueError("the timeout must be at least 0 seconds")
+            timeout = min(timeout, NO_TIMEOUT)
         if self._closing or not self._driver:
+            if self._closing and timeout is not None:
+                self._mailboxes.command_even_if_closed().shutdown(timeout)
             if self._driver and asyncio.current_task() not in self._handler_tasks():
                 await self._stopped.wait()
             return
@@ -299,6 +302,7 @@ class Node:
             # Closing would take the sockets out of a selector that the parent shares.
             raise RuntimeError("the node was created before fork(); create a new one in the child")
         self._closing = True
+        began = driver.loop.time()
         handlers = [task for task in self._handler_tasks() if task is not asyncio.current_task()]
         try:
             for server in self._servers:
@@ -309,18 +313,19 @@ class Node:
             self._mailboxes.wake_all()
             if handlers:
                 # A cancelled `gather` would continue to wait, even for a handler that waits for this task.
-                await asyncio.wait(handlers)
+                await asyncio.wait(handlers, timeout=timeout)
             # Streams that were just garbage collected close in this turn.
             await asyncio.sleep(0)
             for stream in list(self._streams):
-                stream.close()
-            self._host.shutdown()
+                stream._close_with_node()
+            self._host.shutdown(None if timeout is None else max(0, began + timeout - driver.loop.time()))
             driver.poll_soon()
             await self._stopped.wait()
         finally:
             for task in handlers:
                 task.cancel()
             driver.abort()
+            self._mailboxes.wake_all()
             if self._multicast:
                 self._multicast.close()
             self._stopped.set()
@@ -361,9 +366,29 @@ class Node:
         if self._driver:
             self._command()
 
+    async def _connect(self, peer: str) -> str:
+        """Work like `connect`, but without a pause that could reorder calls."""
+        peer_id = peer_id_of(peer)
+        self._running().udp.prepare(peer)
+        try:
+            connected = self._command().connect(peer)
+        except ValueError as error:
+            if "/" in peer:
+                raise
+            # A loop of retries must let the peer come back.
+            await asyncio.sleep(0)
+            # The id is valid, but the peer has left and its address is unknown.
+            raise DialError(f"cannot connect to {peer_id}: {error}") from None
+        if not connected:
+            event = await self._peers.wait(peer_id, events.Opened, events.DialFailed)
+            if isinstance(event, events.DialFailed):
+                raise DialError(f"cannot connect to {peer_id}: {event.reason}")
+        return peer_id
+
     async def _reach(self, peer: str) -> str:
         """Work like `connect`, but faster for the id of a connected peer."""
-        return peer if peer in self._peers.connections else await self.connect(peer)
+        is_connected = peer in self._peers.connections and peer not in self._peers.leaving
+        return peer if is_connected else await self._connect(peer)
 
     def _handler_tasks(self) -> list[asyncio.Task[None]]:
         return [*self._handlers.tasks, *self._named.tasks()]

@@ -14,6 +14,8 @@ class Peers:
 
     def __init__(self) -> None:
         self.connections: dict[str, set[int]] = {}
+        # The connected peers that the program has disconnected. Their connections take no new messages.
+        self.leaving: set[str] = set()
         self._identities: dict[int, Identified] = {}
         self._waiters: dict[str, dict[asyncio.Future[News], tuple[type[News], ...]]] = {}
         self._open_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
@@ -45,12 +47,15 @@ class Peers:
         match event:
             case Opened(socket):
                 self.connections.setdefault(peer, set()).add(socket)
+                self.leaving.discard(peer)
             case Identified(socket):
                 self._identities[socket] = event
             case Closed(socket):
                 self._identities.pop(socket, None)
                 if others := self.connections.pop(peer, set()) - {socket}:
                     self.connections[peer] = others
+                else:
+                    self.leaving.discard(peer)
         for future, kinds in self._waiters.get(peer, {}).items():
             if isinstance(event, kinds) and not future.done():
                 future.set_result(event)

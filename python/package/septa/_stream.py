@@ -2,14 +2,18 @@
 
 import asyncio
 from contextlib import suppress
+from io import BytesIO
 from typing import Self
 
 from ._driver import Driver
+from ._pacer import Pacer
 from .errors import ClosedError, Error
 
 CHUNK = 256 * 1024
 MAX_LINE = 64 * 1024
 MAX_READ_ALL = 16 * 1024 * 1024
+# The most reads and writes of a stream in one turn of the event loop. Stops a loop of them from starving other tasks.
+CALLS_PER_TURN = 100
 
 
 class Stream:
@@ -27,6 +31,10 @@ class Stream:
         self._peer, self._protocol = peer, protocol
         # Data that a read took from the host but did not return.
         self._buffer = bytearray()
+        # Data that was still in the host when the node closed, and whether the peer's end followed it.
+        self._rest: BytesIO | None = None
+        self._is_rest_complete = False
+        self._pacer = Pacer(driver, CALLS_PER_TURN)
         self._write_lock = asyncio.Lock()
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
@@ -48,6 +56,8 @@ class Stream:
         """
         if n < 0:
             raise ValueError("n is negative; read_all() reads to the end of the stream")
+        if self._pacer.is_due():
+            await self._pacer.pause()
         self._check_readable()
         return self._take(n) if self._buffer or n == 0 else await self._receive(n)
 
@@ -55,6 +65,8 @@ class Stream:
         """Return `n` bytes. Raise asyncio.IncompleteReadError if the peer finishes first."""
         if n < 0:
             raise ValueError("n is negative")
+        if self._pacer.is_due():
+            await self._pacer.pause()
         self._check_readable()
         while (missing := n - len(self._buffer)) > 0:
             data = await self._receive(missing)
@@ -73,6 +85,8 @@ class Stream:
         """
         if not separator:
             raise ValueError("the separator is empty")
+        if self._pacer.is_due():
+            await self._pacer.pause()
         self._check_readable()
         searched = 0
         while (found := self._buffer.find(separator, searched, limit)) < 0:
@@ -96,6 +110,8 @@ class Stream:
 
         Raise asyncio.LimitOverrunError if there are more than `limit` bytes; they can still be read.
         """
+        if self._pacer.is_due():
+            await self._pacer.pause()
         self._check_readable()
         while len(self._buffer) <= limit:
             if not (data := await self._receive(limit + 1 - len(self._buffer))):
@@ -116,6 +132,9 @@ class Stream:
         self._check_open()
         if not isinstance(data, bytes):
             data = memoryview(data).tobytes()
+        if self._pacer.is_due():
+            await self._write_rest(data, 0, must_pause=True)
+            return
         done = 0
         if not self._waiting_writes:
             done = self._host.write(self._handle, data)
@@ -134,7 +153,10 @@ class Stream:
             self._driver.poll_soon()
 
     def close(self) -> None:
-        """Finish the stream and stop reading. Queued data is still sent, but a waiting write causes a reset."""
+        """Finish the stream and stop reading. A waiting write causes a reset.
+
+        Queued data is still delivered, or the node reports `events.Dropped`.
+        """
         if not self._closed and not self._waiting_writes:
             with suppress(Error):
                 self.finish()
@@ -178,7 +200,8 @@ class Stream:
             raise ClosedError("this program has closed the stream or its node")
 
     def _check_readable(self) -> None:
-        self._check_open()
+        if self._rest is None:
+            self._check_open()
         if self._handle in self._driver.readers:
             raise RuntimeError("another task is already reading this stream")
 
@@ -189,7 +212,7 @@ class Stream:
 
     async def _receive(self, n: int) -> bytes:
         driver, handle = self._driver, self._handle
-        while True:
+        while not self._closed:
             data = self._host.read(handle, n)
             # A read can grant the peer credit, or release the answer to its proposal of a protocol.
             driver.poll_soon()
@@ -201,13 +224,20 @@ class Stream:
                 await wakeup
             finally:
                 del driver.readers[handle]
-            self._check_open()
 
-    async def _write_rest(self, data: bytes, done: int) -> None:
+        data = self._rest.read(n) if self._rest else b""
+        if not data and not self._is_rest_complete:
+            self._check_open()
+        self._eof = not data
+        return data
+
+    async def _write_rest(self, data: bytes, done: int, *, must_pause: bool = False) -> None:
         driver, handle = self._driver, self._handle
         self._waiting_writes += 1
         try:
             async with self._write_lock:
+                if must_pause:
+                    await self._pacer.pause()
                 while done < len(data):
                     self._check_open()
                     if count := self._host.write(handle, data, done):
@@ -226,11 +256,24 @@ class Stream:
         finally:
             self._waiting_writes -= 1
 
+    def _close_with_node(self) -> None:
+        """Work like `close`, but keep the data that has arrived for later reads."""
+        if self._closed:
+            return
+        chunks = []
+        with suppress(Error):
+            while chunk := self._host.read(self._handle):
+                chunks.append(chunk)
+            self._is_rest_complete = chunk is not None
+        self._rest = BytesIO(b"".join(chunks))
+        self.close()
+
     def _release(self) -> None:
         """Give the stream up. The host resets it unless it is finished."""
         if not self._closed:
             self._closed = True
-            self._buffer.clear()
+            if self._rest is None:
+                self._buffer.clear()
             with suppress(Error):
                 self._host.close(self._handle)
             self._driver.wake_stream(self._handle)

@@ -6,9 +6,6 @@ from contextlib import suppress
 from ._mailboxes import Mailboxes, Receiver, as_bytes
 from .errors import ClosedError
 
-# Without peers, no queue ever fills. A loop of calls would then keep all other tasks and all sockets waiting.
-PUBLISHES_PER_TURN = 32
-
 
 class Topic(Receiver):
     """Messages that reach all subscribers of this name, connected or not, from `Node.subscribe`.
@@ -21,7 +18,6 @@ class Topic(Receiver):
         super().__init__(mailboxes, handle, name)
         self._turn = asyncio.Lock()
         self._closed = False
-        self._published = 0
 
     @property
     def peers(self) -> frozenset[str]:
@@ -38,13 +34,10 @@ class Topic(Receiver):
         """Queue a message of at most 56,000 bytes, and return for how many peers. Wait while their queues are full.
 
         With 0 peers, it reaches only those that join within 10 seconds. A call that is cancelled has sent nothing.
+        A node that closes first sends it to the connected subscribers, or reports `events.Dropped`.
         """
         message = as_bytes(data)
         async with self._turn:
-            self._published += 1
-            if self._published % PUBLISHES_PER_TURN == 0:
-                # Before the message is queued, so that a cancelled call has sent nothing.
-                await asyncio.sleep(0)
             key = self._handle, None
             return await self._mailboxes.retry(key, lambda host: host.publish(self._open_handle(), message))
 

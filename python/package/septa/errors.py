@@ -9,6 +9,7 @@ __all__ = [
     "RequestTimeoutError",
     "StreamRefusedError",
     "StreamResetError",
+    "UndeliveredError",
 ]
 
 
@@ -46,3 +47,12 @@ class RequestRefusedError(Error):
 
 class RequestTimeoutError(Error, TimeoutError):
     """The peer has not answered a request in time. It may or may not have acted on it."""
+
+
+class UndeliveredError(Error):
+    """A flush has failed for this number of `messages`. Unless they are still queued, they may not have arrived."""
+
+    def __init__(self, message: str, messages: int = 0, is_queued: bool = False) -> None:
+        super().__init__(message)
+        self.messages = messages
+        self.is_queued = is_queued

@@ -201,11 +201,18 @@ class Sendable(Event):
 
 @dataclass(slots=True)
 class Dropped(Event):
-    """Messages of a channel to `peer` were lost, or to any at a shutdown, or some of a topic to a slow reader."""
+    """Data for `peer` may not have arrived, or a topic has lost messages to a slow reader.
+
+    If `is_queued`, nothing is lost yet: the messages wait until the cause has ended, such as a channel that the peer
+    has not opened. `messages` is their number, or 0 if they were not counted. `handle` is 0 for the bytes of streams,
+    and for published messages that have not left.
+    """
 
     handle: int
     peer: str | None
     reason: str
+    messages: int = 0
+    is_queued: bool = False
 
 
 @dataclass(slots=True)

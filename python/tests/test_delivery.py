@@ -1,0 +1,166 @@
+"""Accepted data arrives, or the program is told."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+import pytest
+import septa
+from nodes import cancel, settle, stream_pair, until, waiting
+from septa import events
+
+
+def dropped(seen: list[events.PeerEvent]) -> list[tuple[int, bool]]:
+    return [(event.messages, event.is_queued) for event in seen if isinstance(event, events.Dropped)]
+
+
+async def take(source: septa.Channel | septa.Topic, count: int) -> list[bytes]:
+    return [(await source.recv()).data for _ in range(count)]
+
+
+async def calls_until_a_turn(call: Callable[[], Awaitable[object]], work: float = 0) -> int:
+    turned = asyncio.Event()
+    asyncio.get_running_loop().call_soon(turned.set)
+    count = 0
+    while not turned.is_set() and count < 200:
+        time.sleep(work)  # noqa: ASYNC251 - stands for a computation
+        with suppress(septa.DialError):
+            await call()
+        count += 1
+    return count
+
+
+@pytest.mark.parametrize("transport", ["tcp/0", "tcp/0/ws", "udp/0/quic-v1"])
+async def test_connect_send_and_exit_delivers_all(transport: str) -> None:
+    seen: list[events.PeerEvent] = []
+    messages = [b"%400d" % number for number in range(1200)]
+    async with septa.Node(listen=f"/ip4/127.0.0.1/{transport}") as far:
+        received = asyncio.gather(take(far.channel("chat"), len(messages)), take(far.subscribe("news"), 1))
+        async with septa.Node(on_event=seen.append) as near:
+            peer = await near.connect(far.addresses[0])
+            for message in messages:
+                await near.channel("chat").send(peer, message)
+            await near.subscribe("news").publish(b"bye")
+        assert list(await received) == [messages, [b"bye"]]
+    assert dropped(seen) == []
+
+
+async def test_a_flush_waits_for_the_program_of_the_peer_also_during_a_close() -> None:
+    async with septa.Node() as far, septa.Node() as near:
+        inbox = far.channel("chat")
+        await near.channel("chat").send(far.addresses[0], b"hi")
+        flush = await waiting(near.channel("chat").flush(far.addresses[0]))
+        await settle(near, far.peer_id)
+        assert not flush.done()
+        close = await waiting(near.aclose())
+        await inbox.recv()
+        await asyncio.gather(flush, close)
+
+
+async def test_a_refusal_is_reported_to_a_program_that_only_sends(caplog: pytest.LogCaptureFixture) -> None:
+    seen: list[events.PeerEvent] = []
+    async with septa.Node() as far, septa.Node(on_event=seen.append) as near:
+        await near.channel("late").send(far.addresses[0], b"hi")
+        await until(lambda: "no such channel" in caplog.text)
+        with pytest.raises(septa.UndeliveredError) as refusal:
+            await near.channel("late").flush(far.peer_id)
+        assert (refusal.value.messages, refusal.value.is_queued) == (1, True)
+        assert await take(far.channel("late"), 1) == [b"hi"]
+    assert dropped(seen) == [(1, True)]
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_a_close_that_is_cut_short_hands_the_rest_back(is_cancelled: bool) -> None:
+    seen: list[events.PeerEvent] = []
+    async with septa.Node() as far, septa.Node(on_event=seen.append) as near:
+        far.channel("chat")
+        channel = near.channel("chat")
+        await channel.send(far.addresses[0], b"hi")
+        await settle(near, far.peer_id)
+        await (cancel(await waiting(near.aclose())) if is_cancelled else near.aclose(timeout=0.02))
+    assert dropped(seen) == [(1, False)]
+    assert list(iter(channel.take_returned, None)) == [septa.Returned(far.peer_id, b"hi", is_in_doubt=True)]
+    with pytest.raises(septa.UndeliveredError, match="more time"):
+        await channel.flush(far.peer_id)
+
+
+@pytest.mark.parametrize("is_at_least_once", [False, True])
+async def test_a_restart_hands_back_or_repeats_the_messages_in_doubt(is_at_least_once: bool) -> None:
+    async with septa.Node() as near, septa.Node() as first, septa.Node(key=first.key) as second:
+        channel = near.channel("chat")
+        channel.set_at_least_once(is_at_least_once)
+        first.channel("chat")
+        inbox = second.channel("chat")
+        await channel.send(first.addresses[0], b"old")
+        await settle(near, first.peer_id)
+        await cancel(await waiting(first.aclose()))
+        await until(lambda: not near.peers)
+
+        await second.ping(near.addresses[0])
+        await channel.send(second.peer_id, b"new")
+        expected = [b"old", b"new"] if is_at_least_once else [b"new"]
+        assert await take(inbox, len(expected)) == expected
+        assert (channel.take_returned() is None) == is_at_least_once
+
+
+async def test_a_send_after_a_disconnect_dials_again() -> None:
+    async with septa.Node() as far, septa.Node() as near:
+        inbox = far.channel("chat")
+        await near.channel("chat").send(far.addresses[0], b"one")
+        near.disconnect(far.peer_id)
+        await asyncio.sleep(0)
+        received = asyncio.create_task(take(inbox, 2))
+        await near.channel("chat").send(far.peer_id, b"two")
+        assert await received == [b"one", b"two"]
+
+
+async def test_a_closed_node_returns_the_messages_that_have_arrived() -> None:
+    async with septa.Node() as near:
+        async with septa.Node(bootstrap=near.addresses) as far:
+            inbox = far.channel("chat")
+            topic = far.subscribe("news")
+            await near.subscribe("news").wait_for_peers()
+            await near.subscribe("news").publish(b"all")
+            for _ in range(1200):
+                await near.channel("chat").send(far.peer_id, b"one")
+            await settle(near, far.peer_id)
+        assert len([message async for message in inbox]) == 1200
+        assert [message.data async for message in topic] == [b"all"]
+
+
+async def test_a_closed_node_returns_the_bytes_that_have_arrived() -> None:
+    async with stream_pair() as (node, near, far):
+        await far.write(b"one\ntwo\n")
+        await near.readline()
+        await far.write(b"three")
+        far.finish()
+        await settle(node, near.peer)
+        await node.aclose()
+        assert await near.read_all() == b"two\nthree"
+
+
+async def test_no_loop_of_calls_on_messages_starves_other_tasks() -> None:
+    async with septa.Node() as far, septa.Node() as near:
+        inbox = far.channel("chat")
+        channel = near.channel("chat")
+        peer = await near.connect(far.addresses[0])
+        absent = septa.Host().peer_id
+        assert await calls_until_a_turn(lambda: near.connect(peer)) < 40
+        assert await calls_until_a_turn(lambda: near.open(absent, "/echo/1")) < 40
+        assert await calls_until_a_turn(lambda: channel.flush(peer)) < 40
+        assert await calls_until_a_turn(lambda: channel.send(peer, b""), work=0.011) <= 2
+        for _ in range(5):
+            assert await calls_until_a_turn(lambda: channel.send(peer, b"")) < 40
+        await settle(near, peer)
+        assert await calls_until_a_turn(inbox.recv) < 40
+        await far.aclose()
+
+
+async def test_no_loop_of_calls_on_a_stream_starves_other_tasks() -> None:
+    async with stream_pair() as (node, near, far):
+        assert await calls_until_a_turn(lambda: near.write(b"\n" * 1000)) < 128
+        await settle(node, near.peer)
+        assert await calls_until_a_turn(lambda: far.read(1)) < 128
+        assert await calls_until_a_turn(lambda: far.readexactly(1)) < 128
+        assert await calls_until_a_turn(far.readline) < 128
