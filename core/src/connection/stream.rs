@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     ProtocolId,
-    yamux::{self, Priority, StreamId},
+    yamux::{self, Outstanding, Priority, Purpose, StreamId},
 };
 
 /// A stream of a [`Connection`], borrowed for a few calls.
@@ -98,6 +98,19 @@ impl Stream<'_> {
     /// As [`lost`](Self::lost). After `Blocked`, the event follows when the data has left, or earlier.
     pub fn flushed(&mut self) -> Result<(), WriteError> {
         self.write_with(|session, id| session.flushed(id).map(|()| 0)).map(drop)
+    }
+
+    /// Whether the peer has confirmed all data of a finished stream. Over Yamux, this sends the ping that asks for it.
+    #[doc(hidden)]
+    pub fn confirm_arrival(&mut self) -> bool {
+        let (Some(streams), None) = self.connection.streams_mut() else { return false };
+        let outstanding = streams.session.outstanding(self.id, Purpose::Expected);
+        if outstanding == Outstanding::Unconfirmed
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.confirm();
+        }
+        outstanding == Outstanding::Nothing
     }
 
     /// Lets the peer send `len` bytes without waiting for credit, if the limits on windows and memory allow it.

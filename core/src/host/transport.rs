@@ -177,6 +177,10 @@ impl Transport for Host {
         }
     }
 
+    fn confirm_arrival(&mut self, stream: StreamId) -> bool {
+        self.stream(stream).is_some_and(|mut stream| stream.confirm_arrival())
+    }
+
     fn grow_window(&mut self, stream: StreamId, len: u32) {
         if let Some(mut stream) = self.stream(stream) {
             stream.grow_window(len);

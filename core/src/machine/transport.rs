@@ -141,6 +141,12 @@ pub trait Transport {
         Poll::Ready(Ok(()))
     }
 
+    /// Whether the peer's node has all data of a finished stream. If that is unknown, it is asked; no wake follows.
+    #[doc(hidden)]
+    fn confirm_arrival(&mut self, stream: StreamId) -> bool {
+        self.poll_flushed(stream) == Poll::Ready(Ok(()))
+    }
+
     /// Lets the peer send `len` bytes without waiting. The default suits a transport without flow control.
     fn grow_window(&mut self, _stream: StreamId, _len: u32) {}
 

@@ -215,6 +215,10 @@ impl Stream {
         self.poll_write_with(cx, |stream| stream.flushed())
     }
 
+    pub(crate) fn confirm_arrival(&self) -> bool {
+        self.shared.update_and_wake(|inner| inner.core().is_ok_and(|core| core.stream(self.id).confirm_arrival()))
+    }
+
     pub(crate) fn grow_window(&mut self, len: u32) {
         self.update_and_wake(|mut stream| stream.grow_window(len));
     }

@@ -237,6 +237,10 @@ impl Transport for NodeTransport {
         stream.poll_flushed(&mut cx).map_err(Failure::from)
     }
 
+    fn confirm_arrival(&mut self, id: StreamId) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.confirm_arrival())
+    }
+
     fn grow_window(&mut self, id: StreamId, len: u32) {
         if let Ok((stream, _)) = self.stream(id) {
             stream.grow_window(len);

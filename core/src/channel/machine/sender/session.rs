@@ -179,13 +179,13 @@ impl Sender {
         let Some(session) = self.session.as_ref().filter(|_| self.outbox.unacknowledged() > 0) else {
             return Some(End::Graceful);
         };
+        // A full inbox leaves the rest in the stream, so receipts cannot tell an idle reader from a line that is down.
+        let has_all = session.last.received == self.outbox.sent_in_session()
+            || (session.last.waiting() > 0 && io.transport.confirm_arrival(stream));
         match self.link.leaves_at {
             None => io.transport.finish(stream),
             Some(at) if io.now < at => return None,
-            // Otherwise it is the line that is slow, or the peer has no room for the rest yet.
-            Some(_) if session.last.waiting() > 0 && io.transport.poll_flushed(stream) == Poll::Ready(Ok(())) => {
-                return Some(End::NotTaken);
-            }
+            Some(_) if has_all => return Some(End::NotTaken),
             Some(_) => {}
         }
         self.link.leaves_at = Some(io.now.saturating_add(TAKE_TIMEOUT));
