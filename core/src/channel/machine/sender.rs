@@ -64,6 +64,8 @@ pub(super) struct Sender {
     unread: Option<(ConnectionId, Instant)>,
     /// `None` unless the peer acknowledges messages.
     session: Option<Session>,
+    /// The messages before this position were sent in a session that has ended, so they stay in doubt when queued again.
+    repeats_until: u64,
     link: Link,
     window: Window,
     redial: Redial,
@@ -155,6 +157,7 @@ impl Sender {
             is_served: false,
             unread: None,
             session: None,
+            repeats_until: 0,
             link: Link::new(),
             window: Window::default(),
             redial: Redial::default(),

@@ -192,6 +192,22 @@ fn a_restart_hands_back_the_messages_in_doubt_or_repeats_them() {
 }
 
 #[test]
+fn a_message_that_waits_to_be_repeated_is_still_in_doubt() {
+    let mut pair = Pair::new();
+    pair.sender().set_at_least_once(true);
+    pair.send(0..2, 4);
+    pair.net.wait(SECOND);
+    pair.net.hosts[1][pair.receiver].close();
+    pair.net.wait(SECOND);
+    pair.send(2..3, 4);
+    pair.sender().close();
+    pair.net.wait(SECOND);
+
+    assert_eq!(pair.take(9), [0, 1]);
+    assert_eq!(pair.returned(), [(0, true), (1, true), (2, false)]);
+}
+
+#[test]
 fn a_closing_receiver_keeps_what_has_arrived_and_its_successor_gets_the_rest() {
     let mut options = ChannelOptions::default();
     options.config.max_received_messages = 2;

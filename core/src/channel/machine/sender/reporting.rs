@@ -1,6 +1,9 @@
 //! Tells the application of the messages for one peer that wait, are in doubt, or were given up.
 
+use alloc::vec::Vec;
 use core::task::Poll;
+
+use bytes::Bytes;
 
 use super::{Attempt, Sender, State, Turn};
 use crate::{
@@ -51,9 +54,16 @@ impl Sender {
             reports.lose(self.peer, self.report(setup, self.backlog(), cause));
             let in_doubt = self.outbox.end_session();
             let unsent = self.outbox.take_queued(u64::MAX, reason);
-            reports.hand_back(self.peer, in_doubt, unsent);
+            self.hand_back(reports, in_doubt, unsent);
         }
         self.outbox.close(reason);
+    }
+
+    /// Hands back the messages of a session that has ended, and those that were taken from the front of the queue.
+    pub(super) fn hand_back(&self, reports: &mut Reports, mut in_doubt: Vec<Bytes>, mut queued: Vec<Bytes>) {
+        let repeats = self.repeats_until.saturating_sub(self.outbox.stats().sent_messages);
+        in_doubt.extend(queued.drain(..usize::try_from(repeats).unwrap_or(usize::MAX).min(queued.len())));
+        reports.hand_back(self.peer, in_doubt, queued);
     }
 
     /// Why the backlog was not delivered, if the channel is stopped now.

@@ -199,6 +199,7 @@ impl Sender {
         let was_begun = self.outbox.begun_left() > 0;
         match cause {
             UndeliveredCause::Forgotten | UndeliveredCause::PeerClosed if turn.setup.is_at_least_once => {
+                self.repeats_until = self.repeats_until.max(self.outbox.stats().sent_messages);
                 self.outbox.rewind(last.taken);
             }
             // Its last receipt is final, so the later messages are not in doubt.
@@ -216,7 +217,7 @@ impl Sender {
         }
 
         turn.reports.lose(self.peer, self.report(turn.setup, count as u64, cause));
-        turn.reports.hand_back(self.peer, in_doubt, unsent);
+        self.hand_back(turn.reports, in_doubt, unsent);
         if cause != UndeliveredCause::PeerClosed {
             turn.streams.inboxes.report_lost(self.peer, epoch, &mut turn.streams.readers);
         }
