@@ -44,6 +44,16 @@ export class Driver {
     return this.wasm.call(name, args)
   }
 
+  /** Works like `call`, and also once the node is closed, to take what is left in it. */
+  callEvenIfClosed(name: string, ...args: Argument[]): number {
+    return this.#end?.code === 'Ended' ? this.wasm.call(name, args) : this.call(name, ...args)
+  }
+
+  /** The error of all calls once the node has ended. */
+  get end(): SeptaError | undefined {
+    return this.#end
+  }
+
   /** Makes a call that does not matter once the node, the connection or the handle has ended. */
   tell(name: string, ...args: Argument[]): void {
     try {
@@ -58,6 +68,10 @@ export class Driver {
     const listeners = this.#listeners.get(kind) ?? new Set()
     this.#listeners.set(kind, listeners.add(listener))
     return () => void listeners.delete(listener)
+  }
+
+  listenerCount(kind: string): number {
+    return this.#listeners.get(kind)?.size ?? 0
   }
 
   /** Returns the details of the next event of this kind and subject. */

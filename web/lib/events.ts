@@ -12,8 +12,13 @@ export interface NodeEvents {
   identified: { peer: string; agent: string }
   /** No address of a peer has worked. */
   dialFailed: { peer: string; reason: string }
-  /** Messages of a channel or a topic were lost. `peer` is empty unless the loss concerns one. */
-  dropped: { peer: string; reason: string }
+  /**
+   * Data may not have arrived, or a topic has lost messages to a slow reader. Without a listener, the console gets it.
+   *
+   * With `isQueued`, nothing is lost yet: the messages wait until the cause has ended. `messages` is their number, or 0
+   * if they were not counted. `peer` is empty unless the report concerns one.
+   */
+  dropped: { peer: string; reason: string; messages: number; isQueued: boolean }
   /** A relay or the bootstrap addresses have stopped working. The node keeps trying. */
   failing: { part: string; reason: string }
   /** A part that was failing works again. */
@@ -30,7 +35,7 @@ const FIELDS: { [K in keyof NodeEvents]: (keyof NodeEvents[K])[] } = {
   disconnected: ['peer', 'reason'],
   identified: ['peer', 'agent'],
   dialFailed: ['peer', 'reason'],
-  dropped: ['peer', 'reason'],
+  dropped: ['peer', 'reason', 'messages', 'isQueued'],
   failing: ['part', 'reason'],
   recovered: ['part'],
   reserved: [],
@@ -46,9 +51,14 @@ export function listen<K extends keyof NodeEvents>(
     throw new SeptaError('Invalid', `there is no event "${type}"; there are ${Object.keys(FIELDS).join(', ')}`)
   }
   return driver.on(type, (...values) => {
-    const event = Object.fromEntries(FIELDS[type].map((name, index) => [name, values[index]]))
+    const event = Object.fromEntries(FIELDS[type].map((name, index) => [name, parse(name, values[index])]))
     Promise.resolve(event as NodeEvents[K])
       .then(listener)
       .catch((error) => report(`the event ${type}`, error))
   })
+}
+
+function parse(field: PropertyKey, text: string | undefined): unknown {
+  if (field === 'messages') return Number(text)
+  return field === 'isQueued' ? text === 'true' : text
 }

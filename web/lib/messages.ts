@@ -14,7 +14,7 @@ export interface Message {
 /** Returns the next message, and the handle for the response if it is a request. */
 export async function receive(driver: Driver, handle: bigint): Promise<[Message, bigint]> {
   for (;;) {
-    const length = driver.call('receive', handle)
+    const length = driver.callEvenIfClosed('receive', handle)
     if (length !== BLOCKED) {
       const [peer = '', request = 0] = driver.wasm.fields()
       return [{ peer, data: driver.wasm.data(length).slice() }, BigInt(request)]
@@ -23,7 +23,7 @@ export async function receive(driver: Driver, handle: bigint): Promise<[Message,
   }
 }
 
-/** Yields messages until the program closes their topic or the node. */
+/** Yields messages until the program closes their topic, or the node is closed and none is left. */
 export async function* each(next: () => Promise<Message>): AsyncGenerator<Message, void> {
   try {
     for (;;) yield await next()

@@ -1,10 +1,11 @@
 import { toMultiaddr } from './addresses.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
-import { Driver } from './driver.js'
+import { Driver, MAX_DELAY_MS } from './driver.js'
 import { report, SeptaError } from './errors.js'
 import { listen, type NodeEvents } from './events.js'
 import type { WasmSource } from './load.js'
+import { pace } from './pace.js'
 import { Peers } from './peers.js'
 import { Requests } from './requests.js'
 import { Stream } from './stream.js'
@@ -30,6 +31,11 @@ export interface NodeOptions {
   wasm?: WasmSource
 }
 
+export interface CloseOptions {
+  /** Milliseconds to wait for the delivery. Default: as long as the data makes progress. */
+  timeout?: number
+}
+
 /**
  * A libp2p node.
  *
@@ -48,6 +54,9 @@ export class Node {
   readonly #requests = new Map<string, Requests>()
   readonly #topics = new Map<string, Topic>()
   #closed: Promise<void> | undefined
+  #closeDeadline: number | undefined
+  /** The reason of the first loss during the close. */
+  #loss: string | undefined
 
   /** @internal */
   constructor(instance: WebAssembly.Instance, options: NodeOptions) {
@@ -59,6 +68,7 @@ export class Node {
     this.#driver = new Driver(instance)
     this.#peers = new Peers(this.#driver)
     this.#driver.on('accepted', (handle, peer, protocol) => this.#runHandler(BigInt(handle), peer, protocol))
+    this.#driver.on('dropped', (_peer, reason, _count, isQueued) => this.#handleDropped(reason, isQueued === 'true'))
 
     // Not through the driver, which would poll a host that has failed to start.
     const { wasm } = this.#driver
@@ -105,7 +115,7 @@ export class Node {
     this.#driver.call('keep', toMultiaddr(peer))
   }
 
-  /** Closes the connections to a peer after the data of their open streams was sent, and stops dialing it. */
+  /** Closes the connections to a peer after delivering their data as `close` does, and stops dialing it. */
   disconnect(peer: string): void {
     this.#peers.disconnect(peer)
   }
@@ -156,29 +166,40 @@ export class Node {
 
   /** Waits for one of the `relays`, and returns this node's addresses there. Fails if all have refused or are down. */
   async relayAddresses(): Promise<string[]> {
+    await pace()
     while (this.#driver.call('relay_addresses') === BLOCKED) await this.#driver.wait('reserved')
     return this.#driver.wasm.fields()
   }
 
   /**
-   * Sends the queued messages, and closes all connections. Await the `close` of each stream's `writable` first.
+   * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
    *
-   * Fails with the code `Lost` if messages or bytes could not be sent in time. The node is closed even then.
+   * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
+   * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
    */
-  close(): Promise<void> {
+  close(options?: CloseOptions): Promise<void> {
+    const timeout = options?.timeout
+    if (timeout !== undefined) {
+      if (!(timeout >= 0)) return Promise.reject(new SeptaError('Invalid', 'the timeout must be at least 0 ms'))
+      this.#closeDeadline = Math.min(this.#closeDeadline ?? Infinity, performance.now() + timeout)
+      this.#driver.tell('shutdown_within', BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
+    }
     this.#closed ??= this.#shutDown()
     return this.#closed
   }
 
   async #shutDown(): Promise<void> {
-    let loss: string | undefined
-    this.#driver.on('dropped', (_, reason) => {
-      loss ??= reason
-    })
     this.#driver.call('shutdown')
     await this.#driver.wait('stopped')
-    const unsent = await this.#driver.sockets.drain()
+    const unsent = await this.#driver.sockets.drain(this.#closeDeadline)
+    const loss = this.#loss
     if (loss || unsent > 0) throw new SeptaError('Lost', loss ?? `the node has closed with ${unsent} bytes unsent`)
+  }
+
+  #handleDropped(reason: string, isQueued: boolean): void {
+    if (this.#closed && !isQueued) this.#loss ??= reason
+    // The only listener is the one that has called this.
+    if (this.#driver.listenerCount('dropped') === 1) console.warn(`septa: ${reason}`)
   }
 
   async #negotiate(handle: bigint, peer: string, protocol: string): Promise<Stream> {

@@ -3,21 +3,29 @@
 import { toMultiaddr } from './addresses.js'
 import type { Driver } from './driver.js'
 import { hasCode, SeptaError } from './errors.js'
+import { pace } from './pace.js'
+
+/** The end of a connection that the program has not asked for. */
+class Break extends SeptaError {}
 
 export class Peers {
   /** The number of open connections to each peer. */
   readonly connections = new Map<string, number>()
   readonly #driver: Driver
+  /** The connected peers that the program has disconnected. */
+  readonly #leaving = new Set<string>()
 
   constructor(driver: Driver) {
     this.#driver = driver
     driver.on('opened', (peer, address) => {
       if (this.#count(peer, 1) === 1) driver.wake('connected', peer, address)
+      this.#leaving.delete(peer)
       driver.wake('dial', peer)
     })
     driver.on('closed', (peer, reason) => {
       if (this.#count(peer, -1) > 0) return driver.wake('room', peer)
-      driver.fail('room', peer, new SeptaError('Lost', `the connection to ${peer} has closed: ${reason}`))
+      const Failure = this.#leaving.delete(peer) ? SeptaError : Break
+      driver.fail('room', peer, new Failure('Lost', `the connection to ${peer} has closed: ${reason}`))
       driver.wake('disconnected', peer, reason)
     })
     driver.on('dialFailed', (peer, reason) => this.#failDial(peer, reason))
@@ -27,15 +35,19 @@ export class Peers {
   /** Returns the id of the peer once it is connected. */
   async dial(target: string): Promise<string> {
     const address = toMultiaddr(target)
-    if (address.startsWith('/') && !/\/(p2p|ipfs)\//.test(address)) {
+    if (isAnonymous(address)) {
       this.#driver.call('connect_anonymous', address)
       const [peer = ''] = await this.#driver.wait('dial', this.#driver.wasm.fields()[0])
       return this.dial(peer)
     }
     const peer = this.#idOf(address)
     try {
-      if (this.#driver.call('connect', address)) return peer
+      if (this.#driver.call('connect', address)) {
+        await pace()
+        return peer
+      }
     } catch (error) {
+      await pace()
       // The id is valid, but the peer has left and its address is unknown.
       throw address === peer && hasCode(error, 'Invalid') ? dialError(peer, error.message) : error
     }
@@ -43,15 +55,32 @@ export class Peers {
     return peer
   }
 
+  /** Waits until a queue for the peer may have room. A break fails this only if the peer cannot be dialed again. */
+  async waitForRoom(peer: string): Promise<void> {
+    try {
+      await this.#driver.wait('room', peer)
+    } catch (error) {
+      if (!(error instanceof Break)) throw error
+      await this.dial(peer).catch(() => Promise.reject(error))
+    }
+  }
+
+  /** Returns the id of a peer, and dials only an address that does not name one. */
+  async resolve(target: string): Promise<string> {
+    const address = toMultiaddr(target)
+    return isAnonymous(address) ? this.dial(address) : this.#idOf(address)
+  }
+
   disconnect(target: string): void {
     const peer = this.#idOf(toMultiaddr(target))
     this.#driver.call('disconnect', peer)
+    if (this.connections.has(peer)) this.#leaving.add(peer)
     this.#failDial(peer, 'this program has disconnected it')
   }
 
   #idOf(address: string): string {
     if (this.connections.has(address)) return address
-    this.#driver.call('peer_id_of', address)
+    this.#driver.callEvenIfClosed('peer_id_of', address)
     return this.#driver.wasm.fields().join()
   }
 
@@ -65,6 +94,10 @@ export class Peers {
   #failDial(peer: string, reason: string): void {
     this.#driver.fail('dial', peer, dialError(peer, reason))
   }
+}
+
+function isAnonymous(address: string): boolean {
+  return address.startsWith('/') && !/\/(p2p|ipfs)\//.test(address)
 }
 
 function dialError(peer: string, reason: string): SeptaError {

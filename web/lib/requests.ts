@@ -2,6 +2,7 @@ import { type Bytes, bytesOf, type Data } from './bytes.js'
 import { type Driver, MAX_DELAY_MS } from './driver.js'
 import { hasCode, report, SeptaError } from './errors.js'
 import { type Message, receive } from './messages.js'
+import { pace } from './pace.js'
 import type { Peers } from './peers.js'
 
 /** Returns the response. `signal` aborts when the peer stops waiting. */
@@ -54,7 +55,10 @@ export class Requests {
     if (this.#isServed) throw new SeptaError('Invalid', `the requests "${this.name}" have a handler already`)
     this.#isServed = true
     const run = async (): Promise<never> => {
-      for (;;) void this.#respond(handler, ...(await receive(this.#driver, this.#handle)))
+      for (;;) {
+        void this.#respond(handler, ...(await receive(this.#driver, this.#handle)))
+        await pace()
+      }
     }
     run().catch((error) => report(this.name, error))
   }

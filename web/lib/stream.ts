@@ -3,6 +3,7 @@
 import { type Bytes, bytesOf, type Data } from './bytes.js'
 import type { Driver } from './driver.js'
 import { SeptaError } from './errors.js'
+import { pace } from './pace.js'
 import { BLOCKED } from './wasm.js'
 
 /** Bytes that one call copies into the module, whose memory never shrinks. */
@@ -33,13 +34,13 @@ export class Stream {
     this.#handle = handle
     // Without a queue of its own, unread data stays in the host, where it holds back the peer.
     this.readable = new ReadableStream<Bytes>(
-      { pull: (controller) => this.#pull(controller), cancel: () => this.#discard() },
+      { pull: (controller) => this.#pull(controller).then(pace), cancel: () => this.#discard() },
       { highWaterMark: 0 },
     )
     this.writable = new WritableStream<Data>({
       // A sink's `abort` would wait for a blocked write.
       start: ({ signal }) => signal.addEventListener('abort', () => this.reset()),
-      write: (data) => this.#write(data),
+      write: (data) => this.#write(data).then(pace),
       close: () => this.#finish(),
     })
     forgotten.register(this, [driver, handle])
@@ -53,7 +54,7 @@ export class Stream {
 
   async #pull(controller?: ReadableStreamDefaultController<Bytes>): Promise<void> {
     try {
-      for (let length = this.#call('read'); length !== 0; length = this.#call('read')) {
+      for (let length = this.#read(); length !== 0; length = this.#read()) {
         if (length === BLOCKED) await this.#driver.wait('readable', this.#handle)
         else if (this.#isReading) return controller?.enqueue(this.#driver.wasm.data(length).slice())
       }
@@ -91,11 +92,21 @@ export class Stream {
 
   async #finish(): Promise<void> {
     try {
-      // Success must mean that the data has left, because the program may close the node next.
+      // Waiting lets this call fail if the peer resets the stream instead of taking the data.
       while (this.#call('flushed') === BLOCKED) await this.#driver.wait('writable', this.#handle)
       this.#call('finish')
     } finally {
       this.#endWriting()
+    }
+  }
+
+  /** Reads, also from a node that is closed. */
+  #read(): number {
+    if (this.#end) throw this.#end.error
+    try {
+      return this.#driver.callEvenIfClosed('read', this.#handle)
+    } catch (error) {
+      throw this.#driver.end ?? error
     }
   }
 

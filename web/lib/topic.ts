@@ -2,6 +2,7 @@ import { bytesOf, type Data } from './bytes.js'
 import type { Driver } from './driver.js'
 import { SeptaError } from './errors.js'
 import { each, type Message, receive } from './messages.js'
+import { pace } from './pace.js'
 import { Turns } from './turns.js'
 import { BLOCKED } from './wasm.js'
 
@@ -36,6 +37,7 @@ export class Topic {
   /** Waits until at least `count` connected peers have joined the topic. */
   async waitForPeers(count = 1): Promise<void> {
     await this.#retry('subscribers', BigInt(count))
+    await pace()
   }
 
   /**
@@ -45,15 +47,16 @@ export class Topic {
    */
   async publish(data: Data): Promise<number> {
     const bytes = bytesOf(data).slice()
-    return this.#turns.take('', () => this.#retry('publish', bytes))
+    return this.#turns.take('', () => this.#retry('publish', bytes)).finally(pace)
   }
 
   /** Returns the next message of another node. */
   async receive(): Promise<Message> {
+    await pace()
     return (await receive(this.#driver, this.#open()))[0]
   }
 
-  /** Yields messages until the topic or the node is closed. */
+  /** Yields messages until the topic is closed, or the node is closed and none is left. */
   [Symbol.asyncIterator](): AsyncGenerator<Message, void> {
     return each(() => this.receive())
   }

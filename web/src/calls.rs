@@ -41,6 +41,7 @@ exports! { |host, now, io|
     set(value) => host.set(io.text(0), value)?,
     start() => host.start(now)?,
     shutdown() => host.shutdown(now)?,
+    shutdown_within(millis) => host.shutdown_within(now, Duration::from_millis(millis))?,
     poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
     timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
 
@@ -80,6 +81,13 @@ exports! { |host, now, io|
 
     channel() => host.channel(now, io.text(0))?,
     send(channel) => host.send(now, channel, io.text(0), &io.arguments[1])?,
+    flush(channel) => host.flush(channel, io.text(0))?,
+    set_at_least_once(channel, enabled) => host.set_at_least_once(channel, enabled != 0)?,
+    take_returned(channel) => {
+        let message = host.take_returned(channel)?;
+        fields(&[&message.peer, &message.is_in_doubt]);
+        io.put(&message.body)
+    },
 
     requests() => host.requests(now, io.text(0))?,
     request(name, millis) => host.request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?,

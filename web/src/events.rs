@@ -16,7 +16,9 @@ pub(crate) fn describe(output: Output) {
         Output::Receivable { handle, .. } => fields(&[&"readable", &handle]),
         Output::Sendable { handle, peer: None, .. } => fields(&[&"writable", &handle]),
         Output::Sendable { peer: Some(peer), .. } => fields(&[&"room", &peer]),
-        Output::Dropped { peer, error, .. } => fields(&[&"dropped", optional(&peer), &error]),
+        Output::Dropped { peer, error, .. } => {
+            fields(&[&"dropped", optional(&peer), &error, &error.messages().unwrap_or(0), &error.is_queued()])
+        }
         Output::Cancelled { request, .. } => fields(&[&"cancelled", &request]),
         Output::Reserved => fields(&[&"reserved", &""]),
         Output::Failing { part, cause } => fields(&[&"failing", &part, &cause]),
