@@ -1,6 +1,6 @@
 //! QUIC, one datagram at a time.
 
-use std::net::SocketAddr;
+use std::{collections::VecDeque, net::SocketAddr};
 
 use septa_capi::{BUFFER, ErrorKind, Event, Output};
 
@@ -10,8 +10,9 @@ fn addresses() -> [SocketAddr; 2] {
     [1, 2].map(|host| ([192, 0, 2, host], 4001).into())
 }
 
-/// Carries datagrams for a simulated second.
+/// Carries datagrams for a simulated second, on a line with a short queue that takes one in each millisecond.
 fn settle(pair: &mut Pair, sockets: [u64; 2], now: &mut u64) {
+    let mut lines = [VecDeque::new(), VecDeque::new()];
     for _ in 0..1000 {
         *now += 1_000_000;
         for from in [0, 1] {
@@ -20,11 +21,15 @@ fn settle(pair: &mut Pair, sockets: [u64; 2], now: &mut u64) {
                 match output {
                     Output::SendUdp { socket, to, len } => {
                         assert!(socket == sockets[from] && to == addresses()[1 - from] && len <= 1452);
-                        far.host.udp_recv(*now, sockets[1 - from], addresses()[from], &near.buffer[..len]).unwrap();
+                        lines[from].push_back(near.buffer[..len].to_vec());
                     }
                     Output::Event(event) => near.events.push(event),
-                    other => panic!("{other:?}"),
+                    other => near.others.push(other),
                 }
+            }
+            lines[from].truncate(12);
+            if let Some(datagram) = lines[from].pop_front() {
+                far.host.udp_recv(*now, sockets[1 - from], addresses()[from], &datagram).unwrap();
             }
         }
     }
@@ -55,6 +60,29 @@ fn a_stream_runs_over_datagrams_and_needs_no_other_socket() {
     let is_request =
         |event: &Event| matches!(event, Event::Connect { .. } | Event::Shutdown { .. } | Event::Close { .. });
     assert!(!pair.a.events.iter().chain(&pair.b.events).any(is_request));
+    assert_eq!((pair.a.others, pair.b.others), (vec![], vec![]));
+}
+
+/// They need more round trips than the subscriber has attempts to reopen its own stream.
+#[test]
+fn a_shutdown_delivers_a_burst_of_published_messages() {
+    let mut pair = Pair::apart(&[]);
+    let now = &mut 0;
+    let sockets = [pair.a.host.udp_socket(addresses()[0], false), pair.b.host.udp_socket(addresses()[1], true)];
+    let sockets = sockets.map(Result::unwrap);
+    let writer = pair.a.host.subscribe(0, "news").unwrap();
+    let reader = pair.b.host.subscribe(0, "news").unwrap();
+    pair.a.host.connect(0, &format!("/ip4/192.0.2.2/udp/4001/quic-v1/p2p/{}", pair.b.id)).unwrap();
+    settle(&mut pair, sockets, now);
+
+    for number in 0..5 {
+        assert_eq!(pair.a.host.publish(*now, writer, &vec![number; 50_000]), Ok(1));
+    }
+    pair.a.host.shutdown(*now).unwrap();
+    settle(&mut pair, sockets, now);
+    take!(pair.a, Event::Stopped => ());
+    assert_eq!(std::iter::from_fn(|| pair.b.host.receive(reader).ok()).count(), 5);
+    assert!(!pair.a.others.iter().any(|output| matches!(output, Output::Dropped { .. })));
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! | none | proposed | the peer connects, opens a stream of its own, or a pause ends |
 //! | proposed | open | the peer has agreed and arrived: `handle_peer` or `handle_reopened` |
 //! | | none | the peer does not serve the protocol: `handle_gone` |
+//! | | none, briefly | the peer is closing the connection, and its own stream has not ended |
 //! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
 //! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
 //! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
@@ -22,8 +23,11 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId,
-    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SUPPLANTED},
-    machine::{Failure, Machine, Out, Peer, Wish},
+    connection::{
+        ReadError, RefuseReason,
+        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SHUTDOWN, SUPPLANTED},
+    },
+    machine::{Failure, Machine, Out, Peer, Transport, Wish},
     node::UndeliveredCause,
     stream_id::StreamId,
     time::earlier,
@@ -161,6 +165,11 @@ impl<M: Machine> Form<M> for Lanes {
 
 fn lane(lanes: &mut [Option<Lane>], peer: Peer) -> Option<&mut Lane> {
     lanes.get_mut(peer.index())?.as_mut()
+}
+
+/// Whether the peer has refused a stream because it is closing the connection.
+fn is_refused_by_close(transport: &mut dyn Transport, stream: StreamId) -> bool {
+    matches!(transport.poll_read_chunk(stream), Poll::Ready(Err(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)))))
 }
 
 impl Lanes {
@@ -384,10 +393,15 @@ impl Lanes {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
         let Some(outbound) = lane.take_outbound(cx, machine) else { return };
         self.by_stream.remove(&outbound.stream);
+        let is_peer_closing = failure == Failure::Reset && is_refused_by_close(cx.transport, outbound.stream);
         cx.transport.release(outbound.stream, Some(NO_ERROR));
         match failure {
             // The node reports this next.
             Failure::Disconnected => return,
+            // Giving the peer up would reset its stream, and with it the messages that its close is delivering.
+            _ if is_peer_closing && lane.protocol.is_some() && lane.inbound.is_some() => {
+                return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
+            }
             // The peer's machine has stopped, but its last messages are still arriving.
             Failure::Unsupported if lane.can_drain(cx.now) => return self.reopen_at.set(peer, cx.after(OPEN_RETRY)),
             // If a new peer has opened a stream, its refusal may be older than that, and another attempt can succeed.
