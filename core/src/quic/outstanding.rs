@@ -11,7 +11,7 @@ impl Stream {
         self.purpose != Purpose::Untracked && self.queued() > 0
     }
 
-    fn is_in_flight(&self) -> bool {
+    pub(super) fn is_in_flight(&self) -> bool {
         !self.is_output_over() && !self.is_acknowledged
     }
 }

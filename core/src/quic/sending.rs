@@ -174,7 +174,9 @@ impl Session {
             .values()
             .any(|stream| stream.queued() > 0 || matches!(stream.output, Output::Finishing | Output::Finished));
         let is_finished = unfinished.peek().is_none();
-        let is_acknowledged = unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id)));
+        // The library sends an empty frame each time that it says yes. Asking again would flood the peer during a drain.
+        let is_acknowledged = !self.streams.values().any(|stream| stream.is_in_flight())
+            || unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id)));
         for stream in self.streams.values_mut() {
             stream.is_acknowledged |= is_acknowledged;
         }
