@@ -23,7 +23,6 @@ enum function {
     POLL,
     TIMEOUT_MS,
     SHUTDOWN,
-    SHUTDOWN_WITHIN,
     ACCEPTED,
     CONNECTED,
     ACCEPTED_AT,
@@ -54,9 +53,6 @@ enum function {
     CLOSE,
     CHANNEL,
     SEND,
-    FLUSH,
-    TAKE_RETURNED,
-    SET_AT_LEAST_ONCE,
     SUBSCRIBE,
     PUBLISH,
     SUBSCRIBERS,
@@ -68,6 +64,11 @@ enum function {
     SET_MAILBOX_USER,
     CLOSE_MAILBOX,
     METRICS,
+    /* These accompany other calls, so that the inputs in fuzz/corpus keep their meaning. */
+    SHUTDOWN_WITHIN,
+    FLUSH,
+    TAKE_RETURNED,
+    SET_AT_LEAST_ONCE,
     FUNCTIONS
 };
 
@@ -312,7 +313,10 @@ static void record_success(struct world *world, struct side *side, enum function
     case SUBSCRIBE: record_name(side, A_TOPIC, a); break;
     case REQUESTS: record_name(side, A_NAME_OF_REQUESTS, a); break;
     case REQUEST: add_mailbox(side, OWN_REQUEST, *(uint64_t *)a->out); break;
-    case FLUSH: add_mailbox(side, A_FLUSH, *(uint64_t *)a->out); break;
+    case FLUSH:
+        add_mailbox(side, A_FLUSH, *(uint64_t *)a->out);
+        side->handles->awaits_receivable = !side->stopped;
+        break;
     case RECEIVE: record_message(world, side, a); break;
     case ACCEPTED_AT:
     case ACCEPTED: add_handle(side, SOCKET, *(uint64_t *)a->out); break;
@@ -354,6 +358,15 @@ static void call(struct world *world, struct side *side, enum function function)
     }
     if (a.handle && !a.invalid && function == RECEIVE) a.handle->awaits_receivable = result == SEPTA_BLOCKED;
     free_arguments(&a);
+}
+
+/* Makes a call without consuming the input. */
+static void call_in_passing(struct world *world, struct side *side, enum function function) {
+    const uint8_t *input = world->input;
+    size_t input_len = world->input_len;
+    call(world, side, function);
+    world->input = input;
+    world->input_len = input_len;
 }
 
 void call_each_function(struct world *world, struct side *side) {
@@ -408,6 +421,11 @@ static void exchange_message(struct world *world, struct side *side) {
     call(world, side, OPENING[kind]);
     call(world, side->other, OPENING[kind]);
     call(world, side, SENDING[kind]);
+    if (SENDING[kind] == SEND) {
+        call_in_passing(world, side, SET_AT_LEAST_ONCE);
+        call_in_passing(world, side, FLUSH);
+        call_in_passing(world, side, TAKE_RETURNED);
+    }
     world_settle(world);
     for (int i = 0; i < 3; i++) call(world, side->other, RECEIVE);
     call(world, side->other, ANSWERING[kind]);
@@ -425,9 +443,10 @@ static void step(struct world *world) {
     } else if (action < 56) {
         call(world, side, COMMON[choose(world, COUNT(COMMON))]);
     } else if (action < 96) {
-        enum function function = (enum function)choose(world, FUNCTIONS);
-        if ((function != SHUTDOWN && function != SHUTDOWN_WITHIN) || choose(world, 32) == 0)
-            call(world, side, function);
+        enum function function = (enum function)choose(world, METRICS + 1);
+        if (function == SHUTDOWN && choose(world, 16) != 0) return;
+        call(world, side, function);
+        if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {
         poll_and_answer(world, side);
     } else if (action < 118) {

@@ -436,7 +436,7 @@ int septa_send(septa_host *host, uint64_t now, uint64_t channel, const char *pee
  *   SEPTA_LOST           messages were given up since the last flush, or the peer's release acknowledges nothing
  *   SEPTA_REFUSED        the peer does not accept the channel now; the messages stay queued
  *   SEPTA_NOT_CONNECTED  the peer was disconnected; the messages stay queued
- * SEPTA_LIMIT: max_held_streams is reached. */
+ * After SEPTA_STOPPED, the result is ready without an event. SEPTA_LIMIT: max_held_streams is reached. */
 int septa_flush(septa_host *host, uint64_t channel, const char *peer, uint64_t *flush);
 
 /* Takes the oldest message that a channel has given up, in the way of septa_receive. `message->peer` is its intended
