@@ -217,7 +217,8 @@ impl Sender {
                 State::Sending(attempt) => {
                     let end = self.send(turn, &attempt)?;
                     let next = self.end(turn, &attempt, end);
-                    if is_closed && end == End::NotTaken {
+                    // Messages that came after the connection began to close can still take another one.
+                    if is_closed && end == End::NotTaken && self.outbox.is_finished() {
                         self.state = next;
                         return Some(Gone::Closed(UndeliveredCause::NotTaken));
                     }

@@ -260,6 +260,18 @@ fn a_disconnect_reports_what_the_peer_does_not_take() {
 }
 
 #[test]
+fn messages_that_were_never_sent_are_not_blamed_on_the_reader() {
+    let mut pair = Pair::new();
+    pair.send(0..1, 4);
+    pair.net.hosts[0].node_mut().disconnect(pair.net.now, peer(1));
+    pair.net.wait(SECOND);
+    pair.send(1..2, 4);
+    pair.sender().close();
+    pair.net.wait(5 * SECOND);
+    assert_eq!(reports(&mut pair.net), [(2, Cause::NotConnected, false)]);
+}
+
+#[test]
 fn a_shutdown_delivers_to_a_slow_reader_through_a_break() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
