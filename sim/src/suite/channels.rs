@@ -1,20 +1,25 @@
 //! Channels with small limits and cancelled sends, between nodes that lose their connections.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use septa_core::{SeedStream, multiaddr::Transport};
+use septa_core::{
+    SeedStream,
+    multiaddr::Transport,
+    node::{Event, Undelivered},
+};
 use septa_driver::{
     Channel,
-    channel::{ChannelOptions, Config, DropReason, Received, Watermarks},
+    channel::{ChannelOptions, Config, Received, Watermarks},
 };
 
 use super::{
     cluster::{Cluster, Member, Options},
     coverage,
-    flows::{self, FlowId, Flows},
+    flows::{FlowId, Flows},
     setup::{self, draw, draw_length, lock},
     waiting::within,
 };
@@ -64,10 +69,14 @@ impl Scenario for Channels {
         options.exchange_every = Duration::from_secs(3);
         // One each way, and old ones that the peer has yet to close.
         options.lasting_streams = 4;
-        let workload =
-            Arc::new(Workload { endpoints: (0..nodes).map(|_| Mutex::default()).collect(), flows: Mutex::default() });
+        let workload = Arc::new(Workload {
+            endpoints: (0..nodes).map(|_| Mutex::default()).collect(),
+            flows: Mutex::new(Flows::new(run.simulation.referee())),
+        });
         let begun = workload.clone();
         options.on_start = Arc::new(move |member| begin(&begun, member));
+        let reported = workload.clone();
+        options.on_event = Arc::new(move |member, event| reported.count_report(member, event));
         let checked = workload.clone();
         run.simulation.add_invariant("a channel keeps within its limits", 200, move |_| {
             checked.endpoints().try_for_each(|endpoint| endpoint.within_limits())
@@ -78,7 +87,7 @@ impl Scenario for Channels {
         cluster.reconnect()?;
         workload.makes_progress(run)?;
         cluster.quiesce()?;
-        run.eventually("all channel queues are empty and the last messages have arrived", OPENING, || {
+        run.eventually("all channel queues are empty and each message is taken or handed back", OPENING, || {
             workload.is_at_rest()
         })?;
         workload.adds_up()?;
@@ -104,6 +113,13 @@ impl Workload {
         self.endpoints.iter().filter_map(|endpoint| lock(endpoint).clone())
     }
 
+    fn count_report(&self, member: &Member, event: &Event) {
+        if let Event::Undelivered(Undelivered { peer: Some(to), messages, is_queued: false, .. }) = event {
+            let id = FlowId { place: member.place as u32, life: member.life, to: *to };
+            lock(&self.flows).of(id).reported += messages;
+        }
+    }
+
     /// The flows between the current nodes.
     fn live_flows(&self) -> Vec<FlowId> {
         let endpoints: Vec<Endpoint> = self.endpoints().collect();
@@ -116,7 +132,7 @@ impl Workload {
 
     /// Checks that messages flow between all pairs of nodes, so no queue slot has leaked.
     fn makes_progress(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let received = |id: FlowId| lock(&self.flows).of(id).map_or(0, |flow| flow.received);
+        let received = |id: FlowId| lock(&self.flows).of(id).taken();
         let before: Vec<_> = self.live_flows().into_iter().map(|id| (id, received(id))).collect();
         let wanted = setup::all_pairs(run.nodes).count();
         if before.len() != wanted {
@@ -140,26 +156,31 @@ impl Workload {
     fn is_at_rest(&self) -> Result<(), String> {
         for endpoint in self.endpoints() {
             let (sent, received) = endpoint.channel.totals();
-            if (sent.messages, sent.bytes, sent.waiting, received.messages, received.bytes) != (0, 0, 0, 0, 0) {
+            let held =
+                [sent.messages, sent.bytes, sent.waiting, sent.unacknowledged_bytes, received.messages, received.bytes];
+            if held != [0; 6] {
                 return Err(format!("node {}: {sent:?} {received:?}", endpoint.member.place + 1));
             }
+            for (id, flow) in lock(&self.flows).sent_by(endpoint.place(), endpoint.member.life) {
+                flow.check_settled().map_err(|(_, why)| format!("{id:?}: {why}"))?;
+            }
         }
-        let flows = lock(&self.flows);
-        self.live_flows()
-            .into_iter()
-            .filter_map(|id| Some((id, flows.of(id)?)))
-            .try_for_each(|(id, flow)| flow.is_at_rest().map_err(|why| format!("{id:?}: {why}")))
+        Ok(())
     }
 
-    /// Checks that each accepted message was sent or dropped, and reported as lost if its stream failed midway.
+    /// Checks the counters of the channels against the ledger.
     fn adds_up(&self) -> Result<(), Failed> {
+        let flows = lock(&self.flows);
         for endpoint in self.endpoints() {
             let (stats, _) = endpoint.channel.totals();
-            let (sent, lost) = lock(&self.flows).sums(endpoint.place(), endpoint.member.life);
-            let counted = (stats.sent_messages + stats.dropped.total(), stats.dropped.get(DropReason::StreamLost));
-            if counted != (sent, lost) {
+            let own = || flows.sent_by(endpoint.place(), endpoint.member.life);
+            let accepted: u64 = own().map(|(_, flow)| flow.accepted()).sum();
+            let returned: u64 = own().map(|(_, flow)| flow.returned()).sum();
+            let dropped = stats.dropped.total();
+            let counted = [stats.sent_messages + dropped, stats.in_doubt + dropped, stats.acknowledged];
+            if counted != [accepted, returned, accepted - returned] {
                 let why =
-                    format!("node {}: {sent} accepted, {lost} reported lost, {stats:?}", endpoint.member.place + 1);
+                    format!("node {}: {accepted} accepted, {returned} handed back, {stats:?}", endpoint.place() + 1);
                 return Err(Failed::Unmet { wish: "the counts of a channel add up".to_owned(), why });
             }
         }
@@ -189,8 +210,9 @@ impl Endpoint {
                 self.member.cover(coverage::PRESSURE);
             }
             let counts = [
-                ("messages", sent.messages, watermarks.high_messages),
-                ("bytes", sent.bytes, watermarks.high_bytes + longest),
+                // After a break, the unacknowledged messages return to the queue.
+                ("messages", sent.messages, watermarks.high_messages + sent.requeued_messages as usize),
+                ("bytes", sent.bytes, watermarks.high_bytes + longest + sent.requeued_bytes as usize),
                 ("senders", sent.waiting, max_waiting),
                 // A peer can have four streams with queued messages.
                 ("received messages", received.messages, 4 * max_received_messages),
@@ -253,7 +275,9 @@ fn begin(workload: &Arc<Workload>, member: Member) {
             let rng = member.node.runtime().seed().public_stream();
             member.spawn("sender", send(workload.clone(), endpoint.clone(), partner, rng));
         }
+        member.spawn("flusher", flush(workload.clone(), endpoint.clone(), partner));
     }
+    member.spawn("returned messages", take_back(workload.clone(), endpoint.clone()));
     member.spawn("receiver", receive(workload.clone(), endpoint, rng));
 }
 
@@ -271,33 +295,56 @@ async fn send(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, mut r
             way => way == 1,
         };
         // The first poll fixes the position in the queue, and follows immediately.
-        let number = lock(&workload.flows).begin(id, member.node.peer_id());
-        let message = flows::write(id, number, length as usize);
+        let (number, message) = lock(&workload.flows).begin(id, member.node.peer_id(), length as usize);
         let is_sent = if is_ready {
             endpoint.channel.try_send(peer, &message).is_ok()
         } else {
             matches!(within(runtime, max_wait, endpoint.channel.send(peer, &message)).await, Some(Ok(_)))
         };
-        lock(&workload.flows).end(id, number, is_sent);
+        lock(&workload.flows).of(id).end(number, is_sent);
+    }
+}
+
+/// Flushes again and again.
+async fn flush(workload: Arc<Workload>, endpoint: Endpoint, partner: usize) {
+    let Endpoint { member, channel, .. } = &endpoint;
+    while !member.is_quiet() {
+        member.sleep(Duration::from_secs(2)).await;
+        let Some(peer) = member.peer_at(partner) else { continue };
+        let id = endpoint.flow_to(peer);
+        let mark = lock(&workload.flows).of(id).mark();
+        let is_ok = channel.flush(peer).await.is_ok();
+
+        let mut flows = lock(&workload.flows);
+        while !is_ok && let Some(message) = channel.take_returned() {
+            flows.hand_back(member.node.peer_id(), &message);
+        }
+        flows.record(id, |flow| flow.end_flush(mark, is_ok));
+    }
+}
+
+async fn take_back(workload: Arc<Workload>, endpoint: Endpoint) {
+    while let Some(message) = endpoint.channel.returned().await {
+        lock(&workload.flows).hand_back(endpoint.member.node.peer_id(), &message);
     }
 }
 
 /// Receives messages, sometimes slowly.
 async fn receive(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream) {
     let Endpoint { member, channel, .. } = &endpoint;
-    let (own, referee) = ((member.node.peer_id(), member.life), member.referee());
+    let own = (member.node.peer_id(), member.life);
+    let mut epochs = BTreeMap::new();
     loop {
         let max_wait = Duration::from_millis(1 + draw(&mut rng, 500));
         match within(&**member.node.runtime(), max_wait, channel.recv()).await {
             Some(Some(Received::Message { peer, epoch, body })) => {
-                let is_new = lock(&workload.flows).receive(own, peer, epoch, &body, referee);
-                is_new.then(|| member.cover(coverage::EPOCH));
-            }
-            Some(Some(Received::Lost { peer, epoch })) => {
-                lock(&workload.flows).lose(endpoint.flow_to(peer), epoch, referee)
+                lock(&workload.flows).take(own, peer, &body);
+                if epochs.insert(peer, epoch).is_some_and(|last| last != epoch) {
+                    member.cover(coverage::EPOCH);
+                }
             }
             Some(None) => return,
-            // A cancelled receive loses nothing, and `Received` has no other variants.
+            // A cancelled receive loses nothing, and the node reports the losses, too.
             _ => {}
         }
         if !member.is_healed() {

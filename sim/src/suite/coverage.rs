@@ -32,3 +32,7 @@ pub(super) const PUNCHED: &str = "a direct connection replaced a circuit";
 pub(super) const STAYED_RELAYED: &str = "hole punching failed";
 pub(super) const ROUTER_RESTARTED: &str = "a router lost its mappings";
 pub(super) const RESERVED_AGAIN: &str = "a lost reservation was granted again";
+pub(super) const RESENT: &str = "a message was sent again after a break";
+pub(super) const IN_DOUBT: &str = "a message in doubt was handed back";
+pub(super) const DRAINED: &str = "a channel delivered its whole backlog after it was closed";
+pub(super) const CUT_OFF: &str = "the deadline of a shutdown cut off a backlog";

@@ -4,6 +4,7 @@ mod bans;
 mod channels;
 mod cluster;
 mod coverage;
+mod delivery;
 mod direct;
 mod events;
 mod exchange;
@@ -40,6 +41,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(packages::Packages));
     all.push(Box::new(relays::Relays));
     all.push(Box::new(relays::HostileRelays));
+    all.push(Box::new(delivery::Delivery));
     all
 }
 

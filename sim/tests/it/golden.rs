@@ -8,16 +8,18 @@ use std::{env, fs, path::Path};
 use septa_sim::{plan_of, play, suite};
 
 /// The number of golden runs.
-const LINES: usize = 29 + OVER_OTHERS.len();
-/// Their seeds draw QUIC, and the last two `/ws`.
-const OVER_OTHERS: [(&str, u64); 7] = [
+const LINES: usize = 30 + OVER_OTHERS.len();
+/// Their seeds draw QUIC, and the last three `/ws`.
+const OVER_OTHERS: [(&str, u64); 9] = [
     ("restart", 3),
     ("both-levels", 3),
     ("requests", 5),
     ("relays", 5),
     ("torn-storage", 24),
+    ("delivery", 3),
     ("both-levels", 6),
     ("relays", 13),
+    ("delivery", 6),
 ];
 
 #[test]

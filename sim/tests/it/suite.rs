@@ -77,6 +77,13 @@ check_each! {
     packages: "packages", 5;
     relays: "relays", 5;
     relays_hostile: "relays-hostile", 3;
+    delivery: "delivery", 1000;
+}
+
+/// Its seeds are cheap, and seven in a row draw every transport.
+#[test]
+fn delivery_over_each_transport() {
+    check(7..14, &*suite::find("delivery").unwrap());
 }
 
 #[test]
