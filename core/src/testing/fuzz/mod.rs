@@ -15,6 +15,7 @@
 
 mod any_machine;
 mod channel;
+mod channel_sessions;
 #[cfg(feature = "zstd")]
 mod compression;
 mod connection_bytes;
@@ -105,6 +106,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "group_gate", run: group_gate, max_heap: 512 * KIB },
     Target { name: "channel_inbox", run: channel_inbox, max_heap: 1024 * KIB },
     Target { name: "channel_rpc", run: channel_rpc, max_heap: 512 * KIB },
+    Target { name: "channel_greetings", run: channel_sessions::channel_greetings, max_heap: 4 * 1024 * KIB },
+    Target { name: "channel_receipts", run: channel_sessions::channel_receipts, max_heap: 8 * 1024 * KIB },
     #[cfg(feature = "zstd")]
     Target { name: "channel_compression", run: compression::channel_compression, max_heap: 2 * 1024 * KIB },
 ];
