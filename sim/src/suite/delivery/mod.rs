@@ -20,7 +20,10 @@ use super::{
     coverage,
     setup::{self, draw, lock},
 };
-use crate::{Cut, Failed, LinkOptions, Run, Scenario};
+use crate::{
+    Cut, Failed, LinkOptions, Menu, Run, Scenario,
+    plan::FaultKind::{DiskFull, SlowDisk, TornStore},
+};
 
 /// Enough time to give up a silent connection, and to deliver the longest backlog over the slowest line.
 const RECOVERY: Duration = Duration::from_secs(400);
@@ -38,6 +41,13 @@ impl Scenario for Delivery {
 
     fn transports(&self) -> &'static [Transport] {
         setup::TRANSPORTS
+    }
+
+    fn menu(&self, nodes: u32) -> Menu {
+        let mut menu = Menu::standard(nodes);
+        // These nodes store nothing.
+        menu.faults.retain(|kind| ![TornStore, DiskFull, SlowDisk].contains(kind));
+        menu
     }
 
     fn coverage(&self) -> &'static [&'static str] {
