@@ -21,8 +21,8 @@ impl Members {
         if !responsive.all(|link| link.heartbeats > 0 && link.missing.iter().all(is_known)) {
             false
         } else if now < self.join_deadline {
-            // Newcomers can find each other before any of them finds the cluster.
-            let is_established = self.roster.members().any(|entry| entry.record.member.status != Status::Joining);
+            // Newcomers can find each other before any of them finds the cluster, and a leaver may be one of them.
+            let is_established = self.roster.members().any(|entry| entry.record.member.status == Status::Active);
             let is_first = now >= self.first_start
                 && self.seeds.are_exhausted(&self.roster)
                 && !(self.is_alone() && self.knows_of_others(now));
