@@ -306,6 +306,16 @@ impl Book {
         }
     }
 
+    pub(super) fn has_shut_down(&self, peer: &PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|entry| entry.has_shut_down)
+    }
+
+    pub(super) fn set_shut_down(&mut self, peer: &PeerId, has_shut_down: bool) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.has_shut_down = has_shut_down;
+        }
+    }
+
     /// Protects a peer from eviction until a matching [`unpin`](Book::unpin). The peer need not be in the book yet.
     pub fn pin(&mut self, peer: PeerId) {
         self.change_pins(peer, |count| count.saturating_add(1));

@@ -158,6 +158,10 @@ impl Node {
     /// Returns whether a dial is running or scheduled.
     #[doc(hidden)]
     pub fn redial(&mut self, now: Instant, id: PeerId) -> bool {
+        // When two nodes stop together, the slower one would wait for the other until its deadline.
+        if self.is_leaving && self.book.has_shut_down(&id) {
+            return false;
+        }
         match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
             DialState::Idle => self.book.is_redialable(&id) && self.connect_for_machine(now, id).is_ok(),
             DialState::Waiting | DialState::Dialing => true,

@@ -312,6 +312,8 @@ impl Node {
             let _ = self.enforce(banned);
         }
         if entry.since().is_some() {
+            let has_shut_down = matches!(reason, CloseReason::Remote { code: codes::connection::SHUTDOWN });
+            self.book.set_shut_down(&peer, has_shut_down);
             self.lost(peer, &entry, loss);
         }
         if entry.has_lost_address && entry.is_present() {

@@ -185,6 +185,7 @@ impl Sender {
     /// Accepts no more messages. The backlog is still delivered.
     pub(super) fn close(&mut self) {
         self.outbox.finish();
+        self.redial = Redial::default();
         self.try_again();
     }
 

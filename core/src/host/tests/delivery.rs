@@ -295,6 +295,18 @@ fn a_shutdown_reports_a_peer_that_has_the_messages_and_takes_none() {
 }
 
 #[test]
+fn a_shutdown_does_not_wait_for_a_peer_that_has_shut_down() {
+    let mut pair = Pair::new();
+    pair.net.hosts[1].shutdown(pair.net.now);
+    pair.net.wait(SECOND);
+    pair.send(0..1, 4);
+    pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
+    pair.net.wait(SECOND);
+    assert!(pair.has_shut_down());
+    assert_eq!(reports(&mut pair.net), [(1, Cause::NotConnected, false)]);
+}
+
+#[test]
 fn the_deadline_of_a_shutdown_hands_back_the_rest() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);

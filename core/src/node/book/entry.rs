@@ -110,6 +110,8 @@ pub(super) struct Entry {
     pub(super) backoff: Option<Box<Backoff>>,
     /// The peer has been connected, and the application has not disconnected it since. Not stored.
     pub(super) is_redialable: bool,
+    /// The peer's last connection ended because the peer shut down. Not stored.
+    pub(super) has_shut_down: bool,
 }
 
 impl Entry {
@@ -123,6 +125,7 @@ impl Entry {
             last_seen,
             backoff: None,
             is_redialable: false,
+            has_shut_down: false,
         }
     }
 
