@@ -144,9 +144,10 @@ fn a_client_and_a_server_of_different_forms_talk() {
 fn each_fault_strikes_between_two_channels() {
     // Only the partner is checked, which no hostile peer reaches. The machine sends it 0, 1, 2 and so on.
     let with_rule = |is_bad: fn(&[u8]) -> bool| {
-        let channel = || Fuzzer::new(|| Channel::named(peer_id(9), "numbers", ChannelOptions::default()).unwrap());
+        let open = |id| Channel::one_way(peer_id(id), "/numbers".parse().unwrap(), ChannelOptions::default()).unwrap();
+        let channel = || Fuzzer::new(move || open(9));
         let (mut next, mut got) = (0, Vec::new());
-        let receiver = Fuzzer::new(|| Channel::named(peer_id(0), "numbers", ChannelOptions::default()).unwrap());
+        let receiver = Fuzzer::new(move || open(0));
         let receiver = receiver.on_event(move |channel, _, _| {
             while let Some(received) = channel.recv() {
                 if let Received::Message { body, .. } = received {

@@ -1,6 +1,11 @@
 //! The frames of version 2 of a named channel. docs/reference/wire.md describes their order.
+//!
+//! Each follows its length, as a message does, so that tools which split a stream into messages also split these.
 
-use core::task::{Poll, ready};
+use core::{
+    slice,
+    task::{Poll, ready},
+};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -30,7 +35,7 @@ impl Receipt {
     }
 
     pub(super) fn encode(self) -> Bytes {
-        let mut frame = BytesMut::with_capacity(RECEIPT_LEN);
+        let mut frame = begin_frame(RECEIPT_LEN);
         frame.put_u64(self.session);
         frame.put_u64(self.taken);
         frame.put_u64(self.received);
@@ -55,22 +60,46 @@ impl Receipt {
     }
 }
 
+/// Returns the frame with which a sender names its session.
+pub(super) fn greeting(session: u64) -> Bytes {
+    let mut frame = begin_frame(SESSION_LEN);
+    frame.put_u64(session);
+    frame.freeze()
+}
+
+/// The varint of a length below 128 is that length in one byte.
+fn begin_frame(len: usize) -> BytesMut {
+    let mut frame = BytesMut::with_capacity(len.saturating_add(1));
+    frame.put_uint(len as u64, 1);
+    frame
+}
+
 /// Reads frames of `LEN` bytes, and nothing beyond them.
 pub(super) struct FrameReader<const LEN: usize> {
+    has_read_len: bool,
     frame: [u8; LEN],
     filled: usize,
 }
 
 impl<const LEN: usize> FrameReader<LEN> {
     pub(super) fn new() -> Self {
-        Self { frame: [0; LEN], filled: 0 }
+        Self { has_read_len: false, frame: [0; LEN], filled: 0 }
     }
 
     pub(super) fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId) -> Poll<Result<[u8; LEN], Failure>> {
+        if !self.has_read_len {
+            let mut len = 0;
+            ready!(transport.poll_read_into(stream, slice::from_mut(&mut len)))?;
+            if usize::from(len) != LEN {
+                return Poll::Ready(Err(Failure::Violation));
+            }
+            self.has_read_len = true;
+        }
         while let Some(rest @ [_, ..]) = self.frame.get_mut(self.filled..) {
             let len = ready!(transport.poll_read_into(stream, rest))?;
             self.filled = self.filled.saturating_add(len);
         }
+        self.has_read_len = false;
         self.filled = 0;
         Poll::Ready(Ok(self.frame))
     }

@@ -26,7 +26,11 @@ fn start(serves: ProtocolId, config: &connection::Config) -> (Net, Running<Chann
 }
 
 fn receipt(session: u64, taken: u64, received: u64) -> Vec<u8> {
-    [session, taken, received].map(u64::to_be_bytes).concat()
+    [vec![24], [session, taken, received].map(u64::to_be_bytes).concat()].concat()
+}
+
+fn greeting(session: u64) -> Vec<u8> {
+    [&[8], &session.to_be_bytes()[..]].concat()
 }
 
 fn accept(net: &mut Net) -> StreamId {
@@ -49,7 +53,7 @@ fn exchange(net: &mut Net, stream: StreamId, data: &[u8]) -> Vec<u8> {
 fn begin(net: &mut Net) -> (StreamId, u64) {
     let stream = net.hosts[1].open(net.now, &peer(0), &[VERSION_2, VERSION_1]).unwrap();
     let offer = exchange(net, stream, b"");
-    let session = u64::from_be_bytes(*offer.first_chunk().unwrap());
+    let session = u64::from_be_bytes(*offer[1..].first_chunk().unwrap());
     assert_eq!(offer, receipt(session, 0, 0));
     (stream, session)
 }
@@ -66,11 +70,11 @@ fn a_sender_resumes_at_the_first_message_that_has_not_arrived() {
         net.hosts[0][channel].try_send(peer(1), message).unwrap();
     }
     let stream = accept(net);
-    assert_eq!(exchange(net, stream, &receipt(5, 0, 0)), b"\0\0\0\0\0\0\0\x05\x01a\x01b\x01c");
+    assert_eq!(exchange(net, stream, &receipt(5, 0, 0)), b"\x08\0\0\0\0\0\0\0\x05\x01a\x01b\x01c");
 
     cut(net);
     let stream = accept(net);
-    assert_eq!(exchange(net, stream, &receipt(6, 0, 0)), 5_u64.to_be_bytes());
+    assert_eq!(exchange(net, stream, &receipt(6, 0, 0)), greeting(5));
     assert_eq!(exchange(net, stream, &receipt(5, 1, 2)), b"\x01c");
     let (stats, _) = net.hosts[0][channel].totals();
     assert_eq!((stats.acknowledged, stats.unacknowledged), (1, 2));
@@ -83,13 +87,13 @@ fn a_receiver_drops_the_rest_of_a_stream_that_was_replaced() {
     options.config.max_received_messages = 2;
     let channel = open(net, 0, options);
     let (older, session) = begin(net);
-    assert_eq!(exchange(net, older, &session.to_be_bytes()), b"");
+    assert_eq!(exchange(net, older, &greeting(session)), b"");
     assert_eq!(exchange(net, older, b"\x01a\x01b\x01c"), receipt(session, 0, 2));
     net.hosts[1].stream(older).unwrap().finish().unwrap();
     net.wait(SECOND);
 
     let (newer, _) = begin(net);
-    assert_eq!(exchange(net, newer, &session.to_be_bytes()), receipt(session, 0, 2));
+    assert_eq!(exchange(net, newer, &greeting(session)), receipt(session, 0, 2));
     assert_eq!(net.hosts[1].stream(older).unwrap().read_chunk(1), Err(ReadError::Reset(0)));
     assert_eq!(exchange(net, newer, b"\x01c"), receipt(session, 0, 3));
     assert_eq!(from_fn(|| net.hosts[0][channel].recv()).count(), 3);
@@ -108,13 +112,13 @@ fn a_receiver_remembers_sixteen_sessions_of_a_peer() {
         }
         let (stream, offered) = begin(net);
         let expected = if is_remembered { first } else { offered };
-        assert_eq!(exchange(net, stream, &first.to_be_bytes()), receipt(expected, 0, 0));
+        assert_eq!(exchange(net, stream, &greeting(first)), receipt(expected, 0, 0));
     }
 }
 
 #[test]
 fn an_impossible_receipt_hands_the_messages_back() {
-    for lie in [receipt(6, 1, 2), receipt(5, 0, 2), receipt(5, 1, 1), receipt(5, 3, 2), receipt(5, 1, 4)] {
+    for lie in [receipt(6, 1, 2), receipt(5, 0, 2), receipt(5, 1, 1), receipt(5, 3, 2), receipt(5, 1, 4), vec![25]] {
         let (ref mut net, channel) = start(VERSION_2, &connection::Config::default());
         for message in ["a", "b", "c"] {
             net.hosts[0][channel].try_send(peer(1), message).unwrap();

@@ -105,7 +105,7 @@ impl Sender {
             Some(offer) => offer,
             None => {
                 let offer = Receipt::offer(ready!(self.link.poll_receipt(turn.io, stream))?.session);
-                self.link.greeting = Bytes::copy_from_slice(&resumed.unwrap_or(offer).session.to_be_bytes());
+                self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session);
                 *self.link.offer.insert(offer)
             }
         };

@@ -16,7 +16,7 @@ use crate::{
         },
     },
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION},
-    machine::{Io, Status},
+    machine::{Failure, Io, Status},
     stream_id::StreamId,
 };
 
@@ -61,7 +61,11 @@ impl Streams {
         let Poll::Ready(greeting) = greeting.poll(io.transport, stream) else {
             return if self.inboxes.is_closed() { Err(End::Closed) } else { Ok(false) };
         };
-        let wanted = (inbox.peer(), u64::from_be_bytes(greeting.map_err(|_| End::Reset)?));
+        let wanted = match greeting {
+            Ok(session) => (inbox.peer(), u64::from_be_bytes(session)),
+            Err(Failure::Violation) => return Err(End::Violation),
+            Err(_) => return Err(End::Reset),
+        };
         receipts.greeting = None;
         if wanted == receipts.session {
             return Ok(true);

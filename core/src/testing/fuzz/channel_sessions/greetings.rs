@@ -19,6 +19,7 @@ use crate::{
     },
 };
 
+const GREETING_LEN: u8 = 8;
 const RECEIPT_LEN: usize = 24;
 /// A message holds its session and its number.
 const MESSAGE_LEN: u8 = 16;
@@ -114,6 +115,7 @@ impl World {
                 let wanted = self.offers.iter().rev().nth(input.below(8)).copied().unwrap_or_else(|| input.u64());
                 link.stage =
                     if wanted == link.session { Stage::Sending { next: 0 } } else { Stage::Resuming { wanted } };
+                bytes.put_u8(GREETING_LEN);
                 bytes.put_u64(wanted);
             }
             Stage::Resuming { .. } => {}
@@ -142,7 +144,8 @@ impl World {
     fn settle(&mut self) {
         self.rig.settle();
         for (id, mut output) in core::mem::take(&mut self.rig.output) {
-            while output.len() >= RECEIPT_LEN {
+            while output.len() > RECEIPT_LEN {
+                assert_eq!(usize::from(output.get_u8()), RECEIPT_LEN);
                 self.check_receipt(id, output.get_u64(), output.get_u64(), output.get_u64());
             }
             if !output.is_empty() {

@@ -23,6 +23,7 @@ use crate::{
 const HONEST: usize = 0;
 const HOSTILE: usize = 1;
 const GREETING_LEN: usize = 8;
+const RECEIPT_LEN: u8 = 24;
 
 /// Input: whether messages are sent at least once, then operations. The application sends, and the hostile peer writes
 /// receipts that are plausible, slightly wrong or arbitrary.
@@ -142,7 +143,8 @@ impl World {
     fn read_output(&mut self) {
         for (id, output) in &mut self.rig.output {
             let peer = peer_of(id.connection);
-            if !self.links.contains_key(id) && output.len() >= GREETING_LEN {
+            if !self.links.contains_key(id) && output.len() > GREETING_LEN {
+                assert_eq!(usize::from(output.get_u8()), GREETING_LEN);
                 let session = output.get_u64();
                 if peer == HOSTILE && session != self.last[0] {
                     self.last = [session, 0, 0];
@@ -192,7 +194,7 @@ impl World {
 }
 
 fn encode(receipt: [u64; 3]) -> Vec<u8> {
-    receipt.map(u64::to_be_bytes).concat()
+    [&[RECEIPT_LEN], receipt.map(u64::to_be_bytes).as_flattened()].concat()
 }
 
 fn message(number: u64) -> Vec<u8> {
