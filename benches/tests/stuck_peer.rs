@@ -179,9 +179,9 @@ fn a_peer_that_never_reads_costs_the_watermark_and_nothing_to_forty_nine_others(
         drained(&news, &peers).await;
         let without = CountingAllocator::live_bytes() - before;
         let held = with_stuck - without;
-        // What waits and what the stream took; and of the whole 1/16 for the lengths of messages and for what is left
-        // over in the blocks that hold them.
-        let most = (HIGH_BYTES + ENCODED_LEN + quota) / 16 * 17;
+        // What waits, is unacknowledged, or is in the stream; and 1/16 more for the lengths of messages and for what is
+        // left over in the blocks that hold them.
+        let most = (HIGH_BYTES + ENCODED_LEN + stats.unacknowledged_bytes + quota) / 16 * 17;
         println!(
             "for the stuck peer {next} messages of {MESSAGE_LEN} bytes were taken; {} were sent ({} bytes), {} waited ({} \
              bytes of {HIGH_BYTES}); {held} bytes of heap were held for it, of at most {most}",
@@ -207,10 +207,9 @@ async fn ask(questions: &Channel, peer: PeerId, count: usize) {
     }
 }
 
-/// Waits until nothing waits for these peers.
+/// Waits until these peers have taken all messages.
 async fn drained(channel: &Channel, peers: &[(PeerId, Multiaddr)]) {
-    let waits = |peer: &PeerId| channel.stats(peer).is_some_and(|stats| stats.messages > 0);
-    while peers.iter().any(|(peer, _)| waits(peer)) {
-        tokio::task::yield_now().await;
+    for (peer, _) in peers {
+        channel.flush(*peer).await.unwrap();
     }
 }

@@ -96,9 +96,9 @@ moves! {
         cache_evictions_total cache_entries cache_bytes cache_call_seconds:read cache_call_seconds:write
         cache_failures_total";
     messaging: "channel_messages_total:/septa/channel/news/1.0.0:in channel_messages_total:/septa/channel/news/1.0.0:out
-        channel_bytes_total channel_queued_messages:/septa/channel/news/1.0.0:in channel_queued_bytes
+        channel_bytes_total channel_queued_messages:/septa/channel/news/1.0.0:in channel_queued_bytes channel_kept_bytes
         channel_queued_messages:/septa/channel/news/1.0.0:out channel_backpressure_seconds_total
-        channel_dropped_total:/septa/channel/news/1.0.0:queue_full streams_open:/septa/channel/news/1.0.0";
+        channel_dropped_total:/septa/channel/news/1.0.0:queue_full streams_open:/septa/channel/news/2.0.0";
     requesting: "requests_total:/septa/rpc/sum/1.0.0:ok requests_total:/septa/rpc/sum/1.0.0:timed_out request_seconds
         requests_pending requests_served_total requests_answering requests_queued requests_limited_total
         circuit_breakers_open reports_total:invalid_message";
