@@ -91,7 +91,7 @@ impl Connection {
         match &mut self.phase {
             Phase::Open(streams) if is_ready => {
                 if streams.retiring.is_none() {
-                    streams.retiring = Some(Retiring::new(code));
+                    streams.retiring = Some(Box::new(Retiring::new(code)));
                     streams.wake_open(&mut self.events);
                     self.timers.set(Timer::Retire, self.now.saturating_add(RETIRE_GRACE));
                 }
@@ -119,7 +119,7 @@ impl Connection {
     /// Closes a retiring connection once all its streams have ended.
     pub(super) fn drain_if_retired(&mut self) {
         if let Phase::Open(streams) = &self.phase
-            && let Some(Retiring { code, .. }) = streams.retiring.filter(|_| streams.is_retired())
+            && let Some(&Retiring { code, .. }) = streams.retiring.as_deref().filter(|_| streams.is_retired())
         {
             self.drain(code);
         }

@@ -133,7 +133,7 @@ pub struct Connection {
     /// When the transport last refused bytes. While it does, when that began.
     blocked_at: Option<Instant>,
     /// Bytes received since the connection started to linger.
-    discarded: usize,
+    discarded: u32,
     counters: Counters,
     /// State already reported to the node, if there is one.
     reporting: Option<Box<Reporting>>,

@@ -21,7 +21,7 @@ use crate::{
 
 /// Bytes read from a peer that broke a rule before the connection is cut. Stops it from keeping this end busy until
 /// the linger timeout.
-pub(super) const MAX_DISCARDED: usize = 256 * 1024;
+pub(super) const MAX_DISCARDED: u32 = 256 * 1024;
 /// First byte of a multistream-select header, its length. No Yamux header starts with it.
 const MULTISTREAM_FIRST_BYTE: u8 = 0x13;
 /// First byte of every Yamux header, its version. No multistream-select message starts with it.
@@ -116,7 +116,7 @@ impl Connection {
     /// Counts discarded input. A peer that broke a rule is cut off after [`MAX_DISCARDED`] bytes, although it may then
     /// not receive the GoAway.
     fn discard(&mut self, len: usize) {
-        self.discarded = self.discarded.saturating_add(len);
+        self.discarded = self.discarded.saturating_add(u32::try_from(len).unwrap_or(u32::MAX));
         if self.discarded > MAX_DISCARDED && matches!(self.close_reason(), Some(CloseReason::Protocol(_))) {
             self.closed(CloseReason::Eof);
         }

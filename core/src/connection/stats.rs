@@ -1,6 +1,6 @@
 //! Counters of a connection.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use crate::{ProtocolId, yamux};
@@ -83,7 +83,7 @@ impl Traffic {
 /// Traffic of ended streams by protocol, in the order in which each protocol's first stream ended. A list, because
 /// there are few and idle connections keep it, too.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ProtocolCounters(Vec<ProtocolStats>);
+pub(super) struct ProtocolCounters(Box<[ProtocolStats]>);
 
 impl ProtocolCounters {
     pub(super) fn add(&mut self, protocol: &ProtocolId, traffic: Traffic, is_open: bool) {
@@ -95,18 +95,18 @@ impl ProtocolCounters {
             stats.open_streams = stats.open_streams.saturating_add(is_open.into());
         } else if self.0.len() < MAX_COUNTED_PROTOCOLS {
             let (Traffic { received: bytes_received, sent: bytes_sent }, open_streams) = (traffic, is_open.into());
-            self.0.reserve_exact(1);
             let protocol = protocol.clone();
-            self.0.push(ProtocolStats { protocol, streams: 1, bytes_received, bytes_sent, open_streams });
+            let stats = ProtocolStats { protocol, streams: 1, bytes_received, bytes_sent, open_streams };
+            self.0 = [&*self.0, &[stats]].concat().into();
         }
     }
 
     pub(super) fn into_stats(self) -> Vec<ProtocolStats> {
-        self.0
+        self.0.into()
     }
 
     pub(super) fn memory_used(&self) -> usize {
-        self.0.capacity().saturating_mul(size_of::<ProtocolStats>())
+        size_of_val(&*self.0)
     }
 }
 

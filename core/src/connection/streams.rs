@@ -70,7 +70,7 @@ pub(super) struct Streams {
     /// When the connection became open.
     pub(super) since: Instant,
     /// Set once `retire` was called.
-    pub(super) retiring: Option<Retiring>,
+    pub(super) retiring: Option<Box<Retiring>>,
     /// Code of the GoAway to send, once `close` was called.
     pub(super) draining: Option<u32>,
     /// Set during a close that can outlast the drain timeout.

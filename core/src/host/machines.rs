@@ -240,7 +240,7 @@ impl Host {
         let is_restricted = matches!(self.node.path(id), Some(Path::Relayed(circuit)) if circuit.is_restricted);
         if code == codes::connection::NO_ERROR && !is_restricted {
             let connection = self.connection_ref(id).filter(|connection| connection.is_ready());
-            self.parting = connection.and_then(Connection::peer).map(|peer| (peer, id));
+            self.parting = connection.and_then(Connection::peer).map(|peer| Box::new((peer, id)));
         }
         self.flush_machines();
         self.parting = None;

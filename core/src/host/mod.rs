@@ -135,7 +135,7 @@ pub struct Host {
     /// When a shutdown cuts off the connections that are left.
     cut_at: Option<Instant>,
     /// The connection that machines can still use, during their last round before it closes.
-    parting: Option<(PeerId, ConnectionId)>,
+    parting: Option<Box<(PeerId, ConnectionId)>>,
 }
 
 impl Host {

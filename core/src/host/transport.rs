@@ -46,8 +46,8 @@ impl Transport for Host {
     }
 
     fn status(&mut self, peer: &PeerId) -> Status {
-        match (Status::of(self.node(), peer), self.parting) {
-            (Status::Absent, Some((parting, connection))) if parting == *peer => {
+        match (Status::of(self.node(), peer), self.parting.as_deref()) {
+            (Status::Absent, Some(&(parting, connection))) if parting == *peer => {
                 Status::Established { connection, has_duplicate: false }
             }
             (status, _) => status,

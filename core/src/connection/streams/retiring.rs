@@ -41,7 +41,9 @@ impl Retiring {
 impl Streams {
     /// Whether a retiring connection can close now.
     pub(in crate::connection) fn is_retired(&self) -> bool {
-        self.retiring.is_some_and(|retiring| retiring.is_due) && self.draining.is_none() && self.entries.is_empty()
+        self.retiring.as_ref().is_some_and(|retiring| retiring.is_due)
+            && self.draining.is_none()
+            && self.entries.is_empty()
     }
 
     /// Whether written data waits for the line or the peer, or received data for the application.
