@@ -56,6 +56,7 @@ pub const SEPTA_RECEIVABLE: c_int = 30;
 pub const SEPTA_SENDABLE: c_int = 31;
 pub const SEPTA_DROPPED: c_int = 32;
 pub const SEPTA_CANCELLED: c_int = 33;
+pub const SEPTA_UNDELIVERED: c_int = 34;
 pub const SEPTA_RESERVED: c_int = 40;
 pub const SEPTA_FAILING: c_int = 41;
 pub const SEPTA_RECOVERED: c_int = 42;

@@ -135,7 +135,9 @@ impl From<Output> for Fields {
             Output::Receivable { handle, user } => of_handle(SEPTA_RECEIVABLE, handle, user),
             Output::Sendable { handle, user, peer } => of_handle(SEPTA_SENDABLE, handle, user).peer(peer),
             Output::Dropped { handle, user, peer, error } => {
-                of_handle(SEPTA_DROPPED, handle, user).peer(peer).error(&error).value(error.messages().unwrap_or(0))
+                // Programs may rely on the `user` of every SEPTA_DROPPED.
+                let kind = if handle == 0 { SEPTA_UNDELIVERED } else { SEPTA_DROPPED };
+                of_handle(kind, handle, user).peer(peer).error(&error).value(error.messages().unwrap_or(0))
             }
             Output::Cancelled { request, user } => of_handle(SEPTA_CANCELLED, request, user),
             Output::SendUdp { socket, to, len } => {

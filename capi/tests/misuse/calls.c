@@ -502,7 +502,8 @@ void check_coverage(const struct coverage *coverage) {
         if (error == SEPTA_BUSY || error == SEPTA_BROKEN || error == SEPTA_FORKED) continue;
         complete &= occurred(coverage->errors[-error], "error", septa_strerror(error));
     }
-    static const int LAST_OF_TEN[] = {SEPTA_MULTICAST, SEPTA_PONG, SEPTA_NEGOTIATED, SEPTA_CANCELLED, SEPTA_RECOVERED};
+    static const int LAST_OF_TEN[] = {SEPTA_MULTICAST, SEPTA_PONG, SEPTA_NEGOTIATED, SEPTA_UNDELIVERED,
+                                      SEPTA_RECOVERED};
     for (int kind = SEPTA_CONNECT; kind <= SEPTA_RECOVERED; kind++) {
         if (kind > LAST_OF_TEN[kind / 10]) continue;
         char number[16];

@@ -105,7 +105,8 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     check_text(event->peer, sizeof event->peer);
     check_text(event->text, sizeof event->text);
     bool failure = event->kind == SEPTA_DIAL_FAILED || event->kind == SEPTA_PEER_DENIED ||
-                   event->kind == SEPTA_STREAM_REFUSED || event->kind == SEPTA_DROPPED;
+                   event->kind == SEPTA_STREAM_REFUSED || event->kind == SEPTA_DROPPED ||
+                   event->kind == SEPTA_UNDELIVERED;
     if (event->kind != SEPTA_PONG) CHECK(failure ? event->error < 0 : event->error == 0);
     if (event->error || event->kind == SEPTA_CLOSED) CHECK(event->text[0]);
     if (event->kind >= SEPTA_OPENED && event->kind <= SEPTA_ACCEPTED) CHECK(!event->user);
@@ -142,9 +143,8 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     case SEPTA_NEGOTIATED: subject(side, STREAM, event); break;
     case SEPTA_RECEIVABLE: subject(side, MAILBOX, event)->awaits_receivable = false; break;
     case SEPTA_SENDABLE: CHECK((subject(side, MAILBOX, event)->role == A_CHANNEL) == (event->peer[0] != 0)); break;
-    case SEPTA_DROPPED:
-        CHECK(event->stream ? (subject(side, MAILBOX, event)->role == A_TOPIC) == !event->peer[0] : !event->user);
-        break;
+    case SEPTA_DROPPED: CHECK((subject(side, MAILBOX, event)->role == A_TOPIC) == !event->peer[0]); break;
+    case SEPTA_UNDELIVERED: CHECK(!event->stream && !event->user); break;
     case SEPTA_CANCELLED: CHECK(subject(side, MAILBOX, event)->role == REQUEST_OF_PEER); break;
     default: break;
     }

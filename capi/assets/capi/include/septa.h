@@ -132,11 +132,13 @@ enum {
     SEPTA_SENDABLE = 31,
     /* Reports `value` messages for `peer`, and `text` says why. If `error` is SEPTA_LOST, they may not have arrived;
      * see septa_take_returned. With SEPTA_REFUSED or SEPTA_NOT_CONNECTED, they stay queued until that has ended.
-     * For the bytes of streams, and for published messages that have not left, `stream` is 0 and `user` is NULL.
      * A topic also reports the messages that it could not keep. `value` is 0 without a count; `peer` can be empty. */
     SEPTA_DROPPED = 32,
     /* The peer no longer waits for the response to its request. You must still answer or close it. */
     SEPTA_CANCELLED = 33,
+    /* Like SEPTA_DROPPED, for the bytes of streams and for published messages that have not left. It belongs to no
+     * handle, so `stream` is 0 and `user` is NULL. */
+    SEPTA_UNDELIVERED = 34,
 
     /* Relays and discovery. Only after septa_relays, septa_bootstrap or septa_mdns. */
 
@@ -274,7 +276,8 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
 
 /* Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
  * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
- * SEPTA_DROPPED reports the rest. No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
+ * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
+ * No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
  * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown(septa_host *host, uint64_t now);
 
@@ -415,7 +418,7 @@ int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
 int septa_reset_code(septa_host *host, uint64_t stream, uint32_t *code);
 
 /* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
- * After septa_finish, written data is still delivered, or SEPTA_DROPPED follows. Without it, the stream is reset with
+ * After septa_finish, written data is delivered, or SEPTA_UNDELIVERED follows. Without it, the stream is reset with
  * code 0. It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */
 int septa_close(septa_host *host, uint64_t stream);
 
