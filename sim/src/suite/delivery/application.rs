@@ -299,6 +299,8 @@ impl<'a> Application<'a> {
             Cause::PeerClosed => has_peer_ended && (is_closed || !self.habits.is_at_least_once),
             Cause::Refused => has_peer_ended && is_closed,
             Cause::NotTaken | Cause::PeerFull => is_closed,
+            // A shutdown does not wait for a peer that has shut down itself.
+            Cause::NotConnected if self.deadline.is_some() && has_peer_ended => true,
             Cause::NotConnected => {
                 let can_have_expired = now.saturating_duration_since(self.opened_at) >= self.habits.options.keep;
                 can_have_expired || (is_closed && partner.dials_at.is_some())
