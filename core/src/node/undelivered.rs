@@ -25,7 +25,7 @@ pub struct Undelivered {
 #[non_exhaustive]
 pub enum UndeliveredCause {
     /// The peer does not serve the protocol.
-    #[error("the peer has no such channel; check its name, and that both ends or neither compress")]
+    #[error("the peer has no such channel open; check its name, and that both ends or neither compress")]
     Refused,
     /// The peer accepts no further stream of the channel now.
     #[error("the peer's channel has too many senders or untaken messages")]
@@ -40,7 +40,7 @@ pub enum UndeliveredCause {
     #[error("the peer has rejected a message; check that both ends have the same length limit")]
     Rejected,
     /// The peer's application has stopped reading.
-    #[error("the peer has stopped reading")]
+    #[error("the peer has stopped reading or responding")]
     NotTaken,
     /// The peer was not connected in time, or the application has disconnected it.
     #[error("the peer is not connected")]

@@ -295,6 +295,24 @@ fn a_shutdown_reports_a_peer_that_has_the_messages_and_takes_none() {
 }
 
 #[test]
+fn a_shutdown_waits_longer_for_a_reader_that_has_begun() {
+    for (is_at_least_once, pause) in [(false, 9 * SECOND), (true, 44 * SECOND)] {
+        let mut pair = Pair::new();
+        pair.sender().set_at_least_once(is_at_least_once);
+        pair.send(0..3, 4);
+        pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
+        pair.net.wait(SECOND);
+        for number in 0..2 {
+            assert_eq!(pair.take(1), [number]);
+            pair.net.wait(pause);
+        }
+        assert!(!pair.has_shut_down());
+        pair.net.wait(2 * SECOND);
+        assert_eq!(reports(&mut pair.net), [(1, Cause::NotTaken, false)]);
+    }
+}
+
+#[test]
 fn a_shutdown_does_not_wait_for_a_peer_that_has_shut_down() {
     let mut pair = Pair::new();
     pair.net.hosts[1].shutdown(pair.net.now);

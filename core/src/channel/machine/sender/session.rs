@@ -32,6 +32,10 @@ const MAX_UNACKNOWLEDGED: u64 = 256 * 1024;
 const RECEIPTS_PER_TURN: usize = 64;
 /// How long a sender that is leaving waits for a peer that has all its messages and takes none.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same once the peer has taken one in that time, and so is slow and not idle.
+const SLOW_TAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for "at least once". It outlasts keep-alive, so a peer that was killed is redialed and gets the rest again.
+const PATIENT_TAKE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The state that outlives the streams of a session.
 pub(super) struct Session {
@@ -148,8 +152,13 @@ impl Sender {
                 }
                 Poll::Ready(Err(failure)) => return Some(End::Lost(failure)),
             };
-            if receipt != session.last && self.link.leaves_at.is_some() {
-                self.link.leaves_at = Some(turn.io.now.saturating_add(TAKE_TIMEOUT));
+            if let Some(leaves_at) = self.link.leaves_at.filter(|_| receipt != session.last) {
+                let timeout = match (receipt.taken > session.last.taken, turn.setup.is_at_least_once) {
+                    (false, _) => TAKE_TIMEOUT,
+                    (true, false) => SLOW_TAKE_TIMEOUT,
+                    (true, true) => PATIENT_TAKE_TIMEOUT,
+                };
+                self.link.leaves_at = Some(turn.io.now.saturating_add(timeout).max(leaves_at));
             }
             session.last = receipt;
             self.outbox.acknowledge(receipt.taken);
