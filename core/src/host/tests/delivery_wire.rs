@@ -135,6 +135,7 @@ fn an_impossible_receipt_hands_the_messages_back() {
 #[test]
 fn a_peer_that_never_acknowledges_gets_only_what_the_node_can_lend() {
     const KIB: usize = 1024;
+    let receiver = peer(1);
     let plenty = MemoryLimits::default().window_loans;
     let cases = [(64 * KIB, 0, 256 * KIB), (64 * KIB, plenty, 16 * KIB * KIB), (1, plenty, 512 * KIB)];
     for (len, window_loans, limit) in cases {
@@ -143,11 +144,11 @@ fn a_peer_that_never_acknowledges_gets_only_what_the_node_can_lend() {
         Arc::make_mut(&mut config.yamux).memory = memory.clone();
         let (ref mut net, channel) = start(VERSION_2, &config);
         let message = vec![7; len];
-        net.hosts[0][channel].try_send(peer(1), &message).unwrap();
+        net.hosts[0][channel].try_send(receiver, &message).unwrap();
         let stream = accept(net);
         let mut read = exchange(net, stream, &receipt(5, 0, 0));
         while !read.is_empty() {
-            while net.hosts[0][channel].try_send(peer(1), &message).is_ok() {}
+            while net.hosts[0][channel].try_send(receiver, &message).is_ok() {}
             read = exchange(net, stream, b"");
             assert!(net.hosts[0][channel].totals().0.unacknowledged_bytes < limit + 65 * KIB);
         }
