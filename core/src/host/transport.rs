@@ -80,7 +80,7 @@ impl Transport for Host {
     }
 
     fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
-        self.node_mut().dial_addr(now, addr, scope)
+        self.node_mut().dial_addr_for_machine(now, addr, scope)
     }
 
     fn redial(&mut self, now: Instant, peer: PeerId) -> bool {

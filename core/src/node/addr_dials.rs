@@ -59,12 +59,27 @@ impl Node {
     /// shutting down. The state is unchanged, and no event follows.
     pub fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
         self.advance(now);
+        if self.is_leaving {
+            return Err(DialFailure::Denied(DenyReason::ShuttingDown));
+        }
+        self.dial_addr_for_machine(now, addr, scope)
+    }
+
+    /// Works like [`dial_addr`](Self::dial_addr), and also in the first phase of a shutdown: a backlog may need a relay.
+    #[doc(hidden)]
+    pub fn dial_addr_for_machine(
+        &mut self,
+        now: Instant,
+        addr: &Multiaddr,
+        scope: Scope,
+    ) -> Result<DialId, DialFailure> {
+        self.advance(now);
         let bare = addr.without_peer().filter(|bare| self.can_dial(bare)).ok_or(DialFailure::Unsupported)?;
         if let Some(running) = self.addr_dials().find(|running| running.addr == *addr && running.scope == scope) {
             return Ok(running.dial.id);
         }
         let denied = match addr.peer_id() {
-            _ if self.is_leaving => Some(DenyReason::ShuttingDown),
+            _ if self.shutting_down => Some(DenyReason::ShuttingDown),
             Some(peer) if peer == self.local => Some(DenyReason::SelfDial),
             Some(peer) if self.is_banned(&peer) => Some(DenyReason::Banned),
             _ => (self.addr_dials().count() >= MAX_ADDR_DIALS).then_some(DenyReason::Limit),

@@ -140,7 +140,7 @@ impl Transport for NodeTransport {
     }
 
     fn dial_addr(&mut self, _: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
-        let dial = self.node.command_core(|core, now| core.dial_addr(now, addr, scope));
+        let dial = self.node.command_for_machine(|core, now| core.dial_addr_for_machine(now, addr, scope));
         dial.unwrap_or(Err(DialFailure::Denied(DenyReason::ShuttingDown)))
     }
 

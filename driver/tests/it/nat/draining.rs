@@ -1,7 +1,8 @@
-//! A shutdown while a finished stream waits for its reader, directly and through a relay.
+//! A shutdown while a finished stream or a channel waits for its reader, directly and through a relay.
 
 use futures_util::future::join;
 use septa_driver::{
+    channel::Received,
     contract::world::{ECHO, pattern, read_to_end},
     node::{EventFilter, EventKind},
 };
@@ -35,4 +36,32 @@ fn a_shutdown_delivers_to_a_pausing_reader_or_reports_the_loss() {
             assert_eq!((has_arrived, waiting(&mut losses).len()), expected, "{is_relayed}, {pause}");
         });
     }
+}
+
+#[test]
+fn a_relayed_channel_loses_nothing_when_all_connections_break_during_a_shutdown() {
+    Internet::run(async |internet| {
+        let relay = internet.relay(unlimited()).await;
+        let alice = internet.behind(SYMMETRIC, |node| node).await;
+        let bob = internet.behind(SYMMETRIC, relay.as_relay()).await;
+        let near = alice.channel("data").unwrap();
+        let far = bob.channel("data").unwrap();
+        alice.connect_to(&bob.circuit().await).await.unwrap();
+        for number in 0..200 {
+            near.send(bob.peer_id(), vec![number; 10_000]).await.unwrap();
+        }
+
+        let read = async {
+            for number in 0..200 {
+                let received = far.recv().await;
+                assert!(matches!(received, Some(Received::Message { body, .. }) if body == vec![number; 10_000]));
+                if number == 5 {
+                    internet.simulation.reset_connections();
+                }
+            }
+        };
+        let (outcome, ()) = join(alice.shutdown_checked(100 * SECOND), read).await;
+        outcome.unwrap();
+        assert!(near.totals().0.requeued_messages > 0);
+    });
 }
