@@ -45,6 +45,17 @@ pub use septa_driver::adapter::{BuildError, IdentityError, load_or_create_identi
 pub use septa_driver::prelude::*;
 pub use {septa_core, septa_driver};
 
+/// Starts a node on smol's global executor, with a new identity and the default settings.
+///
+/// The node has another peer ID in each run. For a lasting one or other settings, pass a [`NodeBuilder`] to
+/// [`start_node`].
+///
+/// # Errors
+/// See [`BuildError`].
+pub async fn start() -> Result<Node, BuildError> {
+    adapter::start(SmolRuntime::new()).await
+}
+
 /// Creates an endpoint on smol's global executor.
 ///
 /// # Errors

@@ -33,6 +33,17 @@ pub use septa_driver::prelude::*;
 pub use stream::TokioStream;
 pub use {septa_core, septa_driver};
 
+/// Starts a node on the current tokio runtime, with a new identity and the default settings.
+///
+/// The node has another peer ID in each run. For a lasting one or other settings, pass a [`NodeBuilder`] to
+/// [`start_node`].
+///
+/// # Errors
+/// See [`BuildError`].
+pub async fn start() -> Result<Node, BuildError> {
+    adapter::start(TokioRuntime::current()).await
+}
+
 /// Creates an endpoint on the current tokio runtime.
 ///
 /// # Errors

@@ -2,6 +2,9 @@
 
 use std::{io, sync::Arc};
 
+use septa_core::Identity;
+
+use super::system::OsSeeds;
 use crate::{
     endpoint::{Endpoint, EndpointBuilder},
     error::ConfigErrors,
@@ -31,6 +34,15 @@ pub fn build_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>) -> R
 /// See [`BuildError`].
 pub async fn start_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>) -> Result<Node, BuildError> {
     Ok(builder.start(Arc::new(runtime?)).await?)
+}
+
+/// Starts a node with a new identity and the default settings.
+///
+/// # Errors
+/// See [`BuildError`].
+pub async fn start<R: Runtime>(runtime: io::Result<R>) -> Result<Node, BuildError> {
+    let identity = Identity::generate(OsSeeds::new()?.draw());
+    start_node(Node::builder(identity), runtime).await
 }
 
 /// The endpoint or node was not created.

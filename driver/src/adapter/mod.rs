@@ -17,6 +17,8 @@ mod txt;
 mod udp;
 mod write_last;
 
+#[doc(hidden)]
+pub use build::start;
 pub use build::{BuildError, build, build_node, start_node};
 pub use connect::{connect_from, share_port};
 pub use identity::{

@@ -1,0 +1,3 @@
+//! Relays and hole punching.
+
+pub use septa_nat::{Reachability, RelayConfig};
