@@ -10,7 +10,7 @@ use septa_core::{
 };
 use septa_driver::{
     Node,
-    cluster::{Cluster, ClusterOptions, septa_cluster::MAX_MEMBERS},
+    cluster::{Cluster, ClusterOptions},
     dht::Dht,
 };
 use serde_json::json;
@@ -74,7 +74,7 @@ async fn start(
 ) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
-    let limits = limits_for(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
+    let limits = node::Config::for_cluster(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
     let node = context.build_node(
         context.node(identity, None)?.config(limits).announce(announced.to_vec()).websocket(settings.websocket),
     )?;
@@ -85,25 +85,6 @@ async fn start(
     keep(&node, &settings.peers, output)?;
     let cluster = settings.cluster.map(|settings| join(&node, settings, announced)).transpose()?;
     Ok((Target { node, cluster, packages: None }, dht))
-}
-
-/// Makes room for the members of a large cluster, which can share an IP and can all dial at once.
-fn limits_for(max_members: usize) -> node::Config {
-    let mut config = node::Config::default();
-    if max_members > MAX_MEMBERS {
-        let node::Config { max_connections, max_inbound, high_watermark, low_watermark, .. } = &mut config;
-        [max_connections, max_inbound, high_watermark, low_watermark]
-            .into_iter()
-            .for_each(|limit| *limit += max_members);
-        config.max_per_prefix += max_members as u32;
-        config.max_dials += max_members / 2;
-        config.max_pending_per_prefix = config.max_pending_inbound / 2;
-        for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
-            // Half, so that one host still cannot lock the others out.
-            (rates.prefix.burst, rates.prefix.interval) = (rates.overall.burst / 2, rates.overall.interval * 2);
-        }
-    }
-    config
 }
 
 /// Adds the IPs of the names among the addresses, because peers do not pass names on.

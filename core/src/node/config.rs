@@ -127,6 +127,33 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns the default limits, with room for a cluster of up to `max_members` members.
+    ///
+    /// The members can share an IP address, and can all dial at once. The defaults suffice for 64 members. Above that,
+    /// the limits on connections and the watermarks grow by `max_members`, and `max_dials` by half as much. One network
+    /// then gets half of the pending connections and of the overall rates, so it still cannot lock the others out.
+    pub fn for_cluster(max_members: usize) -> Self {
+        let mut config = Self::default();
+        let members = u32::try_from(max_members).unwrap_or(u32::MAX);
+        if members <= config.max_per_prefix {
+            return config;
+        }
+
+        config.max_connections = config.max_connections.saturating_add(max_members);
+        config.max_inbound = config.max_inbound.saturating_add(max_members);
+        config.high_watermark = config.high_watermark.saturating_add(max_members);
+        config.low_watermark = config.low_watermark.saturating_add(max_members);
+        config.max_per_prefix = config.max_per_prefix.saturating_add(members);
+        config.max_dials = config.max_dials.saturating_add(max_members / 2);
+
+        config.max_pending_per_prefix = config.max_pending_inbound / 2;
+        for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
+            rates.prefix.burst = rates.overall.burst / 2;
+            rates.prefix.interval = rates.overall.interval.saturating_mul(2);
+        }
+        config
+    }
+
     /// Checks every value and reports all errors at once.
     ///
     /// # Errors

@@ -33,3 +33,17 @@ fn the_side_that_does_not_decide_waits_at_least_as_long_as_the_other_asks() {
     assert_eq!(wrong(config(1000)), []);
     assert_eq!(wrong(config(999)), [InvalidValue::Order { lower: "1 s", upper: "settle_timeout" }]);
 }
+
+#[test]
+fn only_a_large_cluster_raises_the_limits() {
+    assert_eq!(Config::for_cluster(64), Config::default());
+
+    for members in [65, 1024] {
+        let config = Config::for_cluster(members);
+        assert_eq!(config.validate(), Ok(()));
+        assert!(config.low_watermark > members && config.max_inbound > members);
+        assert!(config.max_per_prefix > u32::try_from(members).unwrap());
+        assert!(config.handshake_rates.prefix.burst < config.handshake_rates.overall.burst);
+    }
+    assert_eq!(Config::for_cluster(usize::MAX).validate(), Ok(()));
+}
