@@ -60,7 +60,7 @@ fn collect_codes(path: &Path, codes: &mut BTreeSet<String>) {
 fn the_manual_lists_exactly_the_codes_that_exist() {
     let (root, mut codes) = (Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), BTreeSet::new());
     ["core/src", "cluster/src", "driver/src"].iter().for_each(|folder| collect_codes(&root.join(folder), &mut codes));
-    let manual = fs::read_to_string(root.join("docs/guide/load.md")).unwrap();
-    let rows = manual.split("## Error codes").nth(1).unwrap().lines().filter_map(|line| line.strip_prefix("| `"));
+    let manual = fs::read_to_string(root.join("docs/reference/errors.md")).unwrap();
+    let rows = manual.lines().filter_map(|line| line.strip_prefix("| `"));
     assert_eq!(rows.map(|row| row.split('`').next().unwrap().to_owned()).collect::<BTreeSet<_>>(), codes);
 }
