@@ -27,10 +27,14 @@ pub mod topics;
 
 pub use bytes::Bytes;
 pub use septa_core::{
-    Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
     channel::{ChannelOptions, Received},
-    connection::{CloseReason, Config as ConnectionConfig, DialSecurity, ReadError, WriteError},
-    node::{Config as NodeConfig, Event, Intent, PeerState, Rate, Undelivered},
+    connection::{CloseReason, Config as ConnectionConfig, DialSecurity, OwnHandshake, ReadError, WriteError},
+    machine::InboundLimits,
+    node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered},
+    requests::CircuitBreaker,
+    trace::Propagator,
+    websocket::Config as WebSocketConfig,
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{

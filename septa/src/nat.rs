@@ -1,3 +1,7 @@
-//! Relays and hole punching.
+//! Reaches peers behind NATs: first through a relay, and then directly by hole punching.
+//!
+//! An async node becomes reachable with `NodeBuilder::relays`, and becomes a relay with `NodeBuilder::serve_relay`. In
+//! your own event loop, [`Nat::run_on`] adds the same to a host.
 
-pub use septa_nat::{Reachability, RelayConfig};
+pub use septa_core::node::Path;
+pub use septa_nat::{Config as NatConfig, Nat, Reachability, RelayConfig};
