@@ -1,4 +1,12 @@
 //! Publish and subscribe with gossipsub (feature `gossip`).
+//!
+//! Build a `Mesh` on a node, and subscribe to a `Topic`. With the feature `discovery`, the mesh also finds peers.
+//! On a [`Host`](crate::host::Host), run a [`HostMesh`] instead.
 
+pub use septa_core::group::{Group, Key};
 #[cfg(feature = "async")]
-pub use septa_driver::mesh::{Mesh, Topic, TopicOptions, Verdict};
+pub use septa_driver::mesh::{Mesh, MeshBuilder, Topic, TopicOptions};
+pub use septa_mesh::{
+    gossip::{Config, IdFunction, Signing, Verdict},
+    topics::{Event as HostEvent, Mesh as HostMesh, Message, RecvError},
+};
