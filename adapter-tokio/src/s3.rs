@@ -13,6 +13,8 @@ use septa_driver::cluster::{Bytes, SnapshotStore, StoreFuture, septa_cluster::sn
 const MAX_CAUSE_LEN: usize = 400;
 
 /// Keeps [snapshots](septa_driver::cluster::ClusterOptions::snapshots) under a prefix of a bucket, which must exist.
+///
+/// The credentials must allow listing, getting, putting and deleting objects there.
 pub struct SnapshotBucket {
     client: AmazonS3,
     prefix: Path,

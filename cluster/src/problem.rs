@@ -57,7 +57,7 @@ pub enum Problem {
          restart it with its own identity file"
     )]
     IdentityTaken,
-    /// A member is alive, but this instance has no link to it.
+    /// A member is alive, but this instance has lacked a link to it for 20 s.
     #[error(
         "the member {peer} is alive but cannot be reached from here, nor can it reach this instance; \
          on both, check firewalls, bans and the addresses that the node listens on and announces"

@@ -43,6 +43,9 @@ impl RefUnwindSafe for Store {}
 
 impl ClusterOptions {
     /// Describes the cluster of all instances that have this name and key.
+    ///
+    /// The owners of cache keys follow from the name. If outsiders choose those keys, add a random suffix to the name,
+    /// so that they cannot aim all keys at one member.
     pub fn new(name: &str, key: Key) -> Self {
         let (leave_timeout, config) = (Duration::from_secs(25), Config::default());
         let (name, own_addrs) = (name.to_owned(), Vec::new());
@@ -65,7 +68,16 @@ impl ClusterOptions {
         self
     }
 
-    /// Adds addresses at which other members may be; see [`Config::seeds`]. Default: none.
+    /// Adds addresses at which other members may be; see [`Config::seeds`].
+    ///
+    /// Members keep asking their seeds, so the halves of a cut network find each other. An instance that starts a
+    /// cluster relies on running members to find it, so they need its address among their seeds.
+    ///
+    /// A seed can be a load balancer that does not pin a client to one member. It counts as this instance after ten
+    /// dials in a row have led here. New instances that find only each other at a name search for 10 s before they
+    /// start a cluster.
+    ///
+    /// Default: none.
     pub fn seeds(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.config.seeds.extend(addrs);
         self
@@ -79,13 +91,21 @@ impl ClusterOptions {
     }
 
     /// Adds addresses at which others reach this instance through a port mapping. A seed among them counts as this
-    /// instance unless another node answers there. Default: none.
+    /// instance unless another node answers there.
+    ///
+    /// Let the node announce these addresses too.
+    ///
+    /// Default: none.
     pub fn own_addrs(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.own_addrs.extend(addrs);
         self
     }
 
-    /// Sets the failure domain. A key's owners are in different zones where possible. Default: empty.
+    /// Sets the failure domain. A key's owners are in different zones where possible.
+    ///
+    /// Keep zones equal in size: with two zones and two owners, each zone holds every key.
+    ///
+    /// Default: empty.
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.config.zone = zone.into();
         self
@@ -103,7 +123,12 @@ impl ClusterOptions {
         self
     }
 
-    /// Sets the memory that all caches together can use on this instance. Default: 64 MiB.
+    /// Sets the memory that all caches together can use on this instance.
+    ///
+    /// Keys, values and overhead count, and eviction is S3-FIFO. The cluster holds at most the sum of its members'
+    /// memory, divided by the number of owners.
+    ///
+    /// Default: 64 MiB.
     pub fn max_bytes(mut self, bytes: usize) -> Self {
         self.config.cache.max_bytes = bytes;
         self
@@ -121,13 +146,32 @@ impl ClusterOptions {
     /// Sets how many members the cluster admits, up to 1,024. The least value among them applies.
     ///
     /// Above 64 members, each keeps links to only a few others. A busy one still connects to all, so its node's limits
-    /// must allow that. Default: 64.
+    /// must [allow that](septa_core::node::Config::for_cluster).
+    ///
+    /// The lasting links go to about eight neighbours, and to the members that hold the same keys. A link to another
+    /// owner closes about 70 s after the last request, unless another protocol has a stream on the connection or the
+    /// application keeps the peer. Above 64 members, [`Config::loss_timeout`] must be at least 10 heartbeats.
+    ///
+    /// Default: 64.
     pub fn max_members(mut self, members: usize) -> Self {
         self.sizing.max_members = members;
         self
     }
 
-    /// Keeps the state in a store, so that it survives a stop of all members. The caches do not. Default: none.
+    /// Keeps the state in a store, so that it survives a stop of all members. The caches do not.
+    ///
+    /// An instance merges the store's snapshots before it is ready. They are tied to the cluster's name but not to its
+    /// key, so they outlast a new key. The instance saves the whole state:
+    ///
+    /// * 1 s after a write of its own;
+    /// * after a write of another member, within 2 s plus 1 s for each member;
+    /// * for a flush, and when it leaves;
+    /// * every 60 to 75 s, if the store lacks its state.
+    ///
+    /// A call to the store that fails or takes 10 s is reported as a problem, and a failed save is repeated every 2 s.
+    /// A running member saves beside an unusable snapshot, and reports it until the first save after its removal.
+    ///
+    /// Default: none.
     #[doc(alias("persistence", "backup"))]
     pub fn snapshots(mut self, store: impl SnapshotStore + 'static) -> Self {
         self.snapshots = Some(Store(Arc::new(store)));
@@ -180,7 +224,13 @@ impl CacheOptions {
         self
     }
 
-    /// Sets how many owners must store a put or a removal. Default: [`WriteLevel::Available`].
+    /// Sets how many owners must store a put or a removal.
+    ///
+    /// The level counts against the configured number of owners, so `All` of three always fails in a cluster of two. A
+    /// write that fails with `TooFewReplicas` stays on the owners that have it. Reads, loads and clears ignore the
+    /// level.
+    ///
+    /// Default: [`WriteLevel::Available`].
     pub fn writes(mut self, level: WriteLevel) -> Self {
         self.bucket.writes = level;
         self

@@ -9,6 +9,8 @@ use super::error::Error;
 /// Identifies the type and version of a stored value. A reader that expects another tag finds no value.
 ///
 /// It depends only on the arguments of [`Tag::new`], so it survives renamed types and new compilers.
+///
+/// A write replaces a value with any tag. To keep the values of two versions, put the version in the key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Tag(u64);
 

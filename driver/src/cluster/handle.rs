@@ -20,8 +20,20 @@ impl Cluster {
     /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::listen`] first.
     ///
     /// An instance starts a new cluster only if it has no seeds, is one of them, or may
-    /// [start alone](ClusterOptions::start_alone). Any other fails if no seed has answered within a minute. Dropping
-    /// the future stops the instance.
+    /// [start alone](ClusterOptions::start_alone). Dropping the future stops the instance.
+    ///
+    /// | situation | result |
+    /// |---|---|
+    /// | a seed is a member | returns once this instance holds the state and its share of the cache |
+    /// | it has no seeds, or they all lead to itself | waits 2 s to be found, then returns as a cluster of one |
+    /// | one seed is this instance, and the others are silent | returns alone after 10 s, and reports a problem |
+    /// | no seed answers | fails after a minute |
+    /// | it is alone, and peers with another name or key dial it | fails after a minute |
+    /// | the store of snapshots is unreachable | fails after a minute or two |
+    ///
+    /// Two new instances with the same wrong name or key find each other, and start another cluster. A shared identity
+    /// is noticed at once only if a seed leads to its other instance. Otherwise the newcomer can pass for a restart,
+    /// and withdraws after about half a minute.
     ///
     /// # Errors
     /// See [`JoinError`].
@@ -136,6 +148,8 @@ impl Cluster {
     ///
     /// The last member of a cluster can leave too, and the data ends with it. [`problems`](Self::problems) then has
     /// [`Problem::LastMember`]. With [snapshots](ClusterOptions::snapshots), the state is saved first.
+    ///
+    /// If no member takes the data, the instance asks its seeds once more, for up to 5 s.
     ///
     /// # Errors
     /// See [`LeaveError`].

@@ -11,6 +11,8 @@ use crate::time::{after, within};
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Messages from one member to all: at most once, and in the order of their sender. Cheap to clone.
+///
+/// Every member receives every message, whether it subscribes or not.
 #[derive(Clone)]
 #[doc(alias("pubsub", "broadcast"))]
 pub struct Topic {

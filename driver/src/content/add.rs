@@ -56,6 +56,8 @@ impl Content {
 
     /// Computes the id of a file or folder without serving it.
     ///
+    /// The id of a file is the hash that `b3sum` prints. No folder has the id of a file.
+    ///
     /// # Errors
     /// See [`add`](Self::add).
     pub async fn id_of(&self, path: impl AsRef<Path>) -> Result<ContentId, ContentError> {

@@ -61,7 +61,8 @@ impl ContentBuilder {
 
     /// Sets the maximum number of bytes of content in the store. The least recently used is evicted first.
     ///
-    /// Content that was added on this node counts, but is never evicted or refused. Default: 10 GiB.
+    /// Partial downloads count in full. Content that was added on this node counts, but is never evicted or refused.
+    /// Default: 10 GiB.
     pub fn keep(mut self, bytes: u64) -> Self {
         self.keep = bytes;
         self

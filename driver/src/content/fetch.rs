@@ -90,6 +90,11 @@ impl<'a> Fetch<'a> {
     /// `path` appears once every byte is verified and on the disk. Until then the pieces are in a hidden folder beside
     /// it. That folder stays after an error or a crash, and the next save of this id beside it resumes.
     ///
+    /// After a cut, the fetch dials again. A new download that cannot fit on the disk fails after its first piece.
+    ///
+    /// Some file systems, such as NFS, cannot rename a folder without replacing. There `path` is first created empty,
+    /// and a crash at that moment leaves it empty.
+    ///
     /// # Errors
     /// `path` exists, the peers do not deliver, or the disk fails. Nothing is overwritten.
     pub async fn save(self, path: impl AsRef<Path>) -> Result<Info, ContentError> {
@@ -102,6 +107,8 @@ impl<'a> Fetch<'a> {
     }
 
     /// Puts the content into the store, and serves it until it is [evicted](super::ContentBuilder::keep).
+    ///
+    /// A [`save`](Self::save) after this gives the user files to change, while the node goes on serving the original.
     ///
     /// # Errors
     /// There is no store or no room in it, the peers do not deliver, or the disk fails. The next call resumes.

@@ -78,7 +78,16 @@ impl MeshBuilder {
 impl MeshBuilder {
     /// Adds addresses to dial while the node has few connections. They can be names or `/dnsaddr` lists.
     ///
-    /// At an address without `/p2p`, any peer is accepted. Default: none.
+    /// At an address without `/p2p`, any peer is accepted.
+    ///
+    /// `/dnsaddr/NAME` needs the feature `dns`. It stands for each `dnsaddr=ADDRESS` in the TXT records of
+    /// `_dnsaddr.NAME`, and with `/p2p` for those of that peer. Lookups use the system's name servers, without search
+    /// domains.
+    ///
+    /// A node that reaches no peer reports one [`Failing`](crate::node::Event::Failing) with the causes, and one
+    /// [`Recovered`](crate::node::Event::Recovered) when a peer connects.
+    ///
+    /// Default: none.
     pub fn bootstrap(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.discovery.bootstrap.extend(addrs);
         self
@@ -90,7 +99,12 @@ impl MeshBuilder {
         self
     }
 
-    /// Sets whether the node announces itself on the local network and dials the peers there. Default: false.
+    /// Sets whether the node announces itself on the local network and dials the peers there.
+    ///
+    /// It uses UDP port 5353 over IPv4 and IPv6, and is tested only on Linux. Each network is told only the addresses
+    /// in it. Loopback, point-to-point tunnels and link-local IPv6 are left out. New interfaces are noticed within 2 s.
+    ///
+    /// Default: false.
     pub fn mdns(mut self, enabled: bool) -> Self {
         self.discovery.mdns = enabled;
         self

@@ -54,7 +54,11 @@ impl TopicOptions {
     /// Sets the rate of the new messages of each connected peer, which applies before their signatures are checked.
     ///
     /// Stops a peer that invents authors. Allow several times the traffic of the whole topic. See
-    /// [`Gossip::set_rates`](septa_mesh::gossip::Gossip::set_rates). Default: none.
+    /// [`Gossip::set_rates`](septa_mesh::gossip::Gossip::set_rates).
+    ///
+    /// Against a flooder that rotates among many known keys, use a validator or a closed group.
+    ///
+    /// Default: none.
     pub fn forwarder_rate(self, rate: Rate) -> Self {
         Self { pure: self.pure.forwarder_rate(rate), ..self }
     }

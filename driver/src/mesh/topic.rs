@@ -41,6 +41,9 @@ impl Mesh {
 ///
 /// Clones share one queue, so each message goes to one of them. Dropping the last clone leaves the topic. Every method
 /// is cancel safe.
+///
+/// After leaving, the node stays out of its former peers' meshes for 10 s. A shutdown sets no such backoff, so before a
+/// restart, shut down while the topics still exist.
 #[derive(Clone)]
 #[must_use = "dropping the topic leaves it"]
 #[doc(alias = "IdentTopic")]

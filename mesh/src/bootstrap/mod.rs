@@ -2,6 +2,11 @@
 //!
 //! A round tries the address book, then the given addresses, then the given `/dnsaddr` names. It ends early once
 //! enough peers are connected. Rounds repeat with a backoff for as long as peers are missing.
+//!
+//! * A round waits at most a second before it moves on to the next source.
+//! * The first round always tries the given addresses, because they may lead to another part of the network.
+//! * While peers are missing, a peer that was just lost is dialed six times, about a second apart.
+//! * A peer that only peer exchange or mDNS has named is skipped, unless the node has reached it before.
 
 mod dnsaddr;
 mod problem;

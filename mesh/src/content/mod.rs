@@ -57,6 +57,15 @@ use crate::hash::{ContentId, HashList};
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/content/1.0.0");
 
 /// The state machine that fetches and serves content.
+///
+/// On a host, start it with [`Host::run`](septa_core::Host::run). The caller keeps the bytes:
+///
+/// * [`hold`](Self::hold) serves content, given its [`HashList`], and [`fetch`](Self::fetch) gets it. A [`Record`]
+///   stores that list for a restart.
+/// * While [`has_jobs`](Self::has_jobs) is true, take each [`Job`] from [`poll_disk`](Self::poll_disk). Read or write
+///   its piece, check it with [`Piece::verify`], and pass the outcome to [`handle_disk`](Self::handle_disk). Jobs can
+///   run on other threads, in any order.
+/// * On [`Event::HoldersWanted`], search the DHT and call [`add_holder`](Self::add_holder).
 #[derive(Debug)]
 pub struct Transfers {
     config: Config,

@@ -3,6 +3,12 @@
 //! A node with too few peers asks two neighbours for theirs. A response holds signed records of connected peers, each
 //! with an address at which the sender has itself reached that peer. The protocol is Septa's own; peers that do not
 //! announce it are never asked.
+//!
+//! A signature does not prove an address, so a node dials back a requester that has connected inbound, on the same IP
+//! only. That handshake stops once the identity is proved, so the requester sees one `HandshakeFailed`.
+//!
+//! Only IP addresses are exchanged, and no circuits. Private addresses, including 100.64.0.0/10, are neither sent nor
+//! accepted over a public connection. Loopback addresses pass only over loopback.
 
 mod client;
 #[cfg(feature = "testing")]

@@ -236,6 +236,9 @@ pub enum Signing {
     Signed,
     /// No message has a signature (`StrictNoSign`). An author and a sequence number are unproved, so they only count
     /// for the id and are forwarded. Own messages have them if the [`IdFunction`] returns an empty id without them.
+    ///
+    /// Without an id function, a message with an author and one without count as one if their data is equal, because
+    /// js-libp2p forwards messages without the author.
     Unsigned,
 }
 
@@ -267,6 +270,8 @@ impl IdFunction {
     }
 
     /// Names a message by the SHA-256 of its data.
+    ///
+    /// Publishing the same data again within [`Config::seen_time`] fails.
     pub fn sha256() -> Self {
         Self::new(|message| Sha256::digest(message.data).to_vec())
     }

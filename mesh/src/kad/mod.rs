@@ -2,6 +2,52 @@
 //!
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
 //! node connects. It stores no values. [`Config::run_on`] runs it on a host.
+//!
+//! ```
+//! use septa_core::{Host, Instant, host::Running};
+//! use septa_mesh::kad::{Config, Kademlia, Key, Outcome, Target};
+//!
+//! fn search(host: &mut Host, now: Instant) -> Result<Running<Kademlia>, Box<dyn std::error::Error>> {
+//!     let dht = Config::new("office")?.run_on(host, now)?;
+//!     host[dht].find(now, Target::Holders(Key::sha256(b"printer")), 3)?;
+//!     Ok(dht)
+//! }
+//!
+//! /// Call it after `Event::Machine`. With several queries, keep an `Outcome` for each `event.query()`.
+//! fn collect(host: &mut Host, dht: Running<Kademlia>, outcome: &mut Outcome) {
+//!     while let Some(event) = host.next_event(dht) {
+//!         outcome.handle(event);
+//!     }
+//!     if outcome.is_finished() {
+//!         let providers = std::mem::take(outcome).found(&host[dht]);
+//!         println!("{providers:?}");
+//!     }
+//! }
+//! ```
+//!
+//! # Lookups
+//! A lookup asks 10 of the 20 closest known peers at once, and ends when the 3 closest have responded. If those do not
+//! know the target, it asks the 20 closest. A request fails after 10 s, and a lookup ends after 30 s.
+//!
+//! A lookup stops waiting for a peer after four median round trips, plus the median time of a dial if it needs one.
+//! That time is between 250 ms and 1 s. The lookup keeps waiting for the wanted peer itself, while it has fewer than 3
+//! responses, and while it has no result and fewer than 20 responses.
+//!
+//! # The routing table
+//! A server enters the table once it has responded, and displaces no other. It leaves after a failed dial, a timeout or
+//! an invalid response. The table is refreshed every 10 minutes, and more often after joining.
+//!
+//! # Provider records
+//! A provider tells the 20 closest servers, and again after 22 hours or when it has a new address. If it has told fewer
+//! than 15, it repeats after 10 s, backing off to an hour. A server keeps a record for 48 hours.
+//!
+//! A server that was sent no address, or has reset the announcement, counts only if it then names the node as a
+//! provider. After a reset, it also counts if it names 20 other providers, because a response has no room for more.
+//!
+//! # Addresses
+//! A peer on the internet can neither name nor learn private addresses. A DNS name from a response is dialed if the
+//! peer's other addresses fail, and a name from a public server must resolve to a public address. Both rules also apply
+//! to the relay in a circuit address.
 
 mod announcement;
 #[cfg(feature = "adversary")]

@@ -2,6 +2,9 @@
 //!
 //! [`Mdns`] asks for a [`Service`] on each network, answers with the node's listeners, and selects the peers to
 //! dial. Packets are unsigned, so an address is only a hint until a dial has proved the peer.
+//!
+//! A packet's sender must be in the subnet, and its IP replaces the one that it claims. Queries start at once and slow
+//! down to one in 30 s. Responses follow after 20 to 120 ms, at most once a second.
 
 mod config;
 mod interface;

@@ -11,6 +11,8 @@ const MAX_LEN: usize = 189;
 /// The DNS name of a service. Peers find each other only if they use the same. Default: `_p2p._udp.local`.
 ///
 /// Parsing appends `.local` as go-libp2p does, unless the name ends with that or with a dot.
+///
+/// So a `serviceTag` of js-libp2p that does not end in `.local` needs a final dot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[doc(alias("serviceTag", "ServiceName"))]
 pub struct Service(pub(super) String);

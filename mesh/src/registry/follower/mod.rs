@@ -51,6 +51,10 @@ pub enum Event {
 /// New heads travel on a gossip [topic](Self::topic): carry out [`Event::Gossip`], and let
 /// [`handle_gossip`](Self::handle_gossip) validate. The machine's own protocol compares heads with connected followers,
 /// and gets from them the end of an index that this node lacks.
+///
+/// Store each result of [`poll_unsaved`](Self::poll_unsaved) under its key, and give the latest ones to
+/// [`new`](Self::new) after a restart. At the registry's owner, call [`confirm_owners`](Self::confirm_owners) whenever
+/// [`has_unconfirmed`](Self::has_unconfirmed) is true.
 #[derive(Debug)]
 pub struct Follower {
     config: Config,
