@@ -28,7 +28,9 @@ impl TraceContext {
     /// Returns the three fields, one after the other.
     pub fn to_bytes(self) -> [u8; Self::LEN] {
         let mut bytes = [self.flags; Self::LEN];
-        bytes.iter_mut().zip(self.trace_id.into_iter().chain(self.parent_id)).for_each(|(to, from)| *to = from);
+        for (to, from) in bytes.iter_mut().zip(self.trace_id.into_iter().chain(self.parent_id)) {
+            *to = from;
+        }
         bytes
     }
 
@@ -79,7 +81,8 @@ impl Propagator {
                 })
             },
             |span, TraceContext { trace_id, parent_id, flags }| {
-                let (trace, parent) = (TraceId::from_bytes(trace_id), SpanId::from_bytes(parent_id));
+                let trace = TraceId::from_bytes(trace_id);
+                let parent = SpanId::from_bytes(parent_id);
                 let remote = SpanContext::new(trace, parent, TraceFlags::new(flags), true, TraceState::NONE);
                 // Fails if no layer of OpenTelemetry has the span, which then has no trace to join.
                 let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(remote));

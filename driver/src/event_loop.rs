@@ -60,9 +60,19 @@ struct Open {
 impl EventLoop {
     /// Creates a loop without sockets.
     pub fn new(runtime: Arc<dyn Runtime>) -> Self {
-        let (acceptors, accept_at, lookups, dials, sockets, udp, turns) = Default::default();
-        let (timer, buffer) = (runtime.timer(), vec![0; TRANSMIT_BUFFER]);
-        Self { runtime, acceptors, accept_at, lookups, dials, sockets, udp, timer, buffer, turns }
+        let timer = runtime.timer();
+        Self {
+            runtime,
+            acceptors: Vec::new(),
+            accept_at: None,
+            lookups: BTreeMap::new(),
+            dials: BTreeMap::new(),
+            sockets: BTreeMap::new(),
+            udp: BTreeMap::new(),
+            timer,
+            buffer: vec![0; TRANSMIT_BUFFER],
+            turns: 0,
+        }
     }
 
     /// Accepts connections at `addr` until the host shuts down. Returns the address with its port.
@@ -102,11 +112,13 @@ impl EventLoop {
             if let Some(event) = self.poll_host(cx, host, now) {
                 return Poll::Ready(event);
             }
+
             self.turns += 1;
             if self.turns > MAX_TURNS {
                 cx.waker().wake_by_ref();
                 break;
             }
+
             if !(self.poll_arrivals(cx, host, now) | self.poll_sockets(cx, host, now)) {
                 self.timer.reset(host.poll_timeout().into_iter().chain(self.accept_at).min());
                 if self.timer.poll_expired(cx).is_pending() {
@@ -115,6 +127,7 @@ impl EventLoop {
             }
             host.handle_timeout(self.runtime.now());
         }
+
         self.turns = 0;
         Poll::Pending
     }
@@ -131,7 +144,10 @@ impl EventLoop {
                 Output::Action(action) => self.act(action),
                 Output::Transmit(transmit) => {
                     let data = &self.buffer[..transmit.len];
-                    let sent = self.sockets.get_mut(&transmit.id).map_or(0, |open| open.write(cx, data));
+                    let sent = match self.sockets.get_mut(&transmit.id) {
+                        Some(open) => open.write(cx, data),
+                        None => 0,
+                    };
                     host.handle_sent(now, transmit.id, &data[sent..]);
                 }
                 Output::Event(event) => {
@@ -158,13 +174,24 @@ impl EventLoop {
             }
             Action::ConnectFrom { id, addr, ports } => {
                 // If a listener cannot share its port, the dial from it fails and the next port is tried.
-                self.acceptors.iter().for_each(|acceptor| _ = acceptor.share_port());
+                for acceptor in &self.acceptors {
+                    let _ = acceptor.share_port();
+                }
                 self.dials.insert(id, Box::pin(connect_from(runtime, ports, addr)));
             }
-            Action::Shutdown { id, .. } => self.sockets.get_mut(&id).into_iter().for_each(|it| it.is_closing = true),
-            Action::Close { id, .. } => drop((self.dials.remove(&id), self.sockets.remove(&id))),
+            Action::Shutdown { id, .. } => {
+                if let Some(open) = self.sockets.get_mut(&id) {
+                    open.is_closing = true;
+                }
+            }
+            Action::Close { id, .. } => {
+                self.dials.remove(&id);
+                self.sockets.remove(&id);
+            }
             Action::SendDatagrams(datagrams) => {
-                let _ = self.udp.get(&datagrams.socket).map(|socket| socket.send_datagrams(&datagrams, &self.buffer));
+                if let Some(socket) = self.udp.get(&datagrams.socket) {
+                    let _ = socket.send_datagrams(&datagrams, &self.buffer);
+                }
             }
             // Actions of later versions.
             _ => {}
@@ -176,15 +203,21 @@ impl EventLoop {
         let mut is_busy = false;
         self.accept_at.take_if(|at| *at <= now);
         for acceptor in &mut self.acceptors {
-            match self.accept_at.is_none().then(|| acceptor.poll_accept(cx)) {
-                Some(Poll::Ready(Ok(socket))) => {
-                    self.sockets.extend(host.handle_accepted(now, endpoints(&socket)).map(|id| (id, socket.into())));
+            if self.accept_at.is_some() {
+                break;
+            }
+            match acceptor.poll_accept(cx) {
+                Poll::Ready(Ok(socket)) => {
+                    if let Ok(id) = host.handle_accepted(now, endpoints(&socket)) {
+                        self.sockets.insert(id, socket.into());
+                    }
                     is_busy = true;
                 }
-                Some(Poll::Ready(Err(_))) => self.accept_at = Some(now.saturating_add(ACCEPT_PAUSE)),
-                _ => {}
+                Poll::Ready(Err(_)) => self.accept_at = Some(now.saturating_add(ACCEPT_PAUSE)),
+                Poll::Pending => {}
             }
         }
+
         self.lookups.retain(|id, lookup| {
             let Poll::Ready(found) = lookup.as_mut().poll(cx) else { return true };
             host.handle_resolved(
@@ -195,6 +228,7 @@ impl EventLoop {
             is_busy = true;
             false
         });
+
         self.dials.retain(|id, dial| {
             let Poll::Ready(outcome) = dial.as_mut().poll(cx) else { return true };
             match outcome {
@@ -207,6 +241,7 @@ impl EventLoop {
             is_busy = true;
             false
         });
+
         is_busy
     }
 
@@ -220,11 +255,13 @@ impl EventLoop {
                 host.handle_datagrams(now, &meta.at(*local), &self.buffer);
             }
         }
+
         for (id, open) in &mut self.sockets {
             let flushed = open.write(cx, host.unsent(*id));
             host.handle_flushed(now, *id, flushed);
             // An error means that the peer has closed first.
             open.is_closing = open.is_closing && open.socket.writer.poll_shutdown(cx).is_pending();
+
             let read = open.read(cx, &mut self.buffer);
             is_busy |= flushed > 0 || read.is_ready();
             match read {
@@ -256,12 +293,18 @@ impl From<Socket> for Open {
 impl Open {
     /// Returns the number of bytes that the socket has taken.
     fn write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> usize {
-        match (!data.is_empty() && self.error.is_none()).then(|| self.socket.writer.poll_write(cx, data)) {
-            Some(Poll::Ready(Ok(len))) => return len,
-            Some(Poll::Ready(Err(error))) => self.error = Some(error),
-            _ => {}
+        if data.is_empty() || self.error.is_some() {
+            return 0;
         }
-        0
+
+        match self.socket.writer.poll_write(cx, data) {
+            Poll::Ready(Ok(len)) => len,
+            Poll::Ready(Err(error)) => {
+                self.error = Some(error);
+                0
+            }
+            Poll::Pending => 0,
+        }
     }
 
     fn read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
@@ -270,6 +313,7 @@ impl Open {
         if read.is_ready() || self.error.is_none() {
             return read;
         }
+
         match self.socket.reader.read_arrived(buffer) {
             0 => self.error.take().map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
             len => Poll::Ready(Ok(len)),
@@ -282,6 +326,7 @@ async fn connect_from(runtime: Arc<dyn Runtime>, ports: Vec<u16>, addr: Multiadd
     use io::ErrorKind::{AddrInUse, AddrNotAvailable, Unsupported};
     let remote = addr.socket_addr().ok_or(Unsupported)?;
     let any: IpAddr = if remote.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+
     let mut result = Err(AddrNotAvailable.into());
     for port in ports {
         result = runtime.connect_from((any, port).into(), remote).await;

@@ -58,6 +58,7 @@ impl Connection {
         if !self.wants_transmit() {
             return None;
         }
+
         self.drain_if_retired();
         if let Phase::Open(streams) = &mut self.phase
             && let Mux::Quic(session) = &mut streams.session
@@ -70,6 +71,7 @@ impl Connection {
                 }
             }
         }
+
         let now = self.now;
         let datagrams = self.quic()?.poll_transmit(now, out);
         match datagrams {
@@ -128,10 +130,12 @@ impl Connection {
             self.quic_secured(secured);
         }
         self.after_input();
+
         // The peer may have sent all that it wanted to, and closed, before the node has admitted it.
         if matches!(&self.phase, Phase::Secured(upgrade) if !upgrade.admitted && self.role == Role::Listener) {
             return;
         }
+
         if let Some(reason) = self.quic().and_then(|session| session.ended.take()) {
             self.finish_handshake_input();
             self.drive_handshake();
@@ -149,6 +153,7 @@ impl Connection {
         };
         let Phase::QuicHandshake(_) = self.phase else { return };
         let Phase::QuicHandshake(session) = core::mem::replace(&mut self.phase, Phase::Closed(None)) else { return };
+
         let peer = public_key.peer_id();
         let secured = Secured {
             peer,
@@ -167,6 +172,7 @@ impl Connection {
             _ => true,
         };
         let is_unused = self.quic_ref().is_some_and(|session| !session.status.has_stream_input);
+
         match reason {
             // Unlike a GoAway, an ordinary close has no frame before it that would tell it from a denial.
             CloseReason::Remote { code: codes::connection::NO_ERROR | codes::connection::SHUTDOWN } => reason,

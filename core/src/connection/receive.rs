@@ -50,9 +50,11 @@ impl Connection {
         if data.len() > room {
             return Err(NoRoom { given: data.len(), room });
         }
+
         self.advance(now);
         self.count_received(data.len());
         self.heard(data.len());
+
         match self.websocket {
             None => self.recv_bytes(data),
             Some(_) => self.recv_websocket(data),
@@ -80,6 +82,7 @@ impl Connection {
             };
             rest = mem::take(&mut rest).get_mut(consumed..).unwrap_or_default();
         }
+
         self.after_input();
     }
 
@@ -88,9 +91,11 @@ impl Connection {
     pub fn handle_opened(&mut self, now: Instant, opened: &Opened<'_>) {
         let Records::Detached { inside_record, .. } = &mut self.records else { return };
         *inside_record = opened.inside_record;
+
         self.advance(now);
         self.count_received(opened.received);
         self.heard(opened.received);
+
         match self.phase {
             Phase::Lingering(_) => self.discard(opened.received),
             _ => self.recv_opened(opened),
@@ -133,6 +138,7 @@ impl Connection {
             // The next bytes tell which protocol it is.
             return data.len();
         }
+
         let outcome = clear.negotiation.handle_recv(data);
         clear.negotiation.drain_into(&mut self.clear_output);
         match outcome {
@@ -164,9 +170,12 @@ impl Connection {
         let Phase::Handshaking(securing) = &mut self.phase else { return 0 };
         let local = Local { role: self.role, config: &self.config, credentials: &self.credentials };
         let waiting = self.clear_output.len();
+
         match securing.handle_recv(local, data, &mut self.clear_output) {
             Ok((consumed, established)) => {
-                established.into_iter().for_each(|established| self.secure(established));
+                if let Some(established) = established {
+                    self.secure(established);
+                }
                 return consumed;
             }
             // An alert tells the peer why.
@@ -192,8 +201,10 @@ impl Connection {
         let peer = secured.peer;
         self.secured = Some(Box::new(secured));
         self.events.push(Event::Secured { peer });
+
         let admitted = self.config.admission == Admission::Automatic && self.reporting.is_none();
         self.phase = Phase::Secured(Box::new(Upgrade { muxer, admitted, pending: Default::default(), ended: false }));
+
         if peer == self.credentials.peer_id() {
             self.deny(self.now, DenyReason::SelfDial);
         } else {
@@ -218,6 +229,7 @@ impl Connection {
                 self.recv_plaintext(plaintext);
             }
         }
+
         if opened.wants_key_update
             && let Some(framer) = self.records.framer_mut()
         {
@@ -264,7 +276,9 @@ impl Connection {
 
     fn recv_muxer_negotiation(&mut self, plaintext: &[u8]) {
         let mut rest = plaintext;
-        while let (Phase::Secured(upgrade), false) = (&mut self.phase, rest.is_empty()) {
+        while let Phase::Secured(upgrade) = &mut self.phase
+            && !rest.is_empty()
+        {
             let Muxer::Negotiating(negotiation) = &mut upgrade.muxer else {
                 upgrade.pending.extend_from_slice(rest);
                 break;
@@ -272,6 +286,7 @@ impl Connection {
             if rest.first() == Some(&YAMUX_FIRST_BYTE) {
                 return self.abort(ProtocolError::MuxerMismatch);
             }
+
             let outcome = negotiation.handle_recv(rest);
             negotiation.drain_into(&mut self.sealed_output);
             match outcome {
@@ -286,6 +301,7 @@ impl Connection {
                 Err(error) => return self.abort(error.into()),
             }
         }
+
         self.open_if_ready();
     }
 
@@ -295,6 +311,7 @@ impl Connection {
         if !upgrade.admitted || matches!(upgrade.muxer, Muxer::Negotiating(_)) {
             return;
         }
+
         let pending = mem::take(&mut upgrade.pending);
         let ended = upgrade.ended;
         let takes_early_end = self.secured.as_ref().is_some_and(|secured| secured.takes_early_end);
@@ -302,10 +319,12 @@ impl Connection {
             Muxer::Quic(session) => Mux::Quic(session),
             _ => Mux::Yamux(Session::new(self.role, self.config.yamux.clone(), self.now)),
         };
+
         self.phase = Phase::Open(Box::new(Streams::new(session, self.now, takes_early_end)));
         self.timers.stop(super::Timer::Upgrade);
         self.events.push(Event::Open);
         self.begin_handshake();
+
         self.recv_plaintext(&pending);
         self.after_quic();
         if ended {

@@ -82,6 +82,7 @@ impl Connection {
         if let Records::Detached { .. } = self.records {
             return Err(TransmitError::Detached);
         }
+
         self.advance(now);
         let written = if self.websocket.is_none() { self.transmit_bytes(out) } else { self.transmit_websocket(out) };
         self.count_sent(written);
@@ -94,8 +95,10 @@ impl Connection {
         if self.is_holding_back() {
             return 0;
         }
+
         let clear = take_front(&mut self.clear_output, out);
         let framed = out.get_mut(clear..).map_or(0, |room| self.frame(room, clear > 0));
+
         let mut written = clear;
         if let (Records::Attached { sides, .. }, Some(framed)) =
             (&mut self.records, out.get_mut(clear..).and_then(|room| room.get_mut(..framed)))
@@ -121,6 +124,7 @@ impl Connection {
         if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() || self.websocket.is_some() {
             return None;
         }
+
         let detached =
             Records::Detached { inside_record: self.records.is_inside_record(), framer: self.records.framer() };
         match mem::replace(&mut self.records, detached) {
@@ -141,6 +145,7 @@ impl Connection {
     pub fn poll_frames<'o>(&mut self, now: Instant, out: &'o mut [u8]) -> Result<Framed<'o>, TransmitError> {
         check_room(out)?;
         let Records::Detached { .. } = self.records else { return Err(TransmitError::Attached) };
+
         self.advance(now);
         let framed = self.frame(out, false);
         self.count_sent(framed);
@@ -159,7 +164,9 @@ impl Connection {
         if out.len() < MIN_TRANSMIT || !self.sealed_output.is_empty() || !streams.would_frame_alone(id, data.len()) {
             return None;
         }
-        let (mut rest, mut used) = (data, 0_usize);
+
+        let mut rest = data;
+        let mut used = 0_usize;
         while let Some(room) = out.get_mut(used..).filter(|room| used == 0 || room.len() >= MIN_RECORD_ROOM)
             && !rest.is_empty()
             && let record @ 1.. = self.frame_record(room, |connection, body| {
@@ -168,6 +175,7 @@ impl Connection {
         {
             used = used.saturating_add(record);
         }
+
         self.count_sent(used);
         let framed = out.get_mut(..used).filter(|framed| !framed.is_empty())?;
         Some((data.len().saturating_sub(rest.len()), Framed(framed)))
@@ -196,6 +204,7 @@ impl Connection {
         if matches!(self.records, Records::None) || !self.clear_output.is_empty() {
             return 0;
         }
+
         let len = match self.records.framer() {
             None => self.frame_noise(out, fill),
             Some(framer) => self.frame_tls(framer, out, fill),
@@ -208,10 +217,12 @@ impl Connection {
         let room = out.len().saturating_sub(RECORD_OVERHEAD).min(MAX_RECORD_BODY);
         let Some((header, rest)) = out.split_first_chunk_mut::<RECORD_HEADER_LEN>() else { return 0 };
         let Some(body) = rest.get_mut(..room) else { return 0 };
+
         let len = fill(self, body);
         if len == 0 {
             return 0;
         }
+
         *header = noise::body_len_bytes(len.saturating_add(TAG_LEN));
         len.saturating_add(RECORD_OVERHEAD)
     }
@@ -235,6 +246,7 @@ impl Connection {
                 len => framer.data(out, len),
             }
         };
+
         if let Some(stored) = self.records.framer_mut() {
             *stored = framer;
         }
@@ -248,16 +260,19 @@ impl Connection {
     fn transmit_plaintext(&mut self, body: &mut [u8]) -> usize {
         self.drain_if_retired();
         let mut len = take_front(&mut self.sealed_output, body);
+
         if let (Phase::Open(streams), Some(rest)) = (&mut self.phase, body.get_mut(len..)) {
             if let Some(session) = streams.session.yamux_mut().filter(|_| rest.len() >= yamux::MIN_TRANSMIT_LEN) {
                 len = len.saturating_add(session.poll_transmit(self.now, rest));
             }
+
             if streams.needs_confirmation()
                 && let Some(session) = streams.session.yamux_mut()
             {
                 session.confirm();
                 len = len.saturating_add(session.poll_transmit(self.now, body.get_mut(len..).unwrap_or_default()));
             }
+
             if let Some(code) = streams.draining.filter(|_| streams.is_drained()) {
                 // The GoAway is sent after all data, because the peer drops every stream when it arrives.
                 self.send_go_away(code, CloseReason::Local);

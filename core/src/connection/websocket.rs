@@ -26,12 +26,14 @@ impl Connection {
 
     #[inline(never)]
     pub(super) fn recv_websocket(&mut self, data: &mut [u8]) {
-        let (Some(framing), mut plaintext) = (&mut self.websocket, Vec::new()) else { return };
+        let Some(framing) = &mut self.websocket else { return };
+        let mut plaintext = Vec::new();
         let (payload, end) = framing.handle_recv(self.now, data, &mut plaintext);
         if !self.has_node() {
             self.decide_on_client(Ok(()));
         }
         self.recv_bytes(payload);
+
         match (end, &self.phase) {
             (None, _) | (_, Phase::Closed(_)) | (Some(End::Closed), Phase::Lingering(_)) => {}
             // Lingers to send a Close in return, without which a browser reports a failure.

@@ -145,11 +145,13 @@ impl Host {
         if let Some(taken) = machine.served().iter().find(|protocol| others.iter().any(|other| other == *protocol)) {
             return Err(AcceptError::Taken { protocol: taken.clone() });
         }
+
         let machines = self.machines.get_or_insert_default();
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
         let carrier = Box::new(Carried { carrier: Carrier::new(machine), companion });
         machines.slots.push(Slot { id, carrier, is_due: true, is_reported: [false; 2] });
+
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
     }
@@ -171,12 +173,17 @@ impl Host {
     pub fn stop<M: Protocol + 'static>(&mut self, now: Instant, running: Running<M>) -> Carrier<M> {
         self.advance(now);
         let place = self.place_of(running.id);
-        let slot = self.machines.as_mut().zip(place).map(|(machines, place)| machines.slots.remove(place));
-        let carried = slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok());
+        let (machines, place) = known(self.machines.as_mut().zip(place));
+        let slot = machines.slots.remove(place);
+        let carried = (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok();
         let Carried { mut carrier, companion } = *known(carried);
+
         self.traversing.take_if(|traversing| traversing.machine == running.id);
-        companion.into_iter().for_each(|mut companion| companion.stop(self.now, carrier.machine_mut(), self));
+        if let Some(mut companion) = companion {
+            companion.stop(self.now, carrier.machine_mut(), self);
+        }
         carrier.stop(self.now, self);
+
         let others = self.config.protocols.iter().filter(|protocol| !carrier.machine().served().contains(protocol));
         self.serve(now, &others.cloned().collect());
         carrier
@@ -188,7 +195,9 @@ impl Host {
     }
 
     pub(super) fn collect_machine_metrics(&self, metrics: &mut Metrics) {
-        self.slots_of_machines().for_each(|slot| slot.carrier.collect_metrics(self.now, metrics));
+        for slot in self.slots_of_machines() {
+            slot.carrier.collect_metrics(self.now, metrics);
+        }
     }
 
     pub(super) fn machines_deadline(&self) -> Option<Instant> {
@@ -226,12 +235,18 @@ impl Host {
 
     /// Gives every machine a round.
     pub(super) fn wake_machines(&mut self) {
-        self.machines.iter_mut().flat_map(|machines| &mut machines.slots).for_each(|slot| slot.is_due = true);
+        for slot in self.machines.iter_mut().flat_map(|machines| &mut machines.slots) {
+            slot.is_due = true;
+        }
     }
 
     /// Lets the machines write what the streams take at once.
     pub(super) fn flush_machines(&mut self) {
-        let _ = (0..MAX_ROUNDS).all(|_| self.drive_machines());
+        for _ in 0..MAX_ROUNDS {
+            if !self.drive_machines() {
+                break;
+            }
+        }
     }
 
     /// Gives the machines a last round on a connection that the node has given up. Otherwise a message that was queued
@@ -253,12 +268,14 @@ impl Host {
     /// Stops the machines that have a backlog, which makes them report it. False if none has.
     pub(super) fn stop_undelivered_machines(&mut self) -> bool {
         let Some(mut machines) = self.machines.take() else { return false };
+
         let mut has_stopped = false;
         for slot in machines.slots.iter_mut().filter(|slot| slot.carrier.backlog() > 0) {
             slot.carrier.stop(self.now, self);
             slot.is_due = true;
             has_stopped = true;
         }
+
         self.machines = Some(machines);
         has_stopped
     }
@@ -266,7 +283,9 @@ impl Host {
     /// Gives each machine that is due one round. False if none was.
     fn drive_machines(&mut self) -> bool {
         let Some(mut machines) = self.machines.take_if(|_| self.shutdown != Shutdown::Reported) else { return false };
-        let (now, mut has_driven) = (self.now, false);
+
+        let now = self.now;
+        let mut has_driven = false;
         for slot in &mut machines.slots {
             if slot.is_due || slot.carrier.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 slot.is_due = slot.carrier.drive(now, self);
@@ -274,6 +293,7 @@ impl Host {
                 has_driven |= slot.is_due || self.has_backlog || !self.queue.is_empty();
             }
         }
+
         self.machines = Some(machines);
         has_driven
     }
@@ -286,8 +306,11 @@ impl Host {
         let slot = self.slot_mut(running.id);
         let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
         slot.is_due |= carrier.is_full();
+
         let output = take(carrier);
-        slot.is_reported.iter_mut().zip(carrier.has_output()).for_each(|(is_reported, has)| *is_reported &= has);
+        for (is_reported, has) in slot.is_reported.iter_mut().zip(carrier.has_output()) {
+            *is_reported &= has;
+        }
         output
     }
 
@@ -311,6 +334,7 @@ impl Machines {
             event,
             Event::Node(_) | Event::OpenUnblocked { .. } | Event::Identified { .. } | Event::IdentifyFailed { .. }
         );
+
         for slot in &mut self.slots {
             let rest = slot.carrier.handle(event);
             slot.is_due |= is_for_all || rest.is_none();
@@ -320,11 +344,14 @@ impl Machines {
     }
 
     fn report(&mut self) -> Option<Event> {
-        let is_new = |slot: &mut Slot| {
+        for slot in &mut self.slots {
             let has_output = slot.carrier.has_output();
-            has_output.into_iter().zip(mem::replace(&mut slot.is_reported, has_output)).any(|(has, was)| has && !was)
-        };
-        self.slots.iter_mut().find_map(|slot| is_new(slot).then_some(Event::Machine(slot.id)))
+            let was_reported = mem::replace(&mut slot.is_reported, has_output);
+            if has_output.into_iter().zip(was_reported).any(|(has, was)| has && !was) {
+                return Some(Event::Machine(slot.id));
+            }
+        }
+        None
     }
 }
 

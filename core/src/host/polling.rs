@@ -42,12 +42,14 @@ impl Host {
             {
                 return Some(output);
             }
+
             let index = self.queue.front().copied()?;
             let Some(entry) = self.slots.at(index) else {
                 // It was forgotten while it was queued.
                 self.queue.pop_front();
                 continue;
             };
+
             // Events come first, so that the application's answers share a transmission.
             if entry.may_have_event() {
                 if self.builtins.is_none() || !entry.connection.has_node() {
@@ -77,6 +79,7 @@ impl Host {
                     return Some(Output::Event(event));
                 }
             }
+
             if entry.socket == Socket::Ready
                 && entry.connection.wants_transmit()
                 && let Ok(len @ 1..) = entry.connection.poll_transmit(now, out)
@@ -87,6 +90,7 @@ impl Host {
                 }
                 return Some(Output::Transmit(Transmit { id: entry.id, tag: entry.tag, len }));
             }
+
             if entry.is_quic {
                 if let Some(datagrams) = entry.connection.poll_datagrams(now, out) {
                     self.queue.rotate_left(1);
@@ -97,6 +101,7 @@ impl Host {
                     continue;
                 }
             }
+
             self.end_turn(index);
         }
     }
@@ -110,16 +115,19 @@ impl Host {
         if entry.connection.is_closed() {
             return self.end_connection(index);
         }
+
         if entry.socket == Socket::Writing {
             entry.socket = Socket::Stalled;
             entry.connection.handle_transmit_blocked(self.now);
         }
+
         let services = entry.services.as_ref().and_then(|services| services.poll_timeout());
         // A deadline that moves later stays in the table, which costs one idle wake-up instead of an update per
         // message.
         let deadline = earlier(entry.connection.poll_timeout(), services);
         let deadline = deadline.filter(|deadline| entry.armed.is_none_or(|armed| *deadline < armed));
         let wants_node = entry.connection.wants_node();
+
         if entry.socket == Socket::Ready && entry.connection.wants_shutdown() {
             entry.socket = Socket::HalfClosed;
             let action = Action::Shutdown { id: entry.id, tag: entry.tag };
@@ -150,6 +158,7 @@ impl Host {
         if let Some(local) = entry.connection.quic_local_addr() {
             self.node.set_local_addr(entry.id, Transport::Quic.at(local));
         }
+
         while let Some(message) = entry.connection.poll_node() {
             self.node.handle_connection(self.now, entry.id, message);
             self.has_backlog = true;
@@ -171,6 +180,7 @@ impl Host {
         if let Some(reply) = self.poll_reply(out) {
             return Some(reply);
         }
+
         while let Some(output) = self.backlog.pop_front() {
             match output {
                 Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. })
@@ -178,14 +188,17 @@ impl Host {
                 output => return Some(output),
             }
         }
+
         if self.shutdown != Shutdown::Reported
             && let Some(event) = self.node.poll_event()
         {
             return Some(Output::Event(Event::Node(event)));
         }
+
         self.backlog.give_back_if_empty();
         self.dialing.give_back_if_empty();
-        (self.has_backlog, self.node_deadline) = (false, self.find_node_deadline());
+        self.node_deadline = self.find_node_deadline();
+        self.has_backlog = false;
         self.find_next_deadline();
         None
     }
@@ -222,7 +235,10 @@ impl Host {
         if self.shutdown != Shutdown::Closing || !self.is_idle() {
             return None;
         }
-        (self.shutdown, self.cut_at, self.node_deadline) = (Shutdown::Reported, None, self.node.poll_timeout());
+
+        self.shutdown = Shutdown::Reported;
+        self.cut_at = None;
+        self.node_deadline = self.node.poll_timeout();
         self.find_next_deadline();
         Some(Output::Event(Event::ShutDown))
     }

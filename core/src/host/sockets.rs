@@ -36,6 +36,7 @@ impl Host {
         if let Some((peer, tag)) = self.slots.reserved(id).and_then(|dial| Some((dial.guest_of?, dial.tag))) {
             return self.begin_guest(id, peer, tag);
         }
+
         let Some(attempt) = self.end_attempt(id) else { return };
         match self.node_mut().handle_dialed_as(now, attempt, endpoints, |_| id) {
             Some(link) => self.begin(id, link),
@@ -69,7 +70,8 @@ impl Host {
     #[doc(alias = "handle_input")]
     pub fn handle_recv(&mut self, now: Instant, id: ConnectionId, data: &mut [u8]) {
         self.advance(now);
-        if self.connection(id).is_some_and(|connection| connection.handle_recv(now, data).is_err()) {
+        let Some(connection) = self.connection(id) else { return };
+        if connection.handle_recv(now, data).is_err() {
             self.recv_in_pieces(now, id, data);
         }
     }

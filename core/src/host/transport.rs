@@ -55,9 +55,11 @@ impl Transport for Host {
     }
 
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
-        let (Endpoints { local, remote }, path) = (self.node().endpoints(id)?.clone(), self.node().path(id)?);
+        let Endpoints { local, remote } = self.node().endpoints(id)?.clone();
+        let path = self.node().path(id)?;
         let info = self.remote_info(id).cloned();
         let connection = self.connection(id)?;
+
         let connection_info =
             Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
         Some(connection_info.with_path(local, path).with_scope(self.node().scope_of(id)))
@@ -200,8 +202,10 @@ impl Transport for Host {
     }
 
     fn finish(&mut self, stream: StreamId) {
-        // If the stream has failed, the next read reports it.
-        let _ = self.stream(stream).map(|mut stream| stream.finish());
+        if let Some(mut stream) = self.stream(stream) {
+            // If the stream has failed, the next read reports it.
+            let _ = stream.finish();
+        }
     }
 
     fn release(&mut self, stream: StreamId, reset: Option<u32>) {

@@ -35,6 +35,7 @@ impl Host {
     pub fn add_udp_socket(&mut self, endpoint: Box<dyn Endpoint>, listens: bool) {
         endpoint.set_listening(listens);
         self.node_mut().enable_quic();
+
         let sockets = &mut self.udp.get_or_insert_default().sockets;
         sockets.retain(|(other, _)| other.socket() != endpoint.socket());
         sockets.push((endpoint, listens));
@@ -60,12 +61,17 @@ impl Host {
         while let Some(event) = self.endpoint(socket).and_then(Endpoint::poll_event) {
             match event {
                 EndpointEvent::Received(key) => {
-                    self.connection(ConnectionId(key)).into_iter().for_each(|it| it.handle_datagrams(now));
+                    if let Some(connection) = self.connection(ConnectionId(key)) {
+                        connection.handle_datagrams(now);
+                    }
                 }
                 EndpointEvent::Incoming(pending) => self.accept_quic(pending),
                 EndpointEvent::Send(datagrams, data) => {
-                    let udp = self.udp.as_mut().filter(|udp| udp.replies.len() < MAX_REPLIES);
-                    udp.into_iter().zip([data]).for_each(|(udp, data)| udp.replies.push_back((datagrams, data)));
+                    if let Some(udp) = &mut self.udp
+                        && udp.replies.len() < MAX_REPLIES
+                    {
+                        udp.replies.push_back((datagrams, data));
+                    }
                     self.has_backlog = true;
                 }
             }
@@ -73,7 +79,8 @@ impl Host {
     }
 
     fn accept_quic(&mut self, pending: Box<dyn Pending>) {
-        let (now, Some(id)) = (self.now, self.slots.reserve(None)) else { return };
+        let now = self.now;
+        let Some(id) = self.slots.reserve(None) else { return };
         match self.node_mut().handle_incoming_as(now, endpoints(&*pending), |_| id) {
             Ok(link) => self.begin_quic(id, link, pending, (self.config.clone(), self.credentials.clone())),
             Err(_) => self.slots.free(id),
@@ -102,6 +109,7 @@ impl Host {
         let Some(id) = self.slots.reserve(None) else {
             return self.node.handle_dial_failed(now, attempt, DialFailure::Other);
         };
+
         match self.node.handle_dialed_as(now, attempt, endpoints(&*pending), |_| id) {
             Some(link) => self.begin_quic(id, link, pending, (self.config.clone(), self.credentials.clone())),
             None => self.slots.free(id),

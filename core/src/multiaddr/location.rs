@@ -24,9 +24,13 @@ pub enum Transport {
 impl Transport {
     /// Returns the address of a socket of this transport, as [`Multiaddr::from_socket_addr`] does for TCP.
     pub fn at(self, addr: SocketAddr) -> Multiaddr {
-        let (host, mut bytes) = (ip_component(addr.ip()), alloc::vec::Vec::new());
+        let host = ip_component(addr.ip());
         let location = Location { host, port: addr.port(), transport: self, server_name: None, path: None };
-        location.protocols().for_each(|protocol| protocol.encode_to(&mut bytes));
+
+        let mut bytes = alloc::vec::Vec::new();
+        for protocol in location.protocols() {
+            protocol.encode_to(&mut bytes);
+        }
         Multiaddr(bytes.into())
     }
 
@@ -118,7 +122,8 @@ impl<'a> Location<'a> {
 
     fn protocols(&self) -> impl Iterator<Item = Protocol<'a>> {
         use Protocol::{HttpPath, QuicV1, Sni, Tcp, Tls, Udp, Ws};
-        let (port, path) = (self.port, self.path.map(HttpPath));
+        let port = self.port;
+        let path = self.path.map(HttpPath);
         let rest = match self.transport {
             Transport::Tcp => [Some(Tcp(port)), None, None, None, None],
             Transport::Quic => [Some(Udp(port)), Some(QuicV1), None, None, None],
@@ -133,8 +138,10 @@ impl Multiaddr {
     /// Returns the location, if this is an IP address or a name with a [`Transport`], optionally followed by a peer id.
     pub fn location(&self) -> Option<Location<'_>> {
         use Protocol::{Dns, Dns4, Dns6, HttpPath, Ip4, Ip6, P2p, QuicV1, Sni, Tcp, Tls, Udp, Ws, Wss};
+
         let mut protocols = self.protocols();
         let host = protocols.next().filter(|host| matches!(host, Ip4(_) | Ip6(_) | Dns(_) | Dns4(_) | Dns6(_)))?;
+
         let (transport, port, server_name, next) = match (protocols.next()?, protocols.next()) {
             (Udp(port), Some(QuicV1)) => (Transport::Quic, port, None, protocols.next()),
             (Tcp(port), Some(Ws)) => (Transport::WebSocket, port, None, protocols.next()),
@@ -147,10 +154,12 @@ impl Multiaddr {
             (Tcp(port), next) => (Transport::Tcp, port, None, next),
             _ => return None,
         };
+
         let (path, next) = match next {
             Some(HttpPath(path)) if transport.is_websocket() => (Some(path), protocols.next()),
             next => (None, next),
         };
+
         let is_all = matches!((next, protocols.next()), (None | Some(P2p(_)), None));
         is_all.then_some(Location { host, port, transport, server_name, path })
     }

@@ -27,6 +27,7 @@ impl Scores {
         if score.penalise(config, now, misbehaviour) == Some(Threshold::Ban) {
             return true;
         }
+
         if self.scores.len() >= MAX_SCORES
             && let Some((_, oldest)) = self.by_age.first().copied()
         {
@@ -79,6 +80,7 @@ impl Node {
         self.advance(now);
         // Let an expired ban end the normal way first, so that a persistent peer is redialed.
         self.expire_bans();
+
         let lifted = self.bans.unban(self.now, subject);
         if let Some(ban) = lifted {
             self.unbanned(ban);
@@ -127,8 +129,12 @@ impl Node {
     pub(super) fn misbehaved(&mut self, peer: PeerId, misbehaviour: Misbehaviour) -> Option<Result<Banned, BansFull>> {
         self.offences.count(misbehaviour.label());
         crate::log!(DEBUG, "peer reported", peer = peer, reason = misbehaviour);
+
         let must_ban = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
-        must_ban.then(|| self.bans.offence(self.now, peer.into(), BanReason::Score))
+        if !must_ban {
+            return None;
+        }
+        Some(self.bans.offence(self.now, peer.into(), BanReason::Score))
     }
 
     /// Reports a new ban and ends the connections and dials that it forbids.
@@ -160,6 +166,7 @@ impl Node {
             self.unbanned(ban);
         }
         self.tell(Event::Banned { ban });
+
         match ban.subject {
             BanSubject::Peer(peer) => {
                 if let Some(known) = self.peers.get_mut(&peer) {
@@ -175,7 +182,9 @@ impl Node {
                 let within: alloc::vec::Vec<_> = within.map(|(id, entry)| (*id, entry.peer)).collect();
                 for (id, peer) in within {
                     self.close_connection(id, codes::connection::GATED);
-                    peer.into_iter().for_each(|peer| self.settle_peer(peer));
+                    if let Some(peer) = peer {
+                        self.settle_peer(peer);
+                    }
                 }
             }
         }

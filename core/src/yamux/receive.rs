@@ -44,12 +44,18 @@ impl Session {
         if let Some(violation) = self.failed {
             return Err(violation);
         }
+
         self.shed_above_share();
         if !plaintext.is_empty() {
             self.last_received = self.now;
             self.heard();
         }
-        self.parse(plaintext).inspect_err(|violation| self.fail(*violation))
+
+        let parsed = self.parse(plaintext);
+        if let Err(violation) = parsed {
+            self.fail(violation);
+        }
+        parsed
     }
 
     /// Handles the end of the transport's input. Returns false if it ended inside a frame, which is an abnormal end.
@@ -79,6 +85,7 @@ impl Session {
                 self.handle_frame(Header::decode(*bytes)?)?;
                 continue;
             }
+
             match self.parser {
                 Parser::Header { .. } => input = self.parse_partial_header(input)?,
                 Parser::Body { target, left: before, fin } => {
@@ -101,8 +108,12 @@ impl Session {
         let (Some((part, rest)), Some(to)) = (input.split_at_checked(wanted), bytes.get_mut(*filled..)) else {
             return Ok(&[]);
         };
-        to.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
+
+        for (to, from) in to.iter_mut().zip(part) {
+            *to = *from;
+        }
         *filled = filled.saturating_add(wanted);
+
         if *filled == HEADER_LEN {
             let header = Header::decode(*bytes)?;
             self.parser = Parser::default();
@@ -123,18 +134,22 @@ impl Session {
 
     fn handle_data(&mut self, header: Header) -> Result<(), Violation> {
         let id = StreamId::new(header.stream).ok_or(Violation::ZeroStreamId)?;
-        let (flags, length) = (header.flags, header.length);
+        let flags = header.flags;
+        let length = header.length;
         self.stats.bytes_received = self.stats.bytes_received.saturating_add(length.into());
+
         if flags.has(Flags::RST) {
             self.handle_reset(id, flags, 0, length)?;
             self.expect_body(None, length, false);
             return Ok(());
         }
+
         let fin = flags.has(Flags::FIN);
         if flags.has(Flags::SYN) && !self.handle_syn(id, flags, length)? {
             self.expect_body(None, length, false);
             return Ok(());
         }
+
         let Some(stream) = self.live_stream(id) else {
             self.drain_unknown(length)?;
             self.expect_body(None, length, false);
@@ -143,6 +158,7 @@ impl Session {
         if !stream.recv_window.receive(length) {
             return Err(Violation::CreditExceeded);
         }
+
         stream.stats.frames_received = stream.stats.frames_received.saturating_add(1);
         let after_fin = stream.recv_half == RecvHalf::Finished;
         let is_answer = stream.opening == Opening::SynSent;
@@ -150,6 +166,7 @@ impl Session {
         if is_answer {
             self.acknowledge(id);
         }
+
         if after_fin && length > 0 {
             self.stats.data_after_fin = self.stats.data_after_fin.saturating_add(1);
             self.stats.bytes_discarded = self.stats.bytes_discarded.saturating_add(length.into());
@@ -157,19 +174,23 @@ impl Session {
             self.expect_body(None, length, false);
             return Ok(());
         }
+
         self.expect_body(Some(id), length, fin);
         Ok(())
     }
 
     fn handle_window_update(&mut self, header: Header) -> Result<(), Violation> {
         let id = StreamId::new(header.stream).ok_or(Violation::ZeroStreamId)?;
-        let (flags, delta) = (header.flags, header.length);
+        let flags = header.flags;
+        let delta = header.length;
+
         if flags.has(Flags::RST) {
             return self.handle_reset(id, flags, delta, 0);
         }
         if flags.has(Flags::SYN) && !self.handle_syn(id, flags, 0)? {
             return Ok(());
         }
+
         if id == StreamId::LAST {
             self.last_granted = self.now;
         }
@@ -178,6 +199,7 @@ impl Session {
         if delta > 0 && stream.stats.bytes_sent > 0 {
             self.last_granted = self.now;
         }
+
         self.note_progress(id, flags, 0)?;
         self.acknowledge(id);
         if flags.has(Flags::FIN) {
@@ -203,6 +225,7 @@ impl Session {
         if self.remote_go_away.is_some() {
             return self.flood.empty_frame(&self.config);
         }
+
         self.remote_go_away = Some(header.length);
         self.pending.go_away = Some(header.length);
         self.unblock_open();
@@ -230,6 +253,7 @@ impl Session {
         if self.owed.resets() >= self.config.max_pending_resets {
             return Err(Violation::RapidReset);
         }
+
         if let Some(code) = self.refusal(body) {
             self.owe_reset(id, code);
             self.stats.streams_refused = self.stats.streams_refused.saturating_add(1);
@@ -241,6 +265,7 @@ impl Session {
             self.flood.empty_frame(&self.config)?;
             return Ok(false);
         }
+
         let stream = self.streams.entry(id).or_insert_with(|| Box::new(Stream::new(Opening::Unaccepted, self.now)));
         self.accept_queue.insert(id, stream);
         self.stats.streams_received = self.stats.streams_received.saturating_add(1);
@@ -275,10 +300,12 @@ impl Session {
         if !stream.recv_window.receive(body) {
             return Err(Violation::CreditExceeded);
         }
+
         if stream.opening == Opening::Unaccepted {
             self.forget(id);
             return self.flood.unaccepted_reset(&self.config);
         }
+
         self.acknowledge(id);
         self.apply_reset(id, RecvHalf::Reset(code), SendHalf::Reset(code));
         Ok(())
@@ -315,6 +342,7 @@ impl Session {
         if stream.released {
             return self.forget(id);
         }
+
         let was_open = stream.recv_half == RecvHalf::Open;
         if was_open {
             self.closed_stream_credit = self.closed_stream_credit.saturating_add(stream.recv_window.credit().into());
@@ -322,10 +350,12 @@ impl Session {
         if was_open || recv_half == RecvHalf::Shed {
             stream.recv_half = recv_half;
         }
+
         stream.send_half = send_half;
         stream.send.clear(&mut self.spares);
         stream.opening = Opening::Established;
         stream.update_due = false;
+
         self.refresh(id);
         self.notify_readable(id);
         self.notify_writable(id);
@@ -336,10 +366,12 @@ impl Session {
         stream.recv_half = RecvHalf::Finished;
         stream.update_due = false;
         let is_done = stream.released && stream.send_half == SendHalf::Finished;
+
         // If a go-libp2p stream is closed during a write, a frame can follow its FIN. That must not end the session. A
         // flooder gains nothing, because a reset earns the same allowance.
         let credit = stream.recv_window.credit();
         self.closed_stream_credit = self.closed_stream_credit.saturating_add(credit.into());
+
         if is_done {
             return self.forget(id);
         }
@@ -353,6 +385,7 @@ impl Session {
             self.parser = Parser::Body { target, left, fin };
             return;
         }
+
         self.parser = Parser::default();
         if let Some(id) = target.filter(|_| fin) {
             self.handle_fin(id);
@@ -367,10 +400,12 @@ impl Session {
         {
             self.make_room(id, part.len());
         }
+
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.is_reset()) else {
             self.stats.bytes_discarded = self.stats.bytes_discarded.saturating_add(saturating_u64(part.len()));
             return;
         };
+
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(saturating_u64(part.len()));
         if stream.stopped {
             stream.consumed(part.len());
@@ -400,6 +435,7 @@ impl Session {
         if body == 0 {
             return self.flood.empty_frame(&self.config);
         }
+
         let left = self.closed_stream_credit.checked_sub(body.into()).ok_or(Violation::UnknownStreamData)?;
         self.closed_stream_credit = left;
         self.stats.bytes_discarded = self.stats.bytes_discarded.saturating_add(body.into());
@@ -412,6 +448,7 @@ impl Session {
             self.flood.progress();
             return Ok(());
         }
+
         let Some(stream) = self.streams.get(&id) else { return Ok(()) };
         let finishes = flags.has(Flags::FIN) && stream.recv_half == RecvHalf::Open;
         if finishes || stream.opening == Opening::SynSent { Ok(()) } else { self.flood.empty_frame(&self.config) }

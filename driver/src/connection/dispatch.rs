@@ -56,6 +56,7 @@ impl Inner {
         while let Some(id) = bulk_writers.next_to_call(progress) {
             woken.extend(self.streams.get_mut(&id).and_then(|state| state.writer.take()));
         }
+
         if bulk_writers.deadline() != deadline {
             self.schedule.wake(woken);
         }
@@ -66,6 +67,7 @@ impl Inner {
             self.ended(CloseReason::Io, effects);
             return self.call_node(effects);
         }
+
         loop {
             while let Some(event) = self.core.poll_event() {
                 self.handle_event(event, owner, effects);
@@ -75,6 +77,7 @@ impl Inner {
             }
             self.dispatch_services(owner, effects);
         }
+
         if !self.core.takes_streams() {
             self.note_end(effects);
         }
@@ -91,6 +94,7 @@ impl Inner {
                 return;
             }
         }
+
         match event {
             Event::Open => {
                 self.opened = true;
@@ -161,6 +165,7 @@ impl Inner {
             let mut stream = self.core.stream(id);
             let protocol = stream.protocol();
             let max_download = owner.max_perf_download().filter(|_| protocol == Some(&perf::PROTOCOL));
+
             match protocol {
                 Some(protocol) if services::PROTOCOLS.contains(protocol) => {
                     if let Ok((served, core)) = self.served() {
@@ -202,6 +207,8 @@ impl Inner {
         for list in [&mut self.accepting, &mut self.opening, &mut self.phase] {
             list.wake_into(&mut effects.woken);
         }
-        self.streams.values_mut().for_each(|state| state.wake_all(&mut effects.woken));
+        for state in self.streams.values_mut() {
+            state.wake_all(&mut effects.woken);
+        }
     }
 }

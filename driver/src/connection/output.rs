@@ -54,8 +54,16 @@ enum State {
 
 impl Output {
     pub(super) fn new(writer: Option<Box<dyn SocketWriter>>) -> Self {
-        let (sealer, unsent, error) = (None, Vec::new(), None);
-        Self { writer, sealer, is_websocket: false, unsent, sent: 0, stalled: false, state: State::Open, error }
+        Self {
+            writer,
+            sealer: None,
+            is_websocket: false,
+            unsent: Vec::new(),
+            sent: 0,
+            stalled: false,
+            state: State::Open,
+            error: None,
+        }
     }
 
     /// Releases memory, because nothing will be sent for some time.
@@ -67,7 +75,9 @@ impl Output {
 
     /// Drops this half of the socket permanently.
     pub(super) fn close(&mut self) {
-        (self.writer, self.sealer, self.unsent) = (None, None, Vec::new());
+        self.writer = None;
+        self.sealer = None;
+        self.unsent = Vec::new();
         self.state = State::Failed;
     }
 
@@ -91,6 +101,7 @@ impl Output {
         if self.sealer.is_some() || self.is_websocket {
             return None;
         }
+
         let (sealer, opener) = shared.update(|inner| {
             let core = inner.core().ok()?;
             self.is_websocket = core.is_open() && core.websocket().is_some();
@@ -118,6 +129,7 @@ impl Output {
                 Poll::Pending => return 0,
             }
         }
+
         for _ in 0..GATHERS {
             let ((), length, next) = self.send_buffer(|_| {}, shared, Some(now), cx, scratch);
             if length > 0 {
@@ -189,6 +201,7 @@ impl Output {
             Poll::Ready(Ok(())) | Poll::Pending => {}
             Poll::Ready(Err(error)) => self.fail_with(shared, error),
         }
+
         // A blocked socket was reported to the schedule, which outdates its answer.
         (written, data.len(), if self.is_blocked() { TaskStep::Check } else { next })
     }
@@ -216,6 +229,7 @@ impl Output {
         if self.sealer.is_none() {
             return fill_early(shared, now, scratch, write);
         }
+
         let frame = |inner: &mut Inner| {
             let written = write(inner);
             let framed = match inner.core() {
@@ -232,6 +246,7 @@ impl Output {
             };
             (written, framed)
         };
+
         let (written, framed, next) = shared.update_then(frame, |inner, (written, framed)| {
             let next = report_framed(inner, framed.len());
             (written, framed, next)
@@ -240,11 +255,15 @@ impl Output {
     }
 
     fn seal<'s>(&mut self, shared: &Shared, framed: Framed<'s>) -> &'s [u8] {
-        self.sealer.as_mut().and_then(|sealer| sealer.seal(framed).ok()).unwrap_or_else(|| {
-            // All nonces of the key are used: nothing more can be sent.
-            self.fail(shared);
-            &[]
-        })
+        if let Some(sealer) = &mut self.sealer
+            && let Ok(sealed) = sealer.seal(framed)
+        {
+            return sealed;
+        }
+
+        // All nonces of the key are used: nothing more can be sent.
+        self.fail(shared);
+        &[]
     }
 
     /// Writes all of `data`, or keeps the rest for later.
@@ -257,7 +276,9 @@ impl Output {
         is_last: bool,
     ) -> Poll<io::Result<()>> {
         let mut rest = data;
-        while let (false, Some(writer)) = (rest.is_empty(), &mut self.writer) {
+        while !rest.is_empty()
+            && let Some(writer) = &mut self.writer
+        {
             match poll_write(writer, cx, rest, is_last) {
                 Poll::Ready(Ok(count)) => {
                     self.taken(shared, now);
@@ -276,8 +297,9 @@ impl Output {
     }
 
     fn write_unsent(&mut self, shared: &Arc<Shared>, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while let (Some(rest), Some(writer)) =
-            (self.unsent.get(self.sent as usize..).filter(|rest| !rest.is_empty()), &mut self.writer)
+        while let Some(rest) = self.unsent.get(self.sent as usize..)
+            && !rest.is_empty()
+            && let Some(writer) = &mut self.writer
         {
             match poll_write(writer, cx, rest, false) {
                 Poll::Ready(Ok(count)) => {
@@ -291,6 +313,7 @@ impl Output {
                 }
             }
         }
+
         self.unsent = Vec::new();
         shared.with_lock(|inner| inner.schedule.drained());
         Poll::Ready(Ok(()))
@@ -299,7 +322,11 @@ impl Output {
     fn taken(&mut self, shared: &Arc<Shared>, now: Option<Instant>) {
         if std::mem::take(&mut self.stalled) {
             let now = now.unwrap_or_else(|| shared.now());
-            shared.update(|inner| inner.core().map(|core| core.handle_transmitted(now)).ok());
+            shared.update(|inner| {
+                if let Ok(core) = inner.core() {
+                    core.handle_transmitted(now);
+                }
+            });
         }
     }
 
@@ -310,7 +337,9 @@ impl Output {
             let now = now.unwrap_or_else(|| shared.now());
             shared.update(|inner| {
                 inner.schedule.blocked();
-                inner.core().map(|core| core.handle_transmit_blocked(now)).ok()
+                if let Ok(core) = inner.core() {
+                    core.handle_transmit_blocked(now);
+                }
             });
         }
     }
@@ -345,6 +374,7 @@ fn fill_early<'s, T>(
         let length = inner.core().map_or(0, |core| core.poll_transmit(now, scratch).unwrap_or(0));
         (written, length)
     };
+
     let (written, length, next) =
         shared.update_then(transmit, |inner, (written, length)| (written, length, report_framed(inner, length)));
     (written, &scratch[..length], next)

@@ -43,7 +43,8 @@ struct State {
 impl Port {
     pub(crate) fn start(tasks: &Arc<Tasks>, socket: Box<dyn UdpSocket>, endpoint: Box<dyn Endpoint>) -> Arc<Self> {
         let port = Arc::new(Self { local: endpoint.socket(), socket, endpoint, state: Mutex::default() });
-        let (weak, runtime) = (Arc::downgrade(&port), tasks.runtime.clone());
+        let weak = Arc::downgrade(&port);
+        let runtime = tasks.runtime.clone();
         tasks.spawn_unpin("udp", std::future::poll_fn(move |cx| receive(&weak, &*runtime, cx)));
         port
     }
@@ -86,7 +87,9 @@ impl Port {
                 EndpointEvent::Received(key) => self.lock().connections.get(&key).cloned(),
                 EndpointEvent::Incoming(pending) => {
                     let mut state = self.lock();
-                    state.incoming.iter_mut().zip([pending]).for_each(|(queue, pending)| queue.push_back(pending));
+                    if let Some(queue) = &mut state.incoming {
+                        queue.push_back(pending);
+                    }
                     state.listener.take()
                 }
                 EndpointEvent::Send(datagrams, data) => {
@@ -95,7 +98,9 @@ impl Port {
                     None
                 }
             };
-            woken.into_iter().for_each(Waker::wake);
+            if let Some(waker) = woken {
+                waker.wake();
+            }
         }
     }
 
@@ -106,7 +111,9 @@ impl Port {
 
 impl Drop for Port {
     fn drop(&mut self) {
-        self.lock().task.take().into_iter().for_each(Waker::wake);
+        if let Some(task) = self.lock().task.take() {
+            task.wake();
+        }
     }
 }
 
@@ -114,17 +121,23 @@ impl Drop for Port {
 fn receive(port: &Weak<Port>, runtime: &dyn Runtime, cx: &mut Context<'_>) -> Poll<()> {
     let Some(port) = port.upgrade() else { return Poll::Ready(()) };
     set_waker(&mut port.lock().task, cx.waker());
+
     let mut worker = Worker::take();
-    let is_drained = (0..ROUNDS).any(|_| {
+    let mut is_drained = false;
+    for _ in 0..ROUNDS {
         let received = port.socket.poll_recv(cx, &mut worker.scratch);
         // An error concerns one datagram, such as an ICMP message that Windows reports here.
         if let Poll::Ready(Ok(meta)) = received {
             port.endpoint.handle_datagrams(runtime.now(), &meta.at(port.local), &worker.scratch);
             port.dispatch();
         }
-        received.is_pending()
-    });
+        if received.is_pending() {
+            is_drained = true;
+            break;
+        }
+    }
     worker.put_back();
+
     if !is_drained {
         cx.waker().wake_by_ref();
     }

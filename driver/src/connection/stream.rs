@@ -78,6 +78,7 @@ impl Stream {
                 if let Some(protocol) = protocol {
                     return Poll::Ready(Ok(protocol));
                 }
+
                 let reason = inner.reason();
                 let state = inner.stream_state(self.id);
                 match (state.refused(), reason) {
@@ -304,6 +305,7 @@ impl AsyncWrite for Stream {
         if data.is_empty() {
             return Poll::Ready(Ok(0));
         }
+
         let written = match self.priority {
             _ if data.len() < LARGE_WRITE => return self.poll_write_slice(cx, data).map_err(write_error),
             Priority::Normal => self.shared.poll_send_in_turn(self.id, cx, data),

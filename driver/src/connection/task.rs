@@ -81,6 +81,7 @@ impl ConnectionTask {
         let step = if self.opener.is_none() { TaskStep::Upgrade } else { TaskStep::Check };
         let run =
             &mut Run { now: self.shared.now(), step, spares, is_busy: false, has_read: false, output_failed: false };
+
         for _ in 0..ROUNDS {
             let is_decided = Schedule::is_decided(run.step);
             let had_input = self.receive(cx, run, scratch);
@@ -88,6 +89,7 @@ impl ConnectionTask {
             if !had_input && !is_decided {
                 self.check(cx, run);
             }
+
             match run.step {
                 TaskStep::End => return Poll::Ready(()),
                 TaskStep::Write if self.yields != Yields::All && self.should_yield(run.has_read) => break,
@@ -97,11 +99,13 @@ impl ConnectionTask {
                     if (is_decided && self.is_timer_set(cx, run.now)) || self.poll_timer(cx).is_pending() {
                         return Poll::Pending;
                     }
-                    (run.now, run.step) = (self.shared.now(), TaskStep::Check);
+                    run.now = self.shared.now();
+                    run.step = TaskStep::Check;
                 }
                 TaskStep::Upgrade | TaskStep::Check | TaskStep::Wait | TaskStep::Sleep => {}
             }
         }
+
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -130,6 +134,7 @@ impl ConnectionTask {
             if run.step != TaskStep::Sleep {
                 return None;
             }
+
             if !run.is_busy
                 && let Ok(core) = inner.core()
             {
@@ -138,6 +143,7 @@ impl ConnectionTask {
             let deadline = inner.with_schedule(|schedule, core| schedule.arm(core, run.now));
             Some((deadline, inner.core().is_ok_and(|core| core.is_idle())))
         });
+
         let Some((deadline, is_idle)) = sleep else { return };
         if is_idle {
             self.rest();
@@ -194,14 +200,15 @@ impl ConnectionTask {
     /// Transmits, unless a handle is doing so.
     #[inline(never)]
     fn transmit(&mut self, cx: &mut Context<'_>, run: &mut Run<'_>, scratch: &mut [u8]) {
-        let length = self.shared.lock_output().map_or(0, |mut output| {
+        let mut length = 0;
+        if let Some(mut output) = self.shared.lock_output() {
             if self.opener.is_none() {
                 self.opener = output.detach_records(&self.shared);
             }
-            let length = output.transmit(&self.shared, run.now, cx, scratch);
+            length = output.transmit(&self.shared, run.now, cx, scratch);
             run.output_failed = output.has_failed();
-            length
-        });
+        }
+
         run.is_busy |= length >= BULK;
         run.step = Schedule::wrote(length);
     }
@@ -215,6 +222,7 @@ impl ConnectionTask {
         let Some(buffer) = scratch.get_mut(..room).filter(|buffer| !buffer.is_empty()) else {
             return false;
         };
+
         match self.reader.poll_read(cx, buffer) {
             Poll::Ready(Ok(0)) => self.end(cx, run, |core, now| core.handle_recv_eof(now)),
             Poll::Ready(Ok(count)) => self.received(cx, run, buffer.get_mut(..count).unwrap_or_default()),
@@ -232,6 +240,7 @@ impl ConnectionTask {
         if let count @ 1.. = self.reader.read_arrived(buffer) {
             return self.received(cx, run, buffer.get_mut(..count).unwrap_or_default());
         }
+
         let error = self.shared.lock_output().and_then(|mut output| output.take_error());
         self.end(cx, run, |core, now| match error {
             Some(error) => tell_failure(core, now, &error, false),
@@ -242,7 +251,8 @@ impl ConnectionTask {
     /// Decrypts `data` before taking the connection's lock, and passes it to the core.
     fn received(&mut self, cx: &Context<'_>, run: &mut Run<'_>, data: &mut [u8]) {
         let Some(opener) = &mut self.opener else { return self.received_early(cx, run, data) };
-        let (length, opened) = (data.len(), opener.open(data));
+        let length = data.len();
+        let opened = opener.open(data);
         self.deliver(cx, run, length, |core, now| core.handle_opened(now, &opened));
     }
 
@@ -267,8 +277,10 @@ impl ConnectionTask {
                 handle(core, run.now);
             }
         });
+
         if is_bulk {
-            (run.now, run.is_busy) = (self.shared.now(), true);
+            run.now = self.shared.now();
+            run.is_busy = true;
         }
     }
 

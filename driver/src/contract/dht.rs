@@ -21,6 +21,7 @@ async fn member(runtime: &Arc<dyn Runtime>, seed: u8, mode: Mode, known: Option<
     let node = Node::builder(identity(seed)).build(runtime.clone()).unwrap();
     let dht = Dht::with_config(&node, Config { mode, max_queries: 2, ..Config::new("test").unwrap() }).unwrap();
     node.listen(&any_addr()).await.unwrap();
+
     if let Some(known) = known {
         node.connect_to(&known.listen_addrs()[0]).await.unwrap();
         dht.wait_for_peers(1).await.unwrap();
@@ -42,14 +43,17 @@ pub async fn queries_wait_for_a_place_and_cancelled_ones_free_theirs(ends: &Ends
     for _ in 0..2 {
         assert_eq!(dht.find_peer(bob.peer_id()).now_or_never(), None);
     }
+
     // With a free place, the first poll registers the key.
     let key = Key::sha256(b"printer");
     assert_eq!(dht.provide(key.clone()).now_or_never(), None);
     alice.connect_to(&bob.listen_addrs()[0]).await.unwrap();
     dht.wait_for_peers(1).await.unwrap();
+
     for closest in join_all((0..50).map(|number| dht.closest(Key::sha256(&[number])))).await {
         assert_eq!(closest.unwrap()[0].id, bob.peer_id());
     }
+
     let (carol, seeker) = member(&ends.dialer, 3, Mode::Client, Some(&bob)).await;
     while seeker.find_holders(key.clone(), 1).await.unwrap().is_empty() {
         ends.pause().await;
@@ -61,6 +65,7 @@ pub async fn queries_wait_for_a_place_and_cancelled_ones_free_theirs(ends: &Ends
 pub async fn a_shutdown_ends_every_query(ends: &Ends) {
     let (node, dht) = member(&ends.dialer, 1, Mode::Server, None).await;
     assert!(Dht::join(&node, "test").is_err());
+
     let queries = join_all((2..6).map(|seed| dht.find_peer(identity(seed).peer_id())));
     let (found, waited, ()) = join3(queries, dht.wait_for_peers(1), dht.shutdown()).await;
     assert_eq!((found, waited), (vec![Err(Error::Closed); 4], Err(Error::Closed)));

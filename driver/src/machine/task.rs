@@ -88,8 +88,11 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
     ) -> Result<Arc<Shared<M>>, AcceptError> {
         let wakeups = Wakeups::default();
         let participant = node.join_shutdown(wakeups.waker(Source::Shutdown)).map_err(|_| AcceptError::ShutDown)?;
-        let served = carrier.machine().served().iter();
-        let incoming = served.map(|protocol| node.accept(protocol.clone())).collect::<Result<_, _>>()?;
+        let mut incoming = Vec::new();
+        for protocol in carrier.machine().served() {
+            incoming.push(node.accept(protocol.clone())?);
+        }
+
         let kinds = [
             EventKind::State,
             EventKind::Opened,
@@ -102,19 +105,20 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
         wakeups.wake(Source::NodeEvents);
         wakeups.wake(Source::Incoming);
+
         let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
-        let (waiters, wakes_at) = (Waiters::default(), Instant::EPOCH);
         let state = Mutex::new(State {
             carrier,
             transport,
-            waiters,
+            waiters: Waiters::default(),
             should_stop: false,
             incoming,
-            wakes_at,
+            wakes_at: Instant::EPOCH,
             closing_hook: None,
         });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
         node.extension::<Sources>().add(&shared);
+
         let mut task =
             Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None, participant };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
@@ -129,6 +133,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         else {
             return Poll::Ready(());
         };
+
         for source in sources {
             match source {
                 Source::Application => {}
@@ -140,21 +145,32 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 }
                 Source::Connection(id) => {
                     carrier.handle_connection(id);
-                    transport.poll_identified(id).into_iter().for_each(|peer| carrier.handle_identified(peer));
+                    if let Some(peer) = transport.poll_identified(id) {
+                        carrier.handle_identified(peer);
+                    }
                 }
                 Source::Stream(id) => _ = carrier.handle_ready(id),
             }
         }
+
         // Read under the lock, so that the machine never sees time go back after a call of the application.
         let now = shared.runtime.now();
         if *should_stop {
             carrier.stop(now, transport);
             return Poll::Ready(());
         }
+
         if let Some(observer) = &mut self.observer {
             observer.before_turn(carrier.machine_mut(), now);
         }
-        let mut is_busy = (0..ROUNDS_PER_POLL).all(|_| carrier.drive(now, transport));
+        let mut is_busy = true;
+        for _ in 0..ROUNDS_PER_POLL {
+            if !carrier.drive(now, transport) {
+                is_busy = false;
+                break;
+            }
+        }
+
         let mut woken = Woken::default();
         if let Some(observer) = &mut self.observer {
             // A full carrier goes on once the observer has taken its events.
@@ -165,12 +181,15 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         if transport.is_shutting_down && carrier.is_delivered() {
             self.participant.set_delivered();
         }
+
         let deadline = carrier.poll_timeout();
         let deadline = deadline.into_iter().chain(self.armed).min();
         *wakes_at = if is_busy { Instant::EPOCH } else { deadline.unwrap_or(Instant::NEVER) };
+
         waiters.wake_into(&mut woken);
         drop(state);
         woken.wake();
+
         if is_busy || self.poll_timer(cx, deadline).is_ready() {
             cx.waker().wake_by_ref();
         }
@@ -183,7 +202,12 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             self.armed = Some(deadline);
             self.timer.reset(self.armed);
         }
-        self.timer.poll_expired(cx).map(|()| self.armed = None)
+
+        let expired = self.timer.poll_expired(cx);
+        if expired.is_ready() {
+            self.armed = None;
+        }
+        expired
     }
 
     /// Ready once the node has ended.
@@ -219,6 +243,7 @@ fn drain<T>(
             other => return other.map(drop),
         }
     }
+
     waker.wake();
     Poll::Pending
 }
@@ -234,7 +259,9 @@ impl<M: Protocol> Drop for Task<M> {
             observer.after_end(&mut state.carrier, &mut woken);
         }
         drop(state);
+
         self.observer = None;
+
         let mut state = self.shared.lock();
         let transport = state.transport.take();
         state.closing_hook = None;

@@ -47,8 +47,14 @@ struct Watched {
 
 impl NodeTransport {
     pub(super) fn new(node: Node, wakeups: Wakeups) -> Self {
-        let (connections, streams) = Default::default();
-        Self { node, wakeups, lost_events: 0, is_shutting_down: false, connections, streams }
+        Self {
+            node,
+            wakeups,
+            lost_events: 0,
+            is_shutting_down: false,
+            connections: BTreeMap::new(),
+            streams: BTreeMap::new(),
+        }
     }
 
     pub(super) fn insert(&mut self, connection: ConnectionId, stream: Stream) -> StreamId {
@@ -66,6 +72,7 @@ impl NodeTransport {
         let waker = self.wakeups.waker(Source::Connection(id));
         let polled = self.connections.get_mut(&id)?.next.as_mut().poll(&mut Context::from_waker(&waker));
         let Poll::Ready(progress) = polled else { return None };
+
         let connection = self.connections.remove(&id)?.connection;
         let peer = connection.peer_id();
         self.watch(id, connection, progress?);
@@ -107,7 +114,9 @@ impl Transport for NodeTransport {
 
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
         let connection = &self.connections.get(&id)?.connection;
-        let (binding, info) = (connection.channel_binding()?, connection.remote_identify());
+        let binding = connection.channel_binding()?;
+        let info = connection.remote_identify();
+
         let connection_info =
             Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
         Some(
@@ -170,13 +179,16 @@ impl Transport for NodeTransport {
 
     fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
         let Watched { connection, unblocked, .. } = self.connections.get_mut(&id)?;
-        let stream = connection.try_open_stream(now, protocols).or_else(|| {
-            let waker = self.wakeups.waker(Source::Connection(id));
-            let waiting = unblocked.insert(Box::pin(connection.clone().watch_stream_limit()));
-            let _ = waiting.as_mut().poll(&mut Context::from_waker(&waker));
-            // The limit may have ended before the waker was registered.
-            connection.try_open_stream(now, protocols)
-        })?;
+        if let Some(stream) = connection.try_open_stream(now, protocols) {
+            return Some(self.insert(id, stream));
+        }
+
+        let waker = self.wakeups.waker(Source::Connection(id));
+        let waiting = unblocked.insert(Box::pin(connection.clone().watch_stream_limit()));
+        let _ = waiting.as_mut().poll(&mut Context::from_waker(&waker));
+
+        // The limit may have ended before the waker was registered.
+        let stream = connection.try_open_stream(now, protocols)?;
         Some(self.insert(id, stream))
     }
 
@@ -225,10 +237,13 @@ impl Transport for NodeTransport {
     }
 
     fn poll_lost(&mut self, id: StreamId) -> Poll<Failure> {
-        match self.stream(id).map(|(stream, mut cx)| stream.poll_lost(&mut cx)) {
-            Ok(Poll::Ready(WriteError::Finished)) => Poll::Pending,
-            Ok(lost) => lost.map(Failure::from),
-            Err(failure) => Poll::Ready(failure),
+        let (stream, mut cx) = match self.stream(id) {
+            Ok(found) => found,
+            Err(failure) => return Poll::Ready(failure),
+        };
+        match stream.poll_lost(&mut cx) {
+            Poll::Ready(WriteError::Finished) => Poll::Pending,
+            lost => lost.map(Failure::from),
         }
     }
 
@@ -260,8 +275,10 @@ impl Transport for NodeTransport {
     }
 
     fn finish(&mut self, id: StreamId) {
-        // If the stream has failed, the next read reports it.
-        let _ = self.stream(id).map(|(stream, _)| stream.finish());
+        if let Ok((stream, _)) = self.stream(id) {
+            // If the stream has failed, the next read reports it.
+            let _ = stream.finish();
+        }
     }
 
     fn release(&mut self, id: StreamId, reset: Option<u32>) {

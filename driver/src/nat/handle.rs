@@ -50,7 +50,11 @@ impl Node {
     pub async fn reachability(&self) -> Reachability {
         let mut known = None;
         if let Ok(nat) = self.nat(Config::default) {
-            nat.until(|nat| nat.reachability().map(|reachability| known = Some(reachability)).is_some()).await;
+            let is_known = |nat: &Nat| {
+                known = nat.reachability();
+                known.is_some()
+            };
+            nat.until(is_known).await;
         }
         known.unwrap_or(Reachability::Unknown)
     }
@@ -63,8 +67,10 @@ impl Node {
     pub async fn relay_addrs(&self) -> Result<Vec<Multiaddr>, NoRelay> {
         let mut outcome = Err(NoRelay { errors: Vec::new() });
         let Some(nat) = self.running_nat() else { return outcome };
+
         let is_known = |nat: &Nat| {
-            let (addrs, errors) = (nat.relay_addrs(), nat.relay_errors().map(|(relay, error)| (relay, error.clone())));
+            let addrs = nat.relay_addrs();
+            let errors = nat.relay_errors().map(|(relay, error)| (relay, error.clone()));
             outcome = if addrs.is_empty() { Err(NoRelay { errors: errors.collect() }) } else { Ok(addrs) };
             outcome.is_ok() || !nat.is_reserving()
         };
@@ -79,7 +85,8 @@ impl Node {
 
     /// Returns the machine, and starts it if necessary.
     fn nat(&self, config: impl FnOnce() -> Config) -> Result<Running<Nat>, AcceptError> {
-        let (slot, mut is_new) = (self.extension::<Slot>(), false);
+        let slot = self.extension::<Slot>();
+        let mut is_new = false;
         let running = slot.0.get_or_init(|| {
             is_new = true;
             let runtime = self.runtime();
@@ -89,6 +96,7 @@ impl Node {
             self.spawn("nat", task::run(self.clone(), running.clone()));
             Ok(running)
         });
+
         if is_new {
             self.tell_nat_listeners();
         }
@@ -124,6 +132,7 @@ impl Node {
     ) -> Result<(), DialFailure> {
         let nat = self.nat(Config::default);
         let nat = nat.map_err(|error| DialFailure::Relay { cause: format!("relays cannot be used: {error}") })?;
+
         nat.with(|nat, now| nat.dial(now, attempt, addr, peer, scope, is_manual));
         let dialing = Dialing(nat, attempt);
         dialing.0.until(|nat| !nat.is_dialing(attempt)).await;

@@ -18,8 +18,10 @@ use crate::{
 
 /// Wraps a stream of the connection to a relay. The socket has the addresses of that connection.
 pub(super) fn socket(stream: Stream) -> Wire {
-    let (Ends { transport, local, remote }, stream) = (stream.ends(), Arc::new(stream));
-    let (reader, writer) = (Box::new(Half(stream.clone())), Box::new(Half(stream)));
+    let Ends { transport, local, remote } = stream.ends();
+    let stream = Arc::new(stream);
+    let reader = Box::new(Half(stream.clone()));
+    let writer = Box::new(Half(stream));
     Wire::Stream(Socket { reader, writer, local, remote }, transport)
 }
 

@@ -25,7 +25,9 @@ impl Star {
         let star = Self { nodes: (1..=count).map(node).collect(), simulation };
         let addr = Multiaddr::from_socket_addr((star.simulation.ip(1), 4001).into());
         let addr = star.run(star.nodes[0].listen(&addr)).unwrap();
-        star.nodes[1..].iter().for_each(|node| drop(star.run(node.connect_to(&addr)).unwrap()));
+        for node in &star.nodes[1..] {
+            drop(star.run(node.connect_to(&addr)).unwrap());
+        }
         star
     }
 
@@ -83,7 +85,9 @@ fn assert_says(text: impl ToString, part: &str) {
 fn a_slow_reader_learns_how_many_it_missed_and_still_forwards() {
     for options in [TopicOptions::new().capacity(3), TopicOptions::new().capacity_bytes(30)] {
         let star = Star::new(3);
-        let (slow, author, other) = (star.join(&star.mesh(0), options), star.topic(1), star.topic(2));
+        let slow = star.join(&star.mesh(0), options);
+        let author = star.topic(1);
+        let other = star.topic(2);
         star.publish(&author, 3, 10);
         assert_eq!(star.received(&slow), [0, 1, 2]);
         star.publish(&author, 5, 10);
@@ -100,7 +104,8 @@ fn a_slow_reader_learns_how_many_it_missed_and_still_forwards() {
 #[test]
 fn publishing_waits_for_room_and_a_shutdown_sends_the_rest() {
     let star = Star::new(2);
-    let (reader, mesh) = (star.topic(0), star.mesh(1));
+    let reader = star.topic(0);
+    let mesh = star.mesh(1);
     let author = star.join(&mesh, TopicOptions::new());
     let queued = (0..20).filter(|_| author.publish(format!("{:50000}", 0)).now_or_never().is_some()).count();
     assert!((1..=6).contains(&queued), "{queued}");
@@ -114,7 +119,8 @@ fn publishing_waits_for_room_and_a_shutdown_sends_the_rest() {
 #[test]
 fn a_message_just_before_the_shutdown_of_the_node_arrives() {
     let star = Star::new(2);
-    let (reader, author) = (star.topic(0), star.topic(1));
+    let reader = star.topic(0);
+    let author = star.topic(1);
     star.run(author.publish("7").then(|_| star.nodes[1].shutdown(5 * SECOND)));
     assert_eq!(star.received(&reader), [7]);
 }
@@ -124,7 +130,9 @@ fn only_accepted_messages_are_forwarded() {
     let star = Star::new(3);
     let verdicts = [Verdict::Reject, Verdict::Ignore, Verdict::Accept];
     let options = TopicOptions::new().validator(move |message| verdicts[usize::from(message.data[0] - b'0')]);
-    let (judge, author, other) = (star.join(&star.mesh(0), options), star.topic(1), star.topic(2));
+    let judge = star.join(&star.mesh(0), options);
+    let author = star.topic(1);
+    let other = star.topic(2);
     star.publish(&author, 3, 1);
     assert_eq!(star.received(&judge), [2]);
     let message = other.try_recv().unwrap().unwrap();
@@ -144,9 +152,11 @@ fn a_quick_validator_loses_nothing_of_a_burst() {
 #[test]
 fn a_validator_that_hangs_does_not_stop_other_topics() {
     let star = Star::new(2);
-    let (near, far) = (star.mesh(0), star.mesh(1));
-    let (other, stuck) =
-        (far.subscribe("other").unwrap(), star.join(&far, TopicOptions::new().async_validator(|_| pending())));
+    let near = star.mesh(0);
+    let far = star.mesh(1);
+    let other = far.subscribe("other").unwrap();
+    let stuck = star.join(&far, TopicOptions::new().async_validator(|_| pending()));
+
     star.publish(&star.join(&near, TopicOptions::new()), 1200, 1);
     star.run(near.publish("other", "7")).unwrap();
     assert_eq!(star.received(&other), [7]);
@@ -203,7 +213,8 @@ fn errors_name_their_limits() {
 fn the_last_handle_ends_every_task_and_a_new_mesh_can_follow() {
     let star = Star::new(2);
     let reader = star.topic(0);
-    let (tasks, build) = (star.nodes[1].live_tasks(), || Mesh::builder(&star.nodes[1]).build().unwrap());
+    let tasks = star.nodes[1].live_tasks();
+    let build = || Mesh::builder(&star.nodes[1]).build().unwrap();
     let topic = star.join(&build(), TopicOptions::new().validator(|_| Verdict::Accept));
     drop(topic.clone());
     star.wait(SECOND);
@@ -232,10 +243,13 @@ fn the_latest_256_notices_are_kept() {
     for count in [256, 257] {
         let star = Star::new(2);
         let config = gossip::Config { signing: gossip::Signing::Unsigned, max_topics: count, ..Default::default() };
-        let (mesh, signer) = (star.builder(0).gossip(config).build().unwrap(), star.mesh(1));
+        let mesh = star.builder(0).gossip(config).build().unwrap();
+        let signer = star.mesh(1);
         let topics = Vec::from_iter((0..count).map(|number| mesh.subscribe(&number.to_string()).unwrap()));
         star.wait(3 * SECOND);
-        topics.iter().for_each(|topic| assert_eq!(star.run(signer.publish(topic.name(), "x")), Ok(1)));
+        for topic in &topics {
+            assert_eq!(star.run(signer.publish(topic.name(), "x")), Ok(1));
+        }
         star.wait(3 * SECOND);
         for topic in &topics[count - 256..] {
             let loss = Notice::LossBegan(topic.name().into(), gossip::Loss::SigningDiffers, star.nodes[1].peer_id());
@@ -249,7 +263,8 @@ fn the_latest_256_notices_are_kept() {
 fn a_shutdown_and_a_disconnect_send_the_queued_messages() {
     for disconnects in [false, true] {
         let star = Star::new(2);
-        let (near, far) = (star.topic(0), star.topic(1));
+        let near = star.topic(0);
+        let far = star.topic(1);
         star.publish(&near, 16, 50_000);
         if disconnects {
             star.nodes[0].disconnect(star.nodes[1].peer_id()).unwrap();

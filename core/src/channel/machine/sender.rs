@@ -213,6 +213,7 @@ impl Sender {
         self.is_idle = false;
         let now = turn.io.now;
         let is_closed = turn.streams.inboxes.is_closed();
+
         loop {
             self.state = match self.state {
                 State::Sending(attempt) => {
@@ -268,6 +269,7 @@ impl Sender {
         if self.redial.poll(turn.io, self.peer) {
             return None;
         }
+
         if self.last_bytes.is_some() {
             // The last connection was closed on purpose, with these messages left over.
             self.obstruct(turn, UndeliveredCause::NotConnected);
@@ -307,6 +309,7 @@ impl Sender {
         self.link = Link::new();
         self.last_bytes = None;
         self.obstacle.take_if(|cause| *cause == UndeliveredCause::NotConnected);
+
         let attempt = Attempt { stream, begun: io.now, sent: 0, role, inbox };
         Some(if inbox.is_some() { self.start_sending(setup, attempt) } else { State::Opening(attempt) })
     }
@@ -316,6 +319,7 @@ impl Sender {
         let stream = attempt.stream;
         let agreed = ready!(turn.io.transport.poll_protocol(stream));
         self.is_served |= agreed != Err(Failure::Unsupported);
+
         match turn.setup.mode {
             _ if turn.setup.is_acknowledged(&agreed?) => ready!(self.poll_session(turn, stream))?,
             // In version 1, a peer that accepts messages finishes its own half at once.
@@ -341,6 +345,7 @@ impl Sender {
             },
             _ => {}
         }
+
         turn.streams.end_sending(turn.io, attempt.stream, false);
         self.after_loss(turn, attempt)
     }
@@ -351,6 +356,7 @@ impl Sender {
         if self.obstacle.take().is_some() {
             crate::log!(INFO, "delivery resumed", peer = self.peer, protocol = setup.protocol);
         }
+
         if self.session.is_none() {
             self.outbox.stream_opened(Epoch::of(attempt.stream.connection));
         }
@@ -366,6 +372,7 @@ impl Sender {
         if let Some(end) = self.read_receipts(turn, stream) {
             return Some(end);
         }
+
         let elsewhere = self.elsewhere(turn, attempt);
         if elsewhere.is_some() && self.session.is_some() {
             // The next stream resumes wherever this one stops.
@@ -421,6 +428,7 @@ impl Sender {
             // Only for the further changes that this asks for.
             turn.io.connection_to(self.peer);
         }
+
         if !turn.io.transport.takes_streams(stream.connection) {
             if turn.io.connection_to(self.peer).is_some() {
                 return Some(End::Moved);
@@ -428,6 +436,7 @@ impl Sender {
             // Later messages wait for the next connection, or a busy sender would keep this one open.
             self.last_bytes.get_or_insert(self.outbox.unsent_bytes());
         }
+
         if turn.streams.inboxes.is_closed() {
             return None;
         }
@@ -447,6 +456,7 @@ impl Sender {
         self.is_idle = false;
         let failure = if let End::Lost(failure) = end { Some(failure) } else { None };
         let finishes = (failure.is_none() && self.outbox.begun_left() == 0) || turn.setup.mode == Mode::Shared;
+
         match failure {
             _ if self.session.is_none() => self.report_unacknowledged(turn, attempt, failure),
             Some(Failure::Closed) => {
@@ -459,15 +469,18 @@ impl Sender {
             }
             _ => {}
         }
+
         turn.streams.end_sending(turn.io, attempt.stream, finishes);
         if failure.is_some() { self.after_loss(turn, attempt) } else { State::Start }
     }
 
     fn after_loss(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> State {
-        let (now, connection) = (turn.io.now, attempt.stream.connection);
+        let now = turn.io.now;
+        let connection = attempt.stream.connection;
         if !turn.io.transport.takes_streams(connection) {
             return State::Start;
         }
+
         // The stream was accepted for a while, so its loss was an accident or the peer has restarted.
         if now.saturating_duration_since(attempt.begun) >= self.retry && self.obstacle.is_none() {
             self.retry = RETRY.0;

@@ -109,6 +109,7 @@ impl Lane {
             if self.awaits_room {
                 return Poll::Pending;
             }
+
             let max_len = cx.shared.limits.max_message_len;
             let Piece { offset, len, bytes } = ready!(inbound.poll_buffered(cx.transport, max_len))?;
             let handled = if len <= max_len {
@@ -117,6 +118,7 @@ impl Lane {
                 machine.handle_part(cx.now, self.peer, offset, len, bytes)
             };
             handled.map_err(|_| Failure::Violation)?;
+
             if self.is_closing {
                 self.leaves_at = None;
             }
@@ -191,6 +193,7 @@ impl Lane {
                 machine.handle_peer(cx.now, self.peer, self.protocol.insert(protocol), &connection_info);
             }
         }
+
         outbound.since = Some(cx.now);
         self.leaves_at = None;
         Poll::Ready(Ok(()))
@@ -234,6 +237,7 @@ impl Lane {
                 report_loss(cx.transport, Some(self.id), self.protocol.as_ref(), 0, UndeliveredCause::Stopped);
             }
         }
+
         unsent.extend(out.drain());
         ready!(cx.flush(*stream, unsent))?;
         if has_more { Poll::Ready(Ok(())) } else { cx.transport.poll_lost(*stream).map(Err) }

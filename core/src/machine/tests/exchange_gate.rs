@@ -10,7 +10,7 @@ use crate::{
     Instant, Role,
     group::{
         Event::{self, Admitted, Inner, Refused},
-        ExchangeGate, Group, Key, Refusal,
+        ExchangeGate, Group, Key, PROOF_LEN, Refusal,
     },
     machine::{Arrival, Carrier, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     testing::{
@@ -22,6 +22,10 @@ use crate::{
 type Closed = ExchangeGate<Probe<Questions>>;
 
 const NOW: Instant = Instant::EPOCH;
+/// Length of the greeting that begins each request. It ends with the proof.
+const GREETING_LEN: usize = 32 + PROOF_LEN;
+/// The byte after the greeting, if a request for the inner machine follows.
+const HAS_INNER: u8 = 1;
 
 fn gate(key: impl Into<Option<u8>>) -> Closed {
     // Shorter than a proof.
@@ -73,8 +77,12 @@ fn requests_dial_members_and_keep_the_inner_limits() {
     let world = &mut World::new(2, [gate(1), gate(1)]);
     world.machine(0).inner_mut().wishes.push_back(Wish::Learn { peer: peer(1), addr: addr(1), source: None });
     world.machine(1).inner_mut().form.replies = true;
-    (0..3).for_each(|_| ask(world.machine(0), 1, "?later"));
+
+    for _ in 0..3 {
+        ask(world.machine(0), 1, "?later");
+    }
     assert_eq!(world.next_events(0), vec![outcome(Ok("?later")); 3]);
+
     for (to, body, failure) in
         [(7, "x", Failure::Unreachable), (1, "1234567", Failure::Violation), (1, "12345678", Failure::Reset)]
     {
@@ -94,6 +102,7 @@ fn a_machine_that_restarts_is_judged_again() {
     ] {
         world.carriers[1].stop(world.net.now, &mut world.net.hosts[1]);
         world.carriers[1] = Carrier::new(gate(key));
+
         ask(world.machine(0), 1, "x");
         assert_eq!(world.next_events(0), ours);
         assert_eq!(world.events(1), [theirs]);
@@ -103,44 +112,61 @@ fn a_machine_that_restarts_is_judged_again() {
 #[test]
 fn a_wrong_or_reflected_proof_earns_neither_a_request_nor_a_response() {
     for (key, role) in [(2, Role::Listener), (1, Role::Dialer)] {
-        let (member, stranger) = (&mut connect(gate(1), Role::Dialer, 1), &mut connect(gate(key), role, 1));
+        let member = &mut connect(gate(1), Role::Dialer, 1);
+        let stranger = &mut connect(gate(key), role, 1);
         ask(member, 0, "secret");
-        assert!(converse(NOW, member, stranger).iter().all(|sent| !sent.ends_with(b"secret")));
+        let requests = converse(NOW, member, stranger);
+        assert!(requests.iter().all(|sent| !sent.ends_with(b"secret")));
         assert_eq!(events(member), [wrong_key(0), outcome(Err(Failure::Unsupported))]);
 
+        // The stranger appends a request to its greeting, without waiting to be admitted.
         ask(stranger, 0, "x");
-        let forced = [&stranger.poll_question(NOW).unwrap().body[..128], b"\x01x"].concat();
+        let first_request = stranger.poll_question(NOW).unwrap().body;
+        let greeting = &first_request[..GREETING_LEN];
+        let forced = [greeting, &[HAS_INNER], b"x"].concat();
         member.handle_question(NOW, &peer(0), Inquiry(0), forced.into()).unwrap();
-        assert_eq!((events(member), member.refused().count()), (vec![], 1));
+
+        assert_eq!(events(member), [], "the inner machine must not see the request");
+        assert_eq!(member.refused().count(), 1);
     }
 }
 
 #[test]
 fn a_proof_counts_only_on_its_connection_and_requests_wait_for_the_ends_to_agree() {
-    let (mut requester, mut answerer) = (connect(gate(1), Role::Dialer, 1), connect(gate(1), Role::Listener, 1));
+    let mut requester = connect(gate(1), Role::Dialer, 1);
+    let mut answerer = connect(gate(1), Role::Listener, 1);
     ask(&mut requester, 0, "x");
-    assert_eq!(converse(NOW, &mut requester, &mut answerer).len(), 2);
-    assert_eq!((events(&mut requester).len(), events(&mut answerer).len()), (1, 1));
+    let requests = converse(NOW, &mut requester, &mut answerer);
+    assert_eq!(requests.len(), 2);
+    assert_eq!(events(&mut requester).len(), 1);
+    assert_eq!(events(&mut answerer).len(), 1);
 
     answerer = connect(answerer, Role::Listener, 2);
-    (0..3).for_each(|_| ask(&mut requester, 0, "x"));
-    assert_eq!(converse(NOW, &mut requester, &mut answerer).len(), 2);
+    for _ in 0..3 {
+        ask(&mut requester, 0, "x");
+    }
+    let requests = converse(NOW, &mut requester, &mut answerer);
+    assert_eq!(requests.len(), 2);
+
     for _ in 0..9 {
         converse(requester.poll_timeout().unwrap(), &mut requester, &mut answerer);
     }
-    assert_eq!((events(&mut requester), events(&mut answerer)), (vec![outcome(Err(Failure::TimedOut)); 2], vec![]));
+    assert_eq!(events(&mut requester), vec![outcome(Err(Failure::TimedOut)); 2]);
+    assert_eq!(events(&mut answerer), []);
 
     requester = connect(requester, Role::Dialer, 2);
-    assert_eq!(converse(requester.poll_timeout().unwrap(), &mut requester, &mut answerer).len(), 2);
+    let requests = converse(requester.poll_timeout().unwrap(), &mut requester, &mut answerer);
+    assert_eq!(requests.len(), 2);
     assert_eq!(events(&mut requester), [outcome(Ok("x"))]);
 }
 
 #[test]
 fn messages_without_a_greeting_never_reach_the_inner_machine() {
     let gate = &mut connect(gate(1), Role::Dialer, 1);
-    for request in [&[][..], &[1; 128], &[2; 129], &[0; 130]] {
+    for request in [&[][..], &[1; GREETING_LEN], &[2; GREETING_LEN + 1], &[0; GREETING_LEN + 2]] {
         assert_eq!(gate.handle_question(NOW, &peer(0), Inquiry(0), request.into()), Err(Violation));
     }
+
     ask(gate, 0, "x");
     let id = gate.poll_question(NOW).unwrap().id;
     assert_eq!(gate.handle_answer(NOW, id, Ok("x".into())), Err(Violation));

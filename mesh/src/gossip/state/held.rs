@@ -46,6 +46,7 @@ impl Held {
             }
         }
         let dropped = before.saturating_sub(self.messages.len());
+
         self.load.add(message.len());
         self.messages.push_back(Entry { message, told: PeerSet::default(), is_released: false });
         dropped
@@ -64,7 +65,9 @@ impl Held {
     }
 
     pub(crate) fn forget(&mut self, slot: Slot) {
-        self.messages.iter_mut().for_each(|entry| _ = entry.told.remove(slot));
+        for entry in &mut self.messages {
+            entry.told.remove(slot);
+        }
     }
 
     pub(crate) fn expire(&mut self, now: Instant, config: &Config) {
