@@ -149,7 +149,7 @@ pub use connection::Connection;
 pub use host::Host;
 pub use identity::{Identity, InvalidPeerId, PeerId, PublicKey};
 pub use link::{ConnectionId, ExpectedPeer, Link, Role};
-pub use multiaddr::Multiaddr;
+pub use multiaddr::{AddressError, Multiaddr, ToMultiaddr};
 pub use peer_record::SignedPeerRecord;
 pub use protocol_id::{InvalidProtocolId, MAX_PROTOCOL_ID_LEN, ProtocolId, ProtocolSet};
 pub use seed::{Seed, SeedStream};

@@ -9,12 +9,17 @@
 
 pub(crate) mod base64url;
 mod binary;
+#[doc(hidden)]
+pub mod binding;
 mod circuit;
 mod location;
+#[doc(hidden)]
+pub mod notation;
 mod protocol;
 #[cfg(test)]
 mod tests;
 mod text;
+mod to_multiaddr;
 
 use alloc::{sync::Arc, vec::Vec};
 use core::{fmt, net::SocketAddr, str::FromStr};
@@ -25,6 +30,7 @@ pub use location::Transports;
 pub use location::{Location, Transport};
 pub use protocol::Protocol;
 use text::Parts;
+pub use to_multiaddr::{AddressError, ToMultiaddr};
 
 use crate::{InvalidPeerId, PeerId, varint};
 

@@ -113,6 +113,9 @@ pub enum ListenError {
         /// What is wrong, and with which file.
         cause: String,
     },
+    /// The text that was given to [`Node::bind`](crate::Node::bind) is no address to listen on.
+    #[error(transparent)]
+    Address(septa_core::AddressError),
 }
 
 /// An inbound connection failed. The listener continues, except after [`ShutDown`](AcceptError::ShutDown).

@@ -27,7 +27,7 @@ pub mod topics;
 
 pub use bytes::Bytes;
 pub use septa_core::{
-    Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
+    AddressError, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
     channel::{ChannelOptions, Received},
     connection::{CloseReason, Config as ConnectionConfig, DialSecurity, OwnHandshake, ReadError, WriteError},
     machine::InboundLimits,

@@ -46,9 +46,9 @@ pub use parts::Parts;
 pub use crate::quic::Datagrams;
 pub use crate::stream_id::StreamId;
 use crate::{
-    Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed,
+    Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed, ToMultiaddr,
     connection::{self, ConfigErrors},
-    node::{AttemptId, Node},
+    node::{AttemptId, KeepError, Node},
     noise::Credentials,
     protocol::{identify::Info, perf},
     services,
@@ -210,6 +210,15 @@ impl Host {
     pub fn node_mut(&mut self) -> &mut Node {
         self.has_backlog = true;
         &mut self.node
+    }
+
+    /// Dials the peer at `address` now, and again after each failure or loss. See [`Node::keep`].
+    ///
+    /// # Errors
+    /// See [`KeepError`]. The state is unchanged.
+    pub fn keep(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
+        self.advance(now);
+        self.node_mut().keep(now, address)
     }
 
     /// Replaces the protocols that the application serves, and tells peers about them. Those of machines stay.

@@ -2,10 +2,11 @@
 
 use super::{
     Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Peer, Provenance,
+    book::AddrAdded,
     transition::{DialState, Input, Presence, Refusal},
 };
 use crate::{
-    ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet,
+    AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr,
     link::{ConnectionMessage, ToConnection},
 };
 
@@ -21,7 +22,51 @@ pub enum SetBackoffError {
     Book(#[from] BookError),
 }
 
+/// Why a peer is not kept. The state is unchanged.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeepError {
+    /// The address is invalid, or has no peer ID.
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    /// The peer is banned or is this node itself, or the node is shutting down.
+    #[error(transparent)]
+    Dial(#[from] DialError),
+    /// The address book has no room, or the node lacks the transport of the address.
+    #[error(transparent)]
+    Book(#[from] BookError),
+}
+
+crate::error_codes!(KeepError {
+    Self::Address(error) => error.classify(),
+    Self::Dial(error) => error.classify(),
+    Self::Book(BookError::NoTransport { .. }) => ("invalid_address", false),
+    Self::Book(_) => ("limit_reached", false),
+});
+
 impl Node {
+    /// Dials the peer at `address` now, and again after each failure or loss. Returns its ID.
+    ///
+    /// The address ends in `/p2p/PEER_ID`. The peer is [persistent](Intent::Persistent) until
+    /// [`disconnect`](Self::disconnect). Further calls add further addresses.
+    ///
+    /// # Errors
+    /// See [`KeepError`]. The state is unchanged.
+    pub fn keep(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
+        let (id, addr) = address.to_peer()?;
+        self.advance(now);
+        self.check_running()?;
+        self.check(id)?;
+        if !(self.is_dialable)(&addr) || !self.transports.allows(&addr) {
+            return Err(BookError::NoTransport { addr }.into());
+        }
+
+        let added = self.book.add_addr(id, &addr, Provenance::Manual, self.now);
+        let is_new = self.noted(added)? != AddrAdded::Known;
+        self.apply_intent(id, Intent::Persistent, is_new);
+        Ok(id)
+    }
+
     /// Adds a peer to the book, or addresses to a known one, and sets the intent for it.
     ///
     /// A persistent peer is dialed immediately, and again whenever its connection is lost. A new address cuts its
@@ -44,6 +89,12 @@ impl Node {
         let added = self.book.add_peer(id, self.now);
         self.noted(added).map_err(|_| DialError::Full)?;
         let has_new = self.add_listed(id, addrs);
+        self.apply_intent(id, intent, has_new);
+        Ok(())
+    }
+
+    /// Sets the intent for a peer in the book. `has_new` tells whether the peer has just gained an address.
+    fn apply_intent(&mut self, id: PeerId, intent: Intent, has_new: bool) {
         let _ = self.book.set_intent(&id, intent);
         if intent != Intent::Dormant || self.peers.contains_key(&id) {
             self.peer_entry(id).intent = intent;
@@ -57,7 +108,6 @@ impl Node {
         }
         self.settle_peer(id);
         self.trim_again(id);
-        Ok(())
     }
 
     /// Adds one address for a peer, for example one learned from a third party.

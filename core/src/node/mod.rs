@@ -80,7 +80,7 @@ pub use bans::{BanConfig, BansFull};
 pub use book::{Book, BookError, BookLimits, Restored};
 pub use changes::Changes;
 pub use circuits::{MAX_PENDING_CIRCUITS, Route};
-pub use commands::SetBackoffError;
+pub use commands::{KeepError, SetBackoffError};
 pub use component::Component;
 pub use config::Config;
 #[doc(hidden)]

@@ -6,6 +6,7 @@
 //! for each connection, listener and dial, and short ones that ask each new peer to identify itself.
 
 mod attempt;
+mod binding;
 mod builder;
 mod circuits;
 mod component;
@@ -43,8 +44,8 @@ pub use incoming::{InboundStream, IncomingStreams};
 pub use septa_core::machine::AcceptError;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
-    EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState, PeerTotals,
-    Provenance, Rate, Scope, Undelivered, UndeliveredCause, WallTime,
+    EventKind, FailedAttempt, Intent, KeepError, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState,
+    PeerTotals, Provenance, Rate, Scope, Undelivered, UndeliveredCause, WallTime,
 };
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, multiaddr::Transport, node::Node as Core,

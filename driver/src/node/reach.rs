@@ -8,10 +8,10 @@ use std::{
 };
 
 use septa_core::{
-    Multiaddr, PeerId,
+    Multiaddr, PeerId, ToMultiaddr,
     node::{
-        Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, Misbehaviour, PeerState,
-        Provenance, Scope,
+        Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, KeepError, Misbehaviour,
+        PeerState, Provenance, Scope,
     },
 };
 
@@ -24,6 +24,20 @@ use super::{
 use crate::connection::Connection;
 
 impl Node {
+    /// Dials the peer at `address` now, and again after each failure or loss. Returns its ID without waiting.
+    ///
+    /// The address ends in `/p2p/PEER_ID`. The peer is [persistent](Intent::Persistent) until
+    /// [`disconnect`](Self::disconnect). Further calls add further addresses. [`connect`](Self::connect) waits for the
+    /// connection.
+    ///
+    /// # Errors
+    /// See [`KeepError`]. Nothing changes.
+    pub fn keep(&self, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
+        // The conversion can be the application's code, which must not run under the lock.
+        let (_, address) = address.to_peer()?;
+        self.command_core(|core, now| core.keep(now, address)).unwrap_or(Err(DialError::ShuttingDown.into()))
+    }
+
     /// Adds a peer or further addresses to the address book, and sets the intent.
     ///
     /// A persistent peer is dialed at once and whenever its connection is lost, until [`disconnect`](Self::disconnect)
