@@ -107,6 +107,7 @@ pub mod connection;
 mod conversions;
 pub mod crypto;
 mod error_codes;
+mod format;
 pub mod group;
 pub mod host;
 pub mod identity;
@@ -146,6 +147,9 @@ pub mod websocket;
 pub mod yamux;
 
 pub use connection::Connection;
+#[cfg(feature = "typed")]
+pub use format::Format;
+pub use format::FormatError;
 pub use host::Host;
 pub use identity::{Identity, InvalidPeerId, PeerId, PublicKey};
 pub use link::{ConnectionId, ExpectedPeer, Link, Role};

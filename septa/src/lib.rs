@@ -26,6 +26,8 @@ pub mod smol;
 pub mod topics;
 
 pub use bytes::Bytes;
+#[cfg(feature = "typed")]
+pub use septa_core::Format;
 pub use septa_core::{
     AddressError, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
     channel::{ChannelOptions, Received},
@@ -40,9 +42,9 @@ pub use septa_core::{
 pub use septa_driver::{
     Channel, Connection, FileStorage, Node, NodeBuilder, Requests, Stream,
     adapter::{load_or_create_identity, new_identity},
-    channel::SendError,
+    channel::{SendError, TypedChannel},
     node::{OpenError, ReachError},
-    requests::{Request, RequestError, RequestOptions},
+    requests::{Request, RequestError, RequestOptions, Responder, TypedRequests},
 };
 #[cfg(feature = "tokio")]
 pub use septa_tokio::{TokioStream, build_node, start, start_node};

@@ -26,6 +26,10 @@ pub mod stream {
     pub const GATED: u32 = 0x1008;
     /// The peer's code does not fit into the field.
     pub const CODE_OUT_OF_RANGE: u32 = 0x1009;
+    /// Septa's own: a typed request cannot be decoded.
+    pub(crate) const UNDECODABLE: u32 = 0x5e01;
+    /// Septa's own: a typed response is too long or cannot be encoded.
+    pub(crate) const UNSENDABLE: u32 = 0x5e02;
 
     /// Explains `code` as sent by the peer, if it is known.
     pub(crate) fn meaning(code: u32) -> Option<&'static str> {

@@ -7,7 +7,7 @@ use super::{
     AttemptId, Ban, BookError, Circuit, Component, DialId, Dialed, Endpoints, LimitName, Path, PeerState, Undelivered,
 };
 use crate::{
-    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
+    ConnectionId, FormatError, Instant, Multiaddr, PeerId, ProtocolId, Role,
     connection::{CloseReason, DenyReason},
     link::ToConnection,
 };
@@ -203,6 +203,16 @@ pub enum Event {
     },
     /// Data that the application has sent may not have arrived, or cannot be delivered now.
     Undelivered(Undelivered),
+    /// A peer has sent a typed message or request that this end cannot decode, and it was refused. Reported once for
+    /// each connection and protocol.
+    Undecodable {
+        /// The peer.
+        peer: PeerId,
+        /// The protocol of the channel or the requests.
+        protocol: ProtocolId,
+        /// The cause, such as a missing field.
+        error: FormatError,
+    },
 }
 
 /// An address that could not be dialed.

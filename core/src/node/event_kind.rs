@@ -42,6 +42,8 @@ pub enum EventKind {
     StaysRelayed,
     /// [`Event::Undelivered`].
     Undelivered,
+    /// [`Event::Undecodable`].
+    Undecodable,
 }
 
 impl Event {
@@ -65,6 +67,7 @@ impl Event {
             Self::PathChanged { .. } => EventKind::PathChanged,
             Self::StaysRelayed { .. } => EventKind::StaysRelayed,
             Self::Undelivered(_) => EventKind::Undelivered,
+            Self::Undecodable { .. } => EventKind::Undecodable,
         }
     }
 
@@ -77,6 +80,7 @@ impl Event {
             | Self::AddrRefused { peer, .. }
             | Self::PathChanged { peer, .. }
             | Self::StaysRelayed { peer, .. }
+            | Self::Undecodable { peer, .. }
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),

@@ -31,6 +31,7 @@ pub(super) fn log_event(event: &Event) {
         | Event::HandshakeFailed { .. }
         | Event::Failing { .. }
         | Event::Recovered { .. }
+        | Event::Undecodable { .. }
         | Event::MessageTooLong { .. } => {}
     }
 }

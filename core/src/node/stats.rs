@@ -128,6 +128,7 @@ impl Counters {
             | Event::PathChanged { .. }
             | Event::StaysRelayed { .. }
             | Event::Undelivered(_)
+            | Event::Undecodable { .. }
             | Event::MessageTooLong { .. } => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Text forms for serde.
+//! Text forms for serde, and the binary forms that rust-libp2p expects in CBOR.
 
 use alloc::string::String;
 use core::{fmt, marker::PhantomData, str::FromStr};
@@ -41,7 +41,61 @@ macro_rules! text_form {
     )*};
 }
 
-text_form!(PeerId, Multiaddr, Prefix, ProtocolId);
+text_form!(Prefix, ProtocolId);
+#[cfg(not(feature = "typed"))]
+text_form!(PeerId, Multiaddr);
+
+/// Types that are bytes in [`Format::Cbor`](crate::Format::Cbor). Other formats get text, which stored data relies on.
+#[cfg(feature = "typed")]
+mod binary {
+    use super::*;
+    use crate::format::cbor;
+
+    struct EitherVisitor<T>(PhantomData<T>);
+
+    macro_rules! binary_form {
+        ($($type:ty: $name:literal),*) => {$(
+            impl Serialize for $type {
+                fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                    if cbor::is_own_error::<S::Error>() {
+                        serializer.serialize_bytes(self.as_bytes())
+                    } else {
+                        serializer.collect_str(self)
+                    }
+                }
+            }
+
+            impl<'de> Deserialize<'de> for $type {
+                fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                    let visitor = EitherVisitor::<Self>(PhantomData);
+                    if cbor::is_own_error::<D::Error>() {
+                        deserializer.deserialize_any(visitor)
+                    } else {
+                        deserializer.deserialize_str(visitor)
+                    }
+                }
+            }
+
+            impl Visitor<'_> for EitherVisitor<$type> {
+                type Value = $type;
+
+                fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                    f.write_str($name)
+                }
+
+                fn visit_str<E: Error>(self, text: &str) -> Result<$type, E> {
+                    text.parse().map_err(E::custom)
+                }
+
+                fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<$type, E> {
+                    <$type>::from_bytes(bytes).map_err(E::custom)
+                }
+            }
+        )*};
+    }
+
+    binary_form!(PeerId: "a peer id", Multiaddr: "a multiaddress");
+}
 
 /// Serializes metadata values as base64url, because they can hold arbitrary bytes.
 pub(super) mod metadata {

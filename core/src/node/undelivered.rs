@@ -37,7 +37,7 @@ pub enum UndeliveredCause {
     #[error("the peer has restarted or forgotten this sender")]
     Forgotten,
     /// The peer has reset the stream because of a message.
-    #[error("the peer has rejected a message; check that both ends have the same length limit")]
+    #[error("the peer has rejected a message; check that both ends have the same type, format and length limit")]
     Rejected,
     /// The peer's application has stopped reading.
     #[error("the peer has stopped reading or responding")]
@@ -57,6 +57,9 @@ pub enum UndeliveredCause {
     /// The messages of a topic were still waiting for a first subscriber.
     #[error("no connected peer has subscribed to the topic")]
     NoSubscriber,
+    /// A typed response was not sent, and its request was refused.
+    #[error("the response is too long or cannot be encoded")]
+    Unsendable,
 }
 
 impl Undelivered {

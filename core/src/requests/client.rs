@@ -257,7 +257,8 @@ impl Client {
             let stream = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)?;
             let (call_id, body) = waiting.remove_entry();
             // Its length was checked, and its deadline is kept here.
-            let requester = Requester::new(&setup.options.config, io.now, &body, Duration::MAX).ok()?;
+            let mut requester = Requester::new(&setup.options.config, io.now, &body, Duration::MAX).ok()?;
+            requester.set_max_response_len(setup.max_response_len);
             let requester = if setup.has_length_prefix { requester } else { requester.without_length_prefix() };
             self.streams.insert(stream, (id, Outbound::Exchange(Box::new(Exchange::new(call_id, requester)))));
             (call.sent, peer.streams) = (Some((stream, None)), peer.streams.saturating_add(1));

@@ -1,12 +1,16 @@
 //! Errors of requests, and what to do about them.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, format};
 use core::{fmt, time::Duration};
 
+use super::fault::{UNDECODABLE_REASON, UNSENDABLE_REASON};
 use crate::{
-    PeerId, ProtocolId,
+    FormatError, InvalidProtocolId, PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
-    connection::ReadError,
+    connection::{
+        ReadError,
+        codes::stream::{UNDECODABLE, UNSENDABLE},
+    },
     machine::{AcceptError, Excess},
 };
 
@@ -23,6 +27,9 @@ pub enum RequestsError {
     /// The protocol is already served, or the node was shut down.
     #[error(transparent)]
     Accept(#[from] AcceptError),
+    /// The protocol ID is not valid.
+    #[error(transparent)]
+    Protocol(InvalidProtocolId),
 }
 
 /// There is no response.
@@ -114,6 +121,17 @@ pub enum RequestError {
         /// Time until a request is sent again.
         retry_in: Duration,
     },
+    /// The format cannot express a typed request. Nothing was sent.
+    #[error("the request cannot be encoded as {0}")]
+    Unencodable(FormatError),
+    /// The response does not have the expected type. The peer has acted on the request.
+    #[error("the response of {peer} cannot be decoded from {error}")]
+    Undecodable {
+        /// The peer.
+        peer: PeerId,
+        /// The cause, such as a missing field.
+        error: FormatError,
+    },
 }
 
 crate::error_codes!(RequestError {
@@ -125,11 +143,14 @@ crate::error_codes!(RequestError {
     Self::Lost { .. } => ("lost", true),
     Self::Refused { why, .. } if why.is_for(Excess::Rate) => ("rate_limited", true),
     Self::Refused { why, .. } if why.is_for(Excess::Load) => ("overloaded", true),
+    Self::Refused { why, .. } if why.is_undecodable() => ("undecodable", false),
     Self::Refused { .. } => ("refused", false),
     Self::Unsupported { .. } => ("unsupported", false),
     Self::Violation { .. } => ("protocol_violation", false),
     Self::Closed { .. } => ("closed", false),
     Self::CircuitOpen { .. } => ("circuit_open", true),
+    Self::Unencodable(_) => ("unencodable", false),
+    Self::Undecodable { .. } => ("undecodable", false),
 });
 
 /// How a peer refused a request.
@@ -144,6 +165,21 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Reads the reset of an exchange. The codes of typed requests stand for reasons.
+    pub(super) fn from_reset(code: u32) -> Self {
+        match code {
+            UNDECODABLE => {
+                Self::Reason(format!("{UNDECODABLE_REASON}: the peer expects another type or format").into())
+            }
+            UNSENDABLE => Self::Reason(UNSENDABLE_REASON.into()),
+            _ => Self::Reset(code),
+        }
+    }
+
+    fn is_undecodable(&self) -> bool {
+        matches!(self, Self::Reason(reason) if reason.starts_with(UNDECODABLE_REASON))
+    }
+
     fn is_for(&self, excess: Excess) -> bool {
         match self {
             Self::Reason(reason) => **reason == *excess.reason(),
@@ -187,4 +223,7 @@ pub enum RespondError {
     /// The response is no longer awaited. The peer has cancelled the request or disconnected, or this end was closed.
     #[error("the peer has cancelled the request or is disconnected")]
     Cancelled,
+    /// The format cannot express a typed response.
+    #[error("the response cannot be encoded")]
+    Unencodable,
 }

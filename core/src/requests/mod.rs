@@ -9,10 +9,13 @@ mod calls;
 mod client;
 mod error;
 mod event;
+mod fault;
 mod options;
 mod outbound;
 mod server;
 mod setup;
+#[cfg(feature = "typed")]
+mod typed;
 
 use alloc::format;
 use core::{fmt, mem, slice, time::Duration};
@@ -60,7 +63,7 @@ impl Requests {
     /// The name or the options are not valid.
     pub fn named(local: PeerId, name: &str, options: RequestOptions) -> Result<Self, RequestsError> {
         let protocol = ChannelName::new(name)?.protocol(Variant::Requests);
-        Self::new(Setup { local, protocol, mode: Mode::Multiplexed, has_length_prefix: true, options, tracing: None })
+        Self::new(Setup::new(local, protocol, Mode::Multiplexed, options))
     }
 
     /// Creates requests that each have a stream of their own.
@@ -70,7 +73,7 @@ impl Requests {
     /// # Errors
     /// The options are not valid.
     pub fn exchanges(local: PeerId, protocol: ProtocolId, options: RequestOptions) -> Result<Self, RequestsError> {
-        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: true, options, tracing: None })
+        Self::new(Setup::new(local, protocol, Mode::Exchange, options))
     }
 
     /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
@@ -85,7 +88,7 @@ impl Requests {
         protocol: ProtocolId,
         options: RequestOptions,
     ) -> Result<Self, RequestsError> {
-        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: false, options, tracing: None })
+        Self::new(Setup { has_length_prefix: false, ..Setup::new(local, protocol, Mode::Exchange, options) })
     }
 
     fn new(setup: Setup) -> Result<Self, RequestsError> {

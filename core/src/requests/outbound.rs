@@ -154,7 +154,7 @@ impl Exchange {
             Err(_) if self.has_begun_response => RequestError::Lost { peer },
             Err(ReadError::Refused(RefuseReason::Unsupported)) => RequestError::Unsupported { peer },
             Err(ReadError::Refused(RefuseReason::Reset(code)) | ReadError::Reset(code)) => {
-                RequestError::Refused { peer, why: Refusal::Reset(code) }
+                RequestError::Refused { peer, why: Refusal::from_reset(code) }
             }
             Err(_) => RequestError::Lost { peer },
         };

@@ -9,10 +9,11 @@ use core::{mem, task::Poll, time::Duration};
 use super::{
     error::RespondError,
     event::{Event, InboundId, Request},
+    fault::Fault,
     setup::{CHUNKS_PER_TURN, Setup},
 };
 use crate::{
-    Instant, PeerId,
+    ConnectionId, Instant, PeerId,
     channel::{
         Payload,
         rpc::{
@@ -49,6 +50,8 @@ pub(super) struct Server {
     last_id: u64,
     /// Taken requests whose cancellation has not been reported.
     cancelled: BTreeSet<InboundId>,
+    /// Faults of taken requests, until the next round reports them.
+    faults: Vec<((PeerId, ConnectionId), Fault)>,
     has_request: bool,
     /// [`Event::Incoming`] was returned, and `next_request` has not returned `None` since.
     is_request_reported: bool,
@@ -72,6 +75,8 @@ struct Inbound {
     hold: Hold,
     /// Whether a response was given since the stream last took everything. Refusals alone are not waited for.
     has_response: bool,
+    /// The code with which a refusal resets an exchange.
+    refusal_code: u32,
 }
 
 struct Taken {
@@ -92,6 +97,7 @@ impl Server {
             taken,
             last_id: 0,
             cancelled,
+            faults: Vec::new(),
             has_request: false,
             is_request_reported: false,
             due,
@@ -170,6 +176,17 @@ impl Server {
             Some(Err(AnswerError::TooLong(error))) => Err(error.into()),
             _ => Err(RespondError::Cancelled),
         }
+    }
+
+    /// Notes why a request that was taken is about to be refused.
+    #[cfg(feature = "typed")]
+    pub(super) fn set_fault(&mut self, id: InboundId, fault: Fault) {
+        let Some(taken) = self.taken.get(&id) else { return };
+        if let Some(inbound) = self.streams.get_mut(&taken.stream) {
+            inbound.refusal_code = fault.code();
+        }
+        self.faults.push(((taken.peer, taken.stream.connection), fault));
+        self.due.push(taken.stream);
     }
 
     pub(super) fn is_awaited(&self, id: InboundId) -> bool {
@@ -259,6 +276,9 @@ impl Server {
 
     /// Gives each stream that is due one turn.
     pub(super) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
+        for (from, fault) in self.faults.drain(..) {
+            fault.report(io, from, &setup.protocol);
+        }
         while let Some(stream) = self.deadlines.pop_due(io.now) {
             self.due.push(stream);
         }
@@ -294,6 +314,7 @@ impl Server {
 
     fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId, not_before: Option<Instant>) {
         let store = |mut requests: RequestStream| {
+            requests.set_max_response_len(setup.max_response_len);
             setup.tracing.iter().for_each(|_| requests.accept_contexts());
             self.streams.insert(
                 stream,
@@ -304,6 +325,7 @@ impl Server {
                     not_before,
                     hold: Hold::default(),
                     has_response: false,
+                    refusal_code: NO_ERROR,
                 },
             );
             stream
@@ -387,7 +409,7 @@ impl Server {
                 None
             }
             Ending::Lost => None,
-            Ending::Refused => Some(NO_ERROR),
+            Ending::Refused => Some(inbound.refusal_code),
             Ending::Violation => Some(PROTOCOL_VIOLATION),
             Ending::TooLong => {
                 let from = (inbound.requests.key().peer(), stream.connection);

@@ -13,11 +13,18 @@ pub(super) struct Setup {
     pub(super) mode: Mode,
     pub(super) has_length_prefix: bool,
     pub(super) options: RequestOptions,
+    /// Longest response in bytes. Only unprefixed exchanges can have another limit than that of requests.
+    pub(super) max_response_len: usize,
     /// The tracer, with the protocol and its version that carries trace contexts.
     pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
 }
 
 impl Setup {
+    pub(super) fn new(local: PeerId, protocol: ProtocolId, mode: Mode, options: RequestOptions) -> Self {
+        let max_response_len = options.config.max_message_len;
+        Self { local, protocol, mode, has_length_prefix: true, options, max_response_len, tracing: None }
+    }
+
     pub(super) fn propagator(&self) -> Option<Propagator> {
         self.tracing.as_ref().map(|(propagator, _)| *propagator)
     }

@@ -3,6 +3,7 @@
 //! [`septa_core::channel::Channel`] makes every decision. This module gives it a task, and lets futures wait for it.
 
 mod codecs;
+mod typed;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, task::Poll, time::Duration};
 
@@ -18,6 +19,7 @@ use septa_core::{
     channel::{Channel as Machine, Encoded, Event, Message, Place, inboxes::Delivery},
     node::Undelivered,
 };
+pub use typed::TypedChannel;
 
 use self::codecs::Codecs;
 use crate::{

@@ -39,6 +39,7 @@
 //! [`septa_core::requests::Requests`] makes every decision. This module gives it a task, and lets futures wait for it.
 
 mod request;
+mod typed;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -56,12 +57,14 @@ pub use septa_core::{
     machine::InboundLimits,
     requests::{CircuitBreaker, Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation},
 };
+pub use typed::{Responder, TypedRequests};
 
 use self::request::Interest;
 use crate::{
     Node,
     broadcast::broadcast,
     machine::{Handle, HandleOwner},
+    tasks::Tasks,
 };
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
@@ -76,6 +79,7 @@ use crate::{
 pub struct Requests {
     machine: Arc<HandleOwner<Machine>>,
     protocol: ProtocolId,
+    tasks: Arc<Tasks>,
 }
 
 impl Node {
@@ -122,7 +126,11 @@ impl Requests {
     fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
         let protocol = machine.protocol().clone();
         let machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
-        Ok(Self { machine: Arc::new(HandleOwner::run(node, "requests", machine)?), protocol })
+        Ok(Self {
+            machine: Arc::new(HandleOwner::run(node, "requests", machine)?),
+            protocol,
+            tasks: node.tasks().clone(),
+        })
     }
 
     /// The protocol ID of the streams.

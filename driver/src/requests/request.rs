@@ -16,6 +16,8 @@ pub(crate) enum Interest {
     Request,
     Response(OutboundId),
     Cancellation(InboundId),
+    /// No event is needed, because a close wakes every future.
+    Close,
 }
 
 impl Handled for Machine {
@@ -74,10 +76,9 @@ impl Request {
     /// # Errors
     /// See [`RespondError`].
     #[doc(alias = "send_response")]
-    pub fn respond<'m>(mut self, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
+    pub fn respond<'m>(self, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
         let body = body.into_message();
-        self.is_answered = true;
-        self.machine.with_round(|requests, _| requests.respond(self.request.id, body.payload()))
+        self.end(|requests, id| requests.respond(id, body.payload()))
     }
 
     /// Refuses the request with a reason.
@@ -86,9 +87,14 @@ impl Request {
     ///
     /// # Errors
     /// See [`RespondError`].
-    pub fn refuse(mut self, reason: &str) -> Result<(), RespondError> {
+    pub fn refuse(self, reason: &str) -> Result<(), RespondError> {
+        self.end(|requests, id| requests.refuse(id, reason))
+    }
+
+    /// Ends the request with a command that answers or refuses it.
+    pub(super) fn end<T>(mut self, command: impl FnOnce(&mut Machine, InboundId) -> T) -> T {
         self.is_answered = true;
-        self.machine.with_round(|requests, _| requests.refuse(self.request.id, reason))
+        self.machine.with_round(|requests, _| command(requests, self.request.id))
     }
 
     /// Whether the response is no longer awaited.

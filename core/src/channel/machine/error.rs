@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::{
-    PeerId, ProtocolId,
+    FormatError, PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong},
     machine::AcceptError,
 };
@@ -87,6 +87,9 @@ pub enum SendError {
         /// The channel.
         channel: ProtocolId,
     },
+    /// The format of a typed channel cannot express the message.
+    #[error("the message cannot be encoded as {0}")]
+    Unencodable(FormatError),
 }
 
 /// The message was not queued.
@@ -112,6 +115,7 @@ crate::error_codes!(SendError {
     Self::PeerGone { .. } => ("not_connected", true),
     Self::ToSelf { .. } => ("to_self", false),
     Self::Closed { .. } => ("closed", false),
+    Self::Unencodable(_) => ("unencodable", false),
 });
 
 crate::error_codes!(TrySendError {

@@ -18,8 +18,10 @@ mod setup;
 mod streams;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "typed")]
+mod typed;
 
-use alloc::{collections::BTreeSet, vec, vec::Vec};
+use alloc::{collections::BTreeMap, vec, vec::Vec};
 use core::fmt;
 
 pub use codec::{Codec, Encoded, Malformed};
@@ -41,7 +43,7 @@ use super::{
     ChannelName, InboxStats, IntoMessage, Message, OutboxStats, Pushed, Variant,
     inboxes::{Delivery, InboxKey},
 };
-use crate::{ConnectionId, PeerId, ProtocolId};
+use crate::{ConnectionId, FormatError, PeerId, ProtocolId};
 
 /// A named, bounded and ordered flow of messages to and from each peer of a node. [`Host::run`](crate::Host::run) runs
 /// it, and the async `Channel` is a handle to one.
@@ -62,11 +64,18 @@ pub struct Channel {
     reports: Reports,
     /// A call of `take_returned` has found nothing since the last [`Event::Returned`].
     awaits_returned: bool,
-    /// Connections with a message that was too long to inflate, until the next round. One for each stream at most.
-    too_long: BTreeSet<(PeerId, ConnectionId)>,
+    /// Connections with a rejected message, until the next round reports it. One for each stream at most.
+    rejected: BTreeMap<(PeerId, ConnectionId), Rejection>,
     /// [`Event::Readable`] was returned, and `recv` has not returned `None` since.
     is_readable_reported: bool,
     is_closed_reported: bool,
+}
+
+enum Rejection {
+    /// The message would inflate beyond the limit.
+    TooLong,
+    #[cfg_attr(not(feature = "typed"), allow(dead_code))]
+    Undecodable(FormatError),
 }
 
 impl Channel {
@@ -129,7 +138,7 @@ impl Channel {
             senders: Senders::default(),
             reports: Reports::default(),
             awaits_returned: false,
-            too_long: BTreeSet::new(),
+            rejected: BTreeMap::new(),
             is_readable_reported: false,
             is_closed_reported: false,
         })
@@ -289,7 +298,9 @@ impl Channel {
     pub fn reject(&mut self, key: &InboxKey, connection: ConnectionId, error: &Malformed) {
         self.streams.forget_session(key);
         self.streams.inboxes.reject(key, error.is_too_long, &mut self.streams.readers);
-        self.too_long.extend(error.is_too_long.then_some((key.peer(), connection)));
+        if error.is_too_long {
+            self.rejected.insert((key.peer(), connection), Rejection::TooLong);
+        }
     }
 }
 

@@ -230,6 +230,11 @@ impl Requester {
         self
     }
 
+    /// Gives a response without a length prefix another limit than the request.
+    pub(crate) fn set_max_response_len(&mut self, len: usize) {
+        self.incoming.max_len = len;
+    }
+
     /// Returns the response or the error, once.
     #[must_use]
     #[doc(alias = "poll_response")]
@@ -253,7 +258,7 @@ impl Requester {
 pub struct Responder {
     incoming: Incoming,
     queue: EncodedQueue,
-    max_message_len: usize,
+    max_response_len: usize,
     turn: Turn,
 }
 
@@ -273,7 +278,7 @@ impl Responder {
         Self {
             incoming: Incoming::new(config, now, timeout),
             queue: EncodedQueue::new(),
-            max_message_len: config.max_message_len,
+            max_response_len: config.max_message_len,
             turn: Turn::Theirs,
         }
     }
@@ -283,6 +288,11 @@ impl Responder {
     pub fn without_length_prefix(mut self) -> Self {
         self.incoming.unprefixed = Some(Vec::new());
         self
+    }
+
+    /// Gives the response another limit than the request.
+    pub(crate) fn set_max_response_len(&mut self, len: usize) {
+        self.max_response_len = len;
     }
 
     /// Returns the request or the error, once.
@@ -300,7 +310,7 @@ impl Responder {
     pub fn announced(&self) -> usize {
         match &self.incoming.state {
             State::Expected if self.incoming.unprefixed.as_ref().is_some_and(|body| !body.is_empty()) => {
-                self.max_message_len
+                self.incoming.max_len
             }
             State::Expected => self.incoming.reader.announced(),
             State::Ready(Ok(request)) => request.len(),
@@ -317,7 +327,7 @@ impl Responder {
             return Err(AnswerError::NotDue);
         }
         let body = body.into();
-        let (len, max) = (body.as_bytes().len(), self.max_message_len);
+        let (len, max) = (body.as_bytes().len(), self.max_response_len);
         if len > max {
             return Err(AnswerError::TooLong(TooLong { len, max }));
         }

@@ -12,7 +12,7 @@ use super::{
     schedule::Deadlines,
 };
 use crate::{
-    ConnectionId, Instant, PeerId, ProtocolId,
+    ConnectionId, FormatError, Instant, PeerId, ProtocolId,
     connection::Priority,
     machine::{InboundLimits, Protocol, Status, Transport},
     node::{Event, Undelivered},
@@ -23,7 +23,7 @@ use crate::{
 const DUPLICATE_RECHECK: Duration = Duration::from_millis(500);
 /// How often a peer is checked whose connection takes no more streams, until the node knows that, too.
 const TAKEOVER_RECHECK: Duration = Duration::from_millis(10);
-/// Maximum number of peers whose overlong messages are remembered. Beyond it, those with the lowest ids can be reported
+/// Maximum number of peers whose bad messages are remembered. Beyond it, those with the lowest ids can be reported
 /// again. Stops many peers from filling memory.
 const MAX_REPORTED: usize = 4096;
 
@@ -106,13 +106,22 @@ impl Io<'_> {
         protocol: &ProtocolId,
         max_len: usize,
     ) {
-        let reported = &mut self.form.reported;
-        if reported.len() >= MAX_REPORTED && !reported.contains_key(&peer) {
-            reported.pop_first();
-        }
-        if reported.insert(peer, connection) != Some(connection) {
+        if self.form.too_long.insert(peer, connection) {
             crate::log!(DEBUG, "message too long", peer = peer, protocol = protocol, max_len = max_len);
             self.transport.report(Event::MessageTooLong { peer, connection, protocol: protocol.clone(), max_len });
+        }
+    }
+
+    /// Reports a message that does not have the expected type, also once for each connection of a peer.
+    pub(crate) fn report_undecodable(
+        &mut self,
+        (peer, connection): (PeerId, ConnectionId),
+        protocol: &ProtocolId,
+        error: FormatError,
+    ) {
+        if self.form.undecodable.insert(peer, connection) {
+            crate::log!(DEBUG, "undecodable message", peer = peer, protocol = protocol);
+            self.transport.report(Event::Undecodable { peer, protocol: protocol.clone(), error });
         }
     }
 
@@ -131,7 +140,22 @@ impl Io<'_> {
 #[derive(Default)]
 struct Forwarder {
     rechecks: Deadlines<PeerId>,
-    reported: BTreeMap<PeerId, ConnectionId>,
+    too_long: Reported,
+    undecodable: Reported,
+}
+
+/// For each peer, the latest connection on which one kind of bad message was reported.
+#[derive(Default)]
+struct Reported(BTreeMap<PeerId, ConnectionId>);
+
+impl Reported {
+    /// Returns whether the connection is new.
+    fn insert(&mut self, peer: PeerId, connection: ConnectionId) -> bool {
+        if self.0.len() >= MAX_REPORTED && !self.0.contains_key(&peer) {
+            self.0.pop_first();
+        }
+        self.0.insert(peer, connection) != Some(connection)
+    }
 }
 
 impl<M: Unmanaged> Form<M> for Forwarder {

@@ -310,6 +310,7 @@ impl World {
             Event::HandshakeFailed { .. }
             | Event::Failing { .. }
             | Event::Recovered { .. }
+            | Event::Undecodable { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
             Event::Undelivered(_) => panic!("no data was sent"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),

@@ -234,6 +234,13 @@ impl RequestStream {
         ServerStats { answering: self.taken.len(), waiting: stats.waiting.saturating_add(self.waiting.len()), ..stats }
     }
 
+    /// Gives the response of an exchange another limit than its request.
+    pub(crate) fn set_max_response_len(&mut self, len: usize) {
+        if let Wire::Exchange(exchange) = &mut self.wire {
+            exchange.responder.set_max_response_len(len);
+        }
+    }
+
     fn answer<T>(
         &mut self,
         id: RequestId,

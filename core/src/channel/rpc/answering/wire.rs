@@ -26,7 +26,7 @@ pub(super) enum Wire {
 /// One request and its response.
 #[derive(Debug)]
 pub(super) struct SingleRequest {
-    responder: Responder,
+    pub(super) responder: Responder,
     /// The request has arrived. Further data is discarded.
     has_request: bool,
     is_eof: bool,
