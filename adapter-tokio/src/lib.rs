@@ -93,27 +93,3 @@ struct Nat;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/tls.md")]
 struct TlsPage;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/reference/limits.md")]
-struct LimitsPage;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/topics.md")]
-struct Topics;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/content.md")]
-struct ContentPage;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/discovery.md")]
-struct Discovery;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/dht.md")]
-struct DhtPage;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/cluster.md")]
-struct ClusterPage;

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 #[test]
 fn every_test_that_the_page_on_consistency_names_exists() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guide");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference");
     let page = fs::read_to_string(docs.join("consistency.md")).unwrap();
     let links = Vec::from_iter(page.split("[`").skip(1));
     assert!(!links.is_empty());

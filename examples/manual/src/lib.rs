@@ -11,5 +11,35 @@
 // Embedding.
 
 // Topics, content and clusters.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/topics.md")]
+struct Topics;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/discovery.md")]
+struct Discovery;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/dht.md")]
+struct Dht;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/content.md")]
+struct Content;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/cluster.md")]
+struct Cluster;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/snapshots.md")]
+struct Snapshots;
 
 // The reference.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/reference/limits.md")]
+struct Limits;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/cli/monitoring.md")]
+struct Monitoring;
