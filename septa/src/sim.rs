@@ -1,3 +1,68 @@
 //! Tests real nodes in virtual time, under faults (feature `sim`).
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use septa::sim::{Context, Test};
+//!
+//! async fn ping(cx: &Context) -> septa::Result<()> {
+//!     let connection = cx.node().connect_to(&cx.address("server")).await?;
+//!     connection.ping().await?;
+//!     Ok(())
+//! }
+//!
+//! // The body of a plain `#[test]` function:
+//! Test::new()
+//!     .host("server", |_cx| async { Ok(()) })
+//!     .client("client", |cx| async move {
+//!         // While faults strike, a ping can fail.
+//!         while cx.chaos_for(Duration::from_secs(5)).await {
+//!             let _ = ping(&cx).await;
+//!         }
+//!         // After them, it must work.
+//!         ping(&cx).await
+//!     })
+//!     .check(0..10);
+//! ```
+//!
+//! Each name in a [`Test`] gets a listening [`Node`](crate::Node) and runs its closure. A host can crash, and then runs its
+//! closure again. A client never crashes, and the run passes once all clients have returned `Ok`. An error or a panic in
+//! any closure fails the run.
+//!
+//! Faults begin when a client calls [`Context::chaos_for`], or [`Context::chaos`], which waits for their end. By default
+//! they are three virtual minutes of partitions, resets, reboots, pauses, failing disks and wrong clocks.
+//! [`Test::faults`] chooses other [kinds](FaultKind).
+//!
+//! Each seed is one run, and decides the faults, the links and the order of tasks. If a seed fails, [`Test::check`] prints
+//! the error, the fewest faults that cause it, and a command that replays the run. [`check`] lists the environment
+//! variables that choose other seeds, and [`main`] makes a program for long campaigns.
+//!
+//! # Keeping a run repeatable
+//!
+//! Tokio does not run in the simulator, and the system's clock does not follow virtual time.
+//!
+//! | instead of | use |
+//! |---|---|
+//! | `septa::start` | [`Context::node`], with settings from [`Test::configure`] |
+//! | `tokio::spawn`, `tokio::time` | [`Context::spawn`], [`Context::sleep`], [`Context::timeout`] |
+//! | `Instant::now`, `SystemTime::now` | [`Context::now`], [`Context::unix_time`] |
+//! | `rand` | [`Context::random`] |
+//! | `std::fs` | [`Context::disk`] |
+//! | a static, or a mutex that closures capture | [`Context::shared`] |
+//! | iterating over a `HashMap` | a `BTreeMap` |
+//! | `tokio::select!` | the same with `biased;` |
+//!
+//! Code that also runs in production takes its time, tasks and randomness from [`Node::runtime`](crate::Node::runtime).
+//!
+//! # More control
+//!
+//! A [`Scenario`] creates its own hosts in a [`Simulation`], for example behind NATs, and has its own [`Menu`] of faults.
+//! [`play`] runs a single [`Plan`], which you can write by hand or draw with [`plan_of`].
 
-pub use septa_sim::plan::FaultKind;
+pub use septa_core::multiaddr::Transport;
+pub use septa_driver::Disk;
+pub use septa_sim::{
+    Context, Failed, Failure, Menu, Run, Scenario, Simulation, Test, check, main,
+    plan::{FaultKind, Plan},
+    plan_of, play,
+};

@@ -183,23 +183,36 @@ impl Search<'_> {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Outcome { plan, hash, stats, took, .. } = &self.smallest;
+        WithNames { failure: self, names: &[] }.fmt(f)
+    }
+}
+
+/// Displays a failure with the [names](Scenario::host_names) of its hosts.
+pub(crate) struct WithNames<'f> {
+    pub(crate) failure: &'f Failure,
+    pub(crate) names: &'f [&'f str],
+}
+
+impl fmt::Display for WithNames<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { failure, names } = self;
+        let Outcome { plan, hash, stats, took, .. } = &failure.smallest;
         let scenario = plan.scenario.as_deref().unwrap_or("a scenario");
-        writeln!(f, "{scenario} fails with seed {}: {}", plan.seed, self.why())?;
+        writeln!(f, "{scenario} fails with seed {}: {}", plan.seed, failure.why())?;
         let took = Duration::from_millis(u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
         writeln!(f, "  it ended after step {} at {took:?}; trace {hash}", stats.steps)?;
-        let (all, left) = (self.found.faults.len(), plan.faults.len());
-        if let Err(Failed::NotDeterministic { .. }) = self.smallest.result {
+        let (all, left) = (failure.found.faults.len(), plan.faults.len());
+        if let Err(Failed::NotDeterministic { .. }) = failure.smallest.result {
             writeln!(f, "{USUAL_CAUSES}\nthe plan that was played twice, with {left} of {all} faults:")?;
-        } else if self.is_minimal {
+        } else if failure.is_minimal {
             writeln!(f, "the smallest failing plan, with {left} of {all} faults:")?;
         } else {
-            let plays = self.plays;
+            let plays = failure.plays;
             writeln!(
                 f,
                 "a failing plan, with {left} of {all} faults, not proven smallest: gave up after {plays} plays:"
             )?;
         }
-        plan.to_string().lines().try_for_each(|line| writeln!(f, "  {line}"))
+        plan.with_names(names).lines().try_for_each(|line| writeln!(f, "  {line}"))
     }
 }

@@ -19,12 +19,16 @@
 //! | to | use |
 //! |---|---|
 //! | run async code in virtual time | [`Simulation`] |
-//! | test an application under random faults | implement [`Scenario`], and call [`check()`] in a test |
+//! | test an application under random faults | [`Test`] |
+//! | control every step of such a test | implement [`Scenario`], and call [`check()`] |
 //! | run many seeds from a program | [`main()`]; or [`Campaign`] and [`Failure`] for output of your own |
 //! | write faults by hand, or replay them | [`plan`], [`play()`] |
 //! | inspect a run | [`play_recorded`] for a timeline, [`play_exported`] for every event |
 //! | put hosts behind NATs | [`Simulation::add_router`], [`Simulation::make_public`] |
 //! | simulate nodes without the async driver | [`direct`] |
+//!
+//! The default feature `scenarios` adds Septa's own scenarios, and with them every protocol. The feature `quic` adds only
+//! QUIC. A protocol that is turned on in `septa-driver` needs no feature here.
 #![forbid(unsafe_code)]
 
 mod acceptor;
@@ -49,6 +53,7 @@ mod internet;
 mod invariant;
 mod link;
 mod menu;
+mod named;
 mod nat;
 mod network;
 #[doc(hidden)]
@@ -63,6 +68,7 @@ pub mod report;
 mod rng;
 mod runtime;
 mod scenario;
+#[cfg(feature = "scenarios")]
 pub mod scenarios;
 mod schedule;
 mod shrink;
@@ -71,6 +77,7 @@ mod sink;
 mod socket;
 mod stats;
 mod storage;
+#[cfg(feature = "scenarios")]
 pub mod suite;
 mod timer;
 mod trace;
@@ -92,6 +99,7 @@ pub use host::{Boot, Journal};
 pub use invariant::{Broken, Referee};
 pub use link::{Cut, LinkOptions};
 pub use menu::Menu;
+pub use named::{Context, Task, Test};
 pub use nat::{Filtering, Mapping, NatOptions, Router};
 pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
 pub use player::Unplayable;

@@ -12,7 +12,7 @@ use septa_core::{Instant, multiaddr::Transport};
 use crate::{
     Broken, Failed, Panicked, Run, Scenario, Simulation, Stats, TraceHash,
     export::Exported,
-    plan::{FaultKind, Plan},
+    plan::{FaultKind, Plan, fault_with_names},
     report::{Report, escape},
     scenario::transport_of,
     simulation::NO_PANICS,
@@ -75,12 +75,17 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
     let simulation = Simulation::of_plan(plan);
     simulation.record();
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let recording = simulation.recording().expect("recording was started above");
+    let mut recording = simulation.recording().expect("recording was started above");
     tear_down(simulation, &mut outcome);
+
+    let names = scenario.host_names();
+    for bar in &mut recording.faults {
+        bar.text = fault_with_names(&bar.text, &names);
+    }
     let report = Report {
         scenario: scenario.name().to_owned(),
         seed: plan.seed,
-        plan: plan.to_string(),
+        plan: plan.with_legend(&names),
         command: command.to_owned(),
         failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
         ..recording

@@ -12,6 +12,9 @@ use crate::{
     simulation::NO_PANICS,
 };
 
+/// The invariant that [`Failed::Host`] breaks.
+pub(crate) const NO_HOST_FAILS: &str = "no host fails";
+
 /// A simulated situation that must recover from all faults on its [`Menu`].
 pub trait Scenario: Sync {
     /// A short name, such as `partition-heal`.
@@ -31,6 +34,20 @@ pub trait Scenario: Sync {
     /// The faults that can occur with this number of hosts. Default: [`Menu::standard`].
     fn menu(&self, nodes: u32) -> Menu {
         Menu::standard(nodes)
+    }
+
+    /// The names that a failure shows in place of the hosts' numbers, beginning with host 1. Default: none.
+    fn host_names(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether a [check](crate::check()) fails, instead of warning, if faults of this kind never have an effect.
+    ///
+    /// By default it fails if the menu has only kinds of [`FaultKind::ALL`]. Later kinds, and so the standard menu,
+    /// include faults that many applications cannot feel.
+    fn requires_effect(&self, kind: FaultKind, menu: &Menu) -> bool {
+        let _ = kind;
+        menu.faults.iter().all(|kind| FaultKind::ALL.contains(kind))
     }
 
     /// The transports that its nodes can use, of which each seed draws [one](Run::transport). Default: TCP.
@@ -131,6 +148,15 @@ pub enum Failed {
          instead of `Simulation::host`, or take it out of `Menu::hosts`"
     )]
     NoProgram(Fault),
+    /// A host or a client of a [`Test`](crate::Test) returned an error.
+    #[error("'{name}' failed: {error}")]
+    #[non_exhaustive]
+    Host {
+        /// The name of the host or the client.
+        name: String,
+        /// The text of the error, with its sources.
+        error: String,
+    },
 }
 
 impl From<Broken> for Failed {
@@ -142,13 +168,14 @@ impl From<Broken> for Failed {
 impl Failed {
     /// The reason without its details. A smaller plan must fail for the same reason.
     ///
-    /// For a panic, it contains the first words without digits, which usually identify the bug.
+    /// For a panic or a host's error, it has the first words without digits, which usually identify the bug.
     pub fn cause(&self) -> String {
         match self {
             Self::Stalled(Stalled::Broken(Broken { invariant, why, .. })) if invariant == NO_PANICS => {
                 format!("{NO_PANICS}: {}", gist(why))
             }
             Self::Panicked(message) => format!("panic: {}", gist(message)),
+            Self::Host { error, .. } => gist(error.split(':').next().unwrap_or_default()),
             _ => self.invariant(),
         }
     }
@@ -160,6 +187,7 @@ impl Failed {
             Self::Stalled(Stalled::Deadlock { .. }) => "deadlock".to_owned(),
             Self::Stalled(Stalled::Endless { .. }) => "endless".to_owned(),
             Self::Unmet { wish, .. } => wish.clone(),
+            Self::Host { .. } => NO_HOST_FAILS.to_owned(),
             Self::Panicked(_) => "panic".to_owned(),
             Self::Unplayable(_) | Self::NoProgram(_) => "unplayable".to_owned(),
             Self::NotDeterministic { .. } => "not deterministic".to_owned(),

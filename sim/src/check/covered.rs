@@ -78,7 +78,7 @@ impl Covered {
             without_effect.partition(|kind| summary.faults.contains_key(&counted(**kind)));
         let names = |kinds: &[&FaultKind]| Vec::from_iter(kinds.iter().map(ToString::to_string)).join(", ");
         if !idle.is_empty() && idle.len() + undrawn.len() == requested.len() {
-            warn(&format!("no fault mattered ({}); do the hosts work during `run.chaos()`?", names(&idle)));
+            warn(&format!("no fault mattered ({}); do the hosts work during `chaos()`?", names(&idle)));
         } else if !idle.is_empty() {
             warn(&format!("these faults never mattered: {}", names(&idle)));
         }
@@ -100,7 +100,7 @@ impl Covered {
         }
         let has_lost = summary.stats.lost_connections > 0 && self.longest_partition > KEEP_ALIVE_TIMEOUT;
         if fired(FaultKind::Partition) > 0 && !has_lost {
-            warn("no partition outlasted a connection, which takes 20 to 35 s by default; raise the menu's `length`");
+            warn("no partition outlasted a connection, which takes 20 to 35 s by default; let faults last longer");
         }
         text
     }

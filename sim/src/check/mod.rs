@@ -1,5 +1,6 @@
 //! Runs scenarios within `cargo test`, or as a program.
 
+mod advice;
 mod covered;
 mod difference;
 mod files;
@@ -34,8 +35,17 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 ///
 /// Some of the seeds that pass are played again, to prove that the application is deterministic.
 ///
-/// The environment can change what is run: `SEPTA_SEED=N` plays one seed, and `SEPTA_PLAN=FILE` one plan. The guide
-/// "Simulating" lists the other variables.
+/// The environment can change what is run. It applies to every check, so name one test when you set a plan or a file.
+///
+/// | variable | effect |
+/// |---|---|
+/// | `SEPTA_SEED=N`, `SEPTA_PLAN=FILE` | plays one seed, or one [plan](crate::plan) |
+/// | `SEPTA_SEEDS=A..B` | plays these seeds instead of the test's |
+/// | `SEPTA_MINUTES=M` | starts no seed after this time; without `SEPTA_SEEDS`, goes on until then |
+/// | `SEPTA_SHARD=I/N` | plays one of N equal parts of the seeds, counted from 0 |
+/// | `SEPTA_NODES=N`, `SEPTA_THREADS=N` | the number of hosts, and of simultaneous runs |
+/// | `SEPTA_SAVE_PLAN=FILE` | where the smallest plan goes |
+/// | `SEPTA_REPORT=FILE`, `SEPTA_EXPORT=FILE` | the timeline, and every event as text: of the failure, or else of the first seed |
 ///
 /// # Panics
 /// Panics if a seed fails. The message contains the seed, the step, the virtual time, the smallest failing plan, and
@@ -44,18 +54,23 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 /// Panics if a replay differs. The message shows the first difference, and what usually causes one.
 ///
 /// Panics if, in [`RUNS_THAT_PROVE`](crate::RUNS_THAT_PROVE) runs or more, an [expected situation](Scenario::coverage)
-/// never occurred, or a planned kind of fault never changed anything. The latter is only a warning if the menu has a
-/// kind outside [`FaultKind::ALL`](crate::plan::FaultKind::ALL), as the [standard](crate::Menu::standard) one does.
+/// never occurred, or a planned kind of fault never changed anything. With the standard faults, the latter is only a
+/// warning; see [`Scenario::requires_effect`].
 ///
 /// Panics if there is nothing to run: no seeds, or a plan of another scenario.
 #[track_caller]
 pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
-    if let Err(failure) = check_with(seeds, scenario, |name| env::var(name).ok(), &tell) {
+    if let Err(failure) = try_check(seeds, scenario) {
         panic!("{failure}");
     }
 }
 
-fn check_with(
+/// Works like [`check`], but returns the failure.
+pub(crate) fn try_check(seeds: Range<u64>, scenario: &dyn Scenario) -> Result<(), String> {
+    check_with(seeds, scenario, |name| env::var(name).ok(), &tell)
+}
+
+pub(crate) fn check_with(
     seeds: Range<u64>,
     scenario: &dyn Scenario,
     environment: impl Fn(&str) -> Option<String>,
@@ -83,9 +98,9 @@ fn tell(text: &str) {
 /// `--help` lists them. The exit code is 1 if a scenario fails, and 2 for a wrong option.
 ///
 /// ```no_run
-/// # fn scenario() -> Box<dyn septa_sim::Scenario> { septa_sim::suite::all().remove(0) }
+/// # fn scenario() -> septa_sim::Test { septa_sim::Test::named("example") }
 /// fn main() -> std::process::ExitCode {
-///     septa_sim::main(&[&*scenario()])
+///     septa_sim::main(&[&scenario()])
 /// }
 /// ```
 pub fn main(scenarios: &[&dyn Scenario]) -> ExitCode {

@@ -4,12 +4,14 @@
 use std::{collections::BTreeMap, ops::Range, path::Path, time::Instant};
 
 use super::{
+    advice,
     covered::Covered,
     difference, files,
     options::{Options, variable},
 };
 use crate::{
     Campaign, Failed, Failure, Findings, Outcome, Scenario,
+    failure::WithNames,
     output_file::quoted,
     plan::{FaultKind, Plan},
     plan_of, play,
@@ -76,11 +78,9 @@ impl Session<'_> {
         campaign.threads = options.threads.unwrap_or(campaign.threads);
         let nodes = options.nodes.unwrap_or_else(|| scenario.nodes());
         let menu = scenario.menu(nodes);
-        // Later kinds, and so the standard menu, include faults that many applications cannot feel.
-        let must_fire = menu.faults.iter().all(|kind| FaultKind::ALL.contains(kind));
-        let (mut covered, mut lowest) = (Covered::new(menu), BTreeMap::new());
+        let (mut covered, mut lowest) = (Covered::new(menu.clone()), BTreeMap::new());
         let deadline = options.budget.and_then(|budget| Instant::now().checked_add(budget));
-        let Findings { summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, _| {
+        let Findings { mut summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, _| {
             covered.add(outcome);
             lowest.insert(outcome.plan.seed, outcome.clone());
             if lowest.len() > MAX_REPLAYS {
@@ -95,10 +95,14 @@ impl Session<'_> {
         };
         let replays = summary.runs.div_ceil(REPLAY_ONE_IN).min(MAX_REPLAYS as u64);
         lowest.into_values().take(replays as usize).try_for_each(|outcome| self.judge(outcome))?;
-        let (runs, covered) = (summary.runs, covered.describe(&summary, nodes));
+        let runs = summary.runs;
+        // Faults spare a named host on purpose.
+        let declared_hosts = nodes.max(scenario.host_names().len() as u32);
+        let covered = covered.describe(&summary, declared_hosts);
         (self.tell)(&format!("{name}: {runs} seeds passed; {replays} were played again, and were the same\n{covered}"));
         self.show(&first)?;
-        let idle = if must_fire { campaign.confirm_never_fired(scenario, &summary, deadline) } else { Vec::new() };
+        summary.faults.retain(|kind, _| scenario.requires_effect(*kind, &menu));
+        let idle = campaign.confirm_never_fired(scenario, &summary, deadline);
         untested(&idle, &summary.never_seen()).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))
     }
 
@@ -122,7 +126,9 @@ impl Session<'_> {
             }
             _ => self.save(&failure.smallest).unwrap_or_else(|error| error + "\n"),
         };
-        format!("{failure}{details}replay it with\n  {again}")
+        let advice = failure.smallest.result.as_ref().err().map_or("", advice::of);
+        let failure = WithNames { failure, names: &self.scenario.host_names() };
+        format!("{failure}{advice}{details}replay it with\n  {again}")
     }
 
     /// Saves the smallest plan of a failure with its timeline.
@@ -131,7 +137,7 @@ impl Session<'_> {
         let tag = if self.options.plan.is_some() { format!("-{}", &hash.to_string()[..8]) } else { String::new() };
         let Options { save_plan, report, .. } = self.options.clone();
         let path = save_plan.unwrap_or_else(|| files::default_path(plan, &format!("{tag}.plan")));
-        files::write(&path, &plan.to_string())?;
+        files::write(&path, &plan.with_legend(&self.scenario.host_names()))?;
         let command = self.plan_command(&path);
         let report = Some(report.unwrap_or_else(|| files::default_path(plan, &format!("{tag}.html"))));
         let shown = files::show(self.scenario, plan, &command, &Options { report, ..self.options.clone() })?;

@@ -16,7 +16,8 @@ use septa_core::{
     node::{Endpoints, InvalidValues, Node},
     noise::Credentials,
 };
-use septa_driver::runtime::{Runtime, Timer, UdpBind};
+use septa_driver::runtime::{Runtime, Timer};
+#[cfg(feature = "quic")]
 use septa_quic::Quic;
 use septa_tls::Tls;
 
@@ -40,6 +41,7 @@ pub(super) struct EventLoop {
     shared: Arc<Shared>,
     host: Host,
     sockets: Sockets,
+    #[cfg(feature = "quic")]
     quic: Option<Box<Quic>>,
     application: Box<dyn Application>,
     state: State,
@@ -66,14 +68,19 @@ impl EventLoop {
         let Setup { identity, provider, node, connection, .. } = setup;
         let node = Node::new(node, identity.peer_id(), now, seed.child("node"))?;
         let mut credentials = Credentials::new(&identity, provider.clone(), seed.child("credentials"));
+        #[cfg(feature = "quic")]
         let mut quic = None;
         if connection.dial_security != DialSecurity::Noise || shared.has_quic() {
             let tls = Tls::new(Arc::new(identity), provider, seed.child("tls"));
             let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()));
-            quic = shared.has_quic().then(|| Box::new(Quic::new(tls.clone(), seed.child("quic"))));
+            #[cfg(feature = "quic")]
+            if shared.has_quic() {
+                quic = Some(Box::new(Quic::new(tls.clone(), seed.child("quic"))));
+            }
             credentials = credentials.with_tls(tls);
         }
         Ok(Self {
+            #[cfg(feature = "quic")]
             quic,
             checks: shared.is_checked().then(|| Box::new(Checks::new(&connection, shared.has_quic()))),
             host: Host::bare(node, connection, Arc::new(credentials), now),
@@ -97,8 +104,9 @@ impl EventLoop {
         self.state.listening.reserve_exact(1);
         self.state.listening.push(addr);
         self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None })));
+        #[cfg(feature = "quic")]
         if let Some(quic) = &mut self.quic {
-            let socket = self.state.runtime.bind_udp(UdpBind::unicast(addr)).await?;
+            let socket = self.state.runtime.bind_udp(septa_driver::runtime::UdpBind::unicast(addr)).await?;
             self.sockets.insert(Slot::Udp(Box::new((addr, socket))));
             quic.listen(&mut self.host, addr);
         }

@@ -112,6 +112,7 @@ impl Direct {
     /// Sets whether nodes that start from now on also speak QUIC, from a UDP socket at each of their listen addresses.
     ///
     /// Port 0 of an address gives such a node a socket to dial from. Default: false.
+    #[cfg(feature = "quic")]
     pub fn set_quic(&self, has_quic: bool) {
         self.0.set_quic(has_quic);
     }

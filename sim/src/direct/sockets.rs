@@ -27,6 +27,7 @@ pub(super) enum Slot {
     },
     Listening(Box<Listener>),
     /// With the address to which it is bound.
+    #[cfg_attr(not(feature = "quic"), expect(dead_code, reason = "only QUIC binds one"))]
     Udp(Box<(SocketAddr, Box<dyn UdpSocket>)>),
     Dialing(Box<Dial>),
     Open(Transport),

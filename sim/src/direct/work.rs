@@ -123,6 +123,7 @@ impl Shared {
         Self { is_checked, state: Mutex::default() }
     }
 
+    #[cfg(feature = "quic")]
     pub(super) fn set_quic(&self, has_quic: bool) {
         self.lock().has_quic = has_quic;
     }

@@ -108,6 +108,11 @@ impl Menu {
         self.draw_among(seed, None)
     }
 
+    /// Whether the menu has a host or a pair that a fault of this kind can strike.
+    pub(crate) fn has_target(&self, kind: FaultKind) -> bool {
+        self.fault(kind, self.hosts.first().copied(), &mut PlanRng::new(0)).is_some()
+    }
+
     /// Returns the menu for nodes on QUIC: the faults of datagrams take the place of those that only TCP has.
     pub(crate) fn over_quic(mut self) -> Self {
         if self.faults.iter().any(|kind| kind.is_of_tcp()) {

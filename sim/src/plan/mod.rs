@@ -29,6 +29,7 @@
 mod fault;
 mod fault_text;
 mod hosts;
+mod names;
 mod text;
 
 #[cfg(test)]
@@ -38,6 +39,7 @@ use std::{fmt, str::FromStr, time::Duration};
 
 pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
+pub(crate) use names::fault_with_names;
 use text::{Words, Written, name_of};
 
 use crate::{Crypto, LinkOptions, Order};

@@ -1,0 +1,13 @@
+//! Tests that consist of named hosts and clients.
+
+mod context;
+mod member;
+mod progress;
+mod shared;
+mod signal;
+mod test;
+#[cfg(test)]
+mod tests;
+
+pub use context::{Context, Task};
+pub use test::Test;

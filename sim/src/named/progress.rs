@@ -1,0 +1,123 @@
+//! The phases of a run: before the faults, during them, and after them.
+
+use std::{
+    collections::BTreeSet,
+    error::Error,
+    future::poll_fn,
+    pin::pin,
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    task::Poll,
+    time::Duration,
+};
+
+use super::signal::Signal;
+use crate::{Failed, Referee, Run, Simulation, Stalled, scenario::NO_HOST_FAILS};
+
+/// How long dials wait at the start, so that every program can first read its disk and register its protocols.
+const STARTUP: Duration = Duration::from_millis(100);
+/// The time from the last fault until `chaos` returns. Crashed hosts restart in it, and delayed bytes and resets arrive.
+const SETTLING: Duration = Duration::from_secs(1);
+
+/// The link between the programs of a run and the code that drives its simulation.
+pub(super) struct Progress {
+    pub(super) chaos_requested: Signal,
+    pub(super) chaos_ended: Signal,
+    clients_returned: Signal,
+    running_clients: Mutex<BTreeSet<String>>,
+    failure: OnceLock<Failed>,
+    referee: Referee,
+}
+
+impl Progress {
+    pub(super) fn new(clients: BTreeSet<String>, referee: Referee) -> Self {
+        Self {
+            chaos_requested: Signal::default(),
+            chaos_ended: Signal::default(),
+            clients_returned: Signal::default(),
+            running_clients: Mutex::new(clients),
+            failure: OnceLock::new(),
+            referee,
+        }
+    }
+
+    /// Records that the program of a host or a client has succeeded.
+    pub(super) fn returned(&self, name: &str) {
+        let mut running = self.running_clients();
+        running.remove(name);
+        if running.is_empty() {
+            self.clients_returned.set();
+        }
+    }
+
+    /// Ends the run after the current step. Only the first error counts.
+    pub(super) fn fail(&self, name: &str, error: &dyn Error) {
+        let failure = self.failure.get_or_init(|| Failed::Host { name: name.to_owned(), error: with_sources(error) });
+        self.referee.blame(NO_HOST_FAILS, failure.to_string());
+    }
+
+    /// Runs the simulation until the clients have returned.
+    pub(super) fn drive(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {
+        let result = self.play_phases(run, timeout);
+        self.failure.get().cloned().map_or(result, Err)
+    }
+
+    fn play_phases(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {
+        let simulation = &run.simulation;
+        simulation.cut_network();
+        simulation.run_for(STARTUP)?;
+        simulation.heal_network();
+
+        run_until_any(simulation, &[&self.chaos_requested, &self.clients_returned], timeout)?;
+        if !self.chaos_requested.is_set() {
+            return self.require_returned(timeout, "the start, and no program has called `cx.chaos()`");
+        }
+
+        run.chaos()?;
+        simulation.run_for(SETTLING)?;
+        self.chaos_ended.set();
+
+        run_until_any(simulation, &[&self.clients_returned], timeout)?;
+        self.require_returned(timeout, "the faults ended")
+    }
+
+    fn require_returned(&self, timeout: Duration, since: &str) -> Result<(), Failed> {
+        let names = Vec::from_iter(self.running_clients().iter().map(|name| format!("'{name}'")));
+        if names.is_empty() {
+            return Ok(());
+        }
+        Err(Failed::Unmet {
+            wish: "every client returns".to_owned(),
+            why: format!("{} did not, within {timeout:?} (`Test::timeout`) after {since}", names.join(" and ")),
+        })
+    }
+
+    fn running_clients(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.running_clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs the simulation until one of the signals is set, or the timeout has passed.
+fn run_until_any(simulation: &Simulation, signals: &[&Signal], timeout: Duration) -> Result<(), Stalled> {
+    let mut sleep = pin!(simulation.sleep(timeout));
+    simulation.block_on(poll_fn(|cx| {
+        for signal in signals {
+            if signal.poll(cx).is_ready() {
+                return Poll::Ready(());
+            }
+        }
+        sleep.as_mut().poll(cx)
+    }))
+}
+
+/// Returns the text of an error, followed by those of its sources that it does not include.
+fn with_sources(mut error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    while let Some(source) = error.source() {
+        let cause = source.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+        error = source;
+    }
+    text
+}

@@ -1,0 +1,310 @@
+//! The description of a test, and its form as a scenario.
+
+use std::{fmt, ops::Range, panic::resume_unwind, sync::Arc, thread, time::Duration};
+
+use septa_core::multiaddr::Transport;
+use septa_driver::NodeBuilder;
+
+use super::{
+    context::{BoxError, Context},
+    member::{self, Configure, Member, Program, Role},
+};
+use crate::{Failed, Menu, Run, Scenario, Simulation, check::try_check, plan::FaultKind};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
+
+type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
+
+/// A test of named hosts and clients, which run real nodes in virtual time while faults strike.
+///
+/// ```
+/// use septa_sim::Test;
+///
+/// Test::new()
+///     .host("server", |_cx| async { Ok(()) })
+///     .client("client", |cx| async move {
+///         let server = cx.address("server");
+///         cx.node().connect_to(&server).await?;
+///         cx.chaos().await;
+///         cx.node().connect_to(&server).await?.ping().await?;
+///         Ok(())
+///     })
+///     .check(0..3);
+/// ```
+///
+/// Each seed is one run, which has these phases:
+///
+/// 1. Every name gets a node that listens on port 4001, and its program starts. Dials wait for the first 100 ms, so a
+///    server can read its disk and register its protocols in time. The order of the hosts and clients has no effect.
+/// 2. The faults begin when the first program calls [`Context::chaos`] or [`Context::chaos_for`].
+/// 3. The faults end, and the run passes once all clients have returned `Ok`.
+///
+/// An error or a panic of any program fails the run. Shrinking regards two errors as the same bug if their texts agree
+/// up to the first colon, apart from digits.
+#[must_use = "a test runs only when `check` is called"]
+pub struct Test {
+    name: String,
+    /// Sorted by role and name.
+    members: Vec<Member>,
+    faults: Option<Vec<FaultKind>>,
+    chaos_length: Option<Duration>,
+    timeout: Duration,
+    transports: &'static [Transport],
+    configure: Configure,
+    setups: Vec<Setup>,
+}
+
+impl Test {
+    /// Creates a test without hosts, with the name of the `#[test]` function that calls this.
+    pub fn new() -> Self {
+        Self::named(thread::current().name().unwrap_or_default())
+    }
+
+    /// Creates a test with a name for its output and its files, and for `--scenario` of [`main`](crate::main()).
+    pub fn named(name: &str) -> Self {
+        // A plan holds the name as one word.
+        let name = if name.is_empty() { "test".to_owned() } else { name.replace(char::is_whitespace, "-") };
+        Self {
+            name,
+            members: Vec::new(),
+            faults: None,
+            chaos_length: None,
+            timeout: DEFAULT_TIMEOUT,
+            transports: &[Transport::Tcp],
+            configure: Arc::new(|_, builder| builder),
+            setups: Vec::new(),
+        }
+    }
+
+    /// Adds a host, which every kind of fault can strike. The run does not wait for its program.
+    ///
+    /// The node keeps running after the program has returned `Ok`. After a crash, the program starts again with a new
+    /// node, and with the same identity, address and disk. The simulated DNS resolves the name to the host.
+    ///
+    /// # Panics
+    /// Panics if the name is in use.
+    #[track_caller]
+    pub fn host<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.add(Role::Host, name, Arc::new(move |cx| Box::pin(program(cx))))
+    }
+
+    /// Adds a client, whose program must return for the run to pass.
+    ///
+    /// Faults strike its connections. It never crashes or pauses, and its clocks and its disk work, so that it can
+    /// remember what it has done and judge the outcome.
+    ///
+    /// # Panics
+    /// Panics if the name is in use.
+    #[track_caller]
+    pub fn client<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.add(Role::Client, name, Arc::new(move |cx| Box::pin(program(cx))))
+    }
+
+    /// Adds a [client](Self::client) at which no fault is aimed, because it only checks [shared](Context::shared) state.
+    ///
+    /// # Panics
+    /// Panics if the name is in use.
+    #[track_caller]
+    pub fn observer<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.add(Role::Observer, name, Arc::new(move |cx| Box::pin(program(cx))))
+    }
+
+    #[track_caller]
+    fn add(mut self, role: Role, name: &str, program: Program) -> Self {
+        let is_taken = self.members.iter().any(|member| member.name == name);
+        assert!(!is_taken, "the test already has a host or a client named {name:?}");
+
+        let index = self.members.partition_point(|member| (member.role, member.name.as_str()) < (role, name));
+        self.members.insert(index, Member { role, name: name.to_owned(), program });
+        self
+    }
+
+    /// Sets the kinds of faults; `[]` turns them off. Default: those of [`Menu::standard`].
+    ///
+    /// A check of 20 seeds or more fails if a kind that is named here never has an effect. A shorter check warns.
+    /// `Crash` means the same as `Reboot`, since a host keeps its identity and its disk.
+    pub fn faults(mut self, kinds: impl IntoIterator<Item = FaultKind>) -> Self {
+        let keeping_disk = |kind| if kind == FaultKind::Crash { FaultKind::Reboot } else { kind };
+        self.faults = Some(kinds.into_iter().map(keeping_disk).collect());
+        self
+    }
+
+    /// Sets how long faults strike. Make it at least three times your longest timeout. Default: 3 minutes.
+    pub fn chaos_length(mut self, length: Duration) -> Self {
+        self.chaos_length = Some(length);
+        self
+    }
+
+    /// Sets the virtual time that clients can take before the faults, and again after them. Default: 10 minutes.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Sets the transports, of which each seed draws one for all addresses. Default: TCP.
+    ///
+    /// QUIC needs the feature `quic`. [`Scenario::transports`] describes its faults.
+    pub fn listen_on(mut self, transports: &'static [Transport]) -> Self {
+        self.transports = transports;
+        self
+    }
+
+    /// Changes the settings of every node before it starts. [`Context::name`] tells which node it is.
+    ///
+    /// Several calls apply in their order.
+    pub fn configure(mut self, change: impl Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync + 'static) -> Self {
+        let earlier = self.configure;
+        self.configure = Arc::new(move |cx, builder| change(cx, earlier(cx, builder)));
+        self
+    }
+
+    /// Calls `setup` in each run before the programs start, for example to raise the step limit or to add DNS records.
+    pub fn setup(mut self, setup: impl Fn(&Simulation) + Send + Sync + 'static) -> Self {
+        self.setups.push(Box::new(setup));
+        self
+    }
+
+    /// Runs the test with each of these seeds, as [`check`](crate::check()) does.
+    ///
+    /// # Panics
+    /// Panics if a seed fails, with the error, the fewest faults that cause it, and a command that replays the run.
+    ///
+    /// Also panics if the test would prove nothing: it has no client, never starts its faults, or asks for faults that
+    /// cannot strike.
+    #[track_caller]
+    pub fn check(&self, seeds: Range<u64>) {
+        if let Err(mistake) = self.validate() {
+            panic!("{}: {mistake}", self.name);
+        }
+        if let Err(failure) = on_new_thread(|| try_check(seeds, self)) {
+            panic!("{failure}");
+        }
+    }
+
+    /// Finds the mistakes that need no run.
+    fn validate(&self) -> Result<(), String> {
+        if self.count(Role::Host) == self.members.len() {
+            return Err("the test has no client, so nothing decides whether a run passes; add a `.client`".to_owned());
+        }
+        if self.transports.is_empty() {
+            return Err("`listen_on` needs a transport".to_owned());
+        }
+        if !self.has_faults() {
+            return Ok(());
+        }
+
+        let menu = self.menu(self.nodes());
+        if menu.length.is_zero() {
+            return Err("no fault can strike in a `chaos_length` of 0; `.faults([])` turns faults off".to_owned());
+        }
+        let reason = match (menu.hosts.is_empty(), menu.pairs.is_empty()) {
+            (true, true) => {
+                return Err("no fault can strike; add a `.host`, or turn faults off with `.faults([])`".to_owned());
+            }
+            (true, false) => "it spares clients, and the test has no `.host`",
+            (false, _) => "it needs two hosts or clients",
+        };
+        match self.faults.iter().flatten().find(|kind| !menu.has_target(**kind)) {
+            Some(kind) => Err(format!("the fault '{kind}' can never strike: {reason}")),
+            None => Ok(()),
+        }
+    }
+
+    fn has_faults(&self) -> bool {
+        self.faults.as_ref().is_none_or(|kinds| !kinds.is_empty())
+    }
+
+    fn count(&self, role: Role) -> usize {
+        self.members.iter().filter(|member| member.role == role).count()
+    }
+}
+
+impl Scenario for Test {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn nodes(&self) -> u32 {
+        u32::try_from(self.count(Role::Host) + self.count(Role::Client)).unwrap_or(u32::MAX)
+    }
+
+    fn max_nodes(&self) -> u32 {
+        self.nodes()
+    }
+
+    fn host_names(&self) -> Vec<&str> {
+        self.members.iter().map(|member| member.name.as_str()).collect()
+    }
+
+    fn menu(&self, _nodes: u32) -> Menu {
+        if !self.has_faults() {
+            return Menu { links: true, ..Menu::calm() };
+        }
+        let mut menu = Menu::standard(self.nodes());
+        menu.hosts.truncate(self.count(Role::Host));
+        menu.faults = self.faults.clone().unwrap_or(menu.faults);
+        menu.length = self.chaos_length.unwrap_or(menu.length);
+        menu
+    }
+
+    fn requires_effect(&self, kind: FaultKind, _menu: &Menu) -> bool {
+        self.faults.iter().flatten().any(|requested| *requested == kind)
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        self.transports
+    }
+
+    fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
+        let invalid = |why| Failed::Unmet { wish: "the test is valid".to_owned(), why };
+        self.validate().map_err(invalid)?;
+        if run.nodes != self.nodes() {
+            return Err(invalid(format!("its hosts have names, so their number cannot be changed to {}", run.nodes)));
+        }
+
+        let common = member::boot_all(run, &self.members, &self.configure);
+        for setup in &self.setups {
+            setup(&run.simulation);
+        }
+        common.progress.drive(run, self.timeout)?;
+
+        if self.has_faults() && !common.progress.chaos_requested.is_set() {
+            return Err(Failed::Unmet {
+                wish: "the faults are played".to_owned(),
+                why: "a client must call `cx.chaos().await`, or the test must have `.faults([])`".to_owned(),
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Default for Test {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl fmt::Debug for Test {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Test").field("name", &self.name).field("hosts", &self.host_names()).finish_non_exhaustive()
+    }
+}
+
+/// Runs `work` outside of any real runtime. Within `#[tokio::test]`, `tokio::spawn` would silently leave the simulation.
+fn on_new_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    // The replay command takes the name of the test from the thread.
+    let name = thread::current().name().unwrap_or("main").to_owned();
+    thread::scope(|scope| {
+        let worker = thread::Builder::new().name(name).spawn_scoped(scope, work).expect("a thread can be started");
+        worker.join().unwrap_or_else(|panic| resume_unwind(panic))
+    })
+}
