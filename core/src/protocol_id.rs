@@ -96,6 +96,11 @@ impl core::borrow::Borrow<str> for ProtocolId {
         self.as_str()
     }
 }
+impl AsRef<str> for ProtocolId {
+    fn as_ref(&self) -> &str {
+        self.as_str()
+    }
+}
 impl fmt::Debug for ProtocolId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.as_str().fmt(f)

@@ -30,6 +30,8 @@ pub mod stream {
     pub(crate) const UNDECODABLE: u32 = 0x5e01;
     /// Septa's own: a typed response is too long or cannot be encoded.
     pub(crate) const UNSENDABLE: u32 = 0x5e02;
+    /// The application's handler returned an error. This code is Septa's own, from outside the range of libp2p.
+    pub const HANDLER_FAILED: u32 = 0x5e03;
 
     /// Explains `code` as sent by the peer, if it is known.
     pub(crate) fn meaning(code: u32) -> Option<&'static str> {
@@ -42,6 +44,7 @@ pub mod stream {
             GARBAGE_COLLECTED => "to have fewer connections",
             SHUTDOWN => "it is shutting down",
             GATED => "its policy forbids it",
+            HANDLER_FAILED => "its handler has failed; the peer's log and events have the error",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",
             _ => return None,
         })

@@ -136,6 +136,9 @@ pub enum ReadError {
     /// The connection has ended. Everything received before was read already.
     #[error("connection lost: {0}")]
     ConnectionLost(CloseReason),
+    /// The stream is longer than the number of bytes that the caller has allowed.
+    #[error("the peer has sent more than the limit of {0} bytes")]
+    TooLong(usize),
 }
 
 /// Why nothing was written.

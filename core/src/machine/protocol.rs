@@ -2,7 +2,7 @@
 
 use super::{InboundLimits, Limits, Wish};
 use crate::{
-    Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
+    Instant, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::Priority,
     metrics::Metrics,
     node::{Dialed, FailedAttempt, Path, Scope},
@@ -223,4 +223,7 @@ pub enum AcceptError {
     /// The machine was created with this peer id, which is not the host's.
     #[error("the machine was created for {0}, and this host has another identity")]
     OtherPeer(PeerId),
+    /// The text is not the name of a protocol.
+    #[error(transparent)]
+    InvalidProtocol(InvalidProtocolId),
 }

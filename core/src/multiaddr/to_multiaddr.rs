@@ -87,6 +87,13 @@ impl ToMultiaddr for Multiaddr {
     }
 }
 
+/// Names a peer without a place. That is enough to open a stream to a peer that the node already knows.
+impl ToMultiaddr for PeerId {
+    fn to_multiaddr(&self) -> Result<Multiaddr, AddressError> {
+        format!("/p2p/{self}").to_multiaddr()
+    }
+}
+
 impl ToMultiaddr for str {
     fn to_multiaddr(&self) -> Result<Multiaddr, AddressError> {
         notation::parse(self, Defaults::PEER)

@@ -213,6 +213,15 @@ pub enum Event {
         /// The cause, such as a missing field.
         error: FormatError,
     },
+    /// A handler that was given to the async node's `serve` has returned an error, and its stream was reset.
+    HandlerFailed {
+        /// The peer that opened the stream.
+        peer: PeerId,
+        /// The protocol.
+        protocol: ProtocolId,
+        /// The text of the error, with unprintable characters escaped.
+        error: String,
+    },
 }
 
 /// An address that could not be dialed.

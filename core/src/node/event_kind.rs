@@ -44,6 +44,8 @@ pub enum EventKind {
     Undelivered,
     /// [`Event::Undecodable`].
     Undecodable,
+    /// [`Event::HandlerFailed`].
+    HandlerFailed,
 }
 
 impl Event {
@@ -68,6 +70,7 @@ impl Event {
             Self::StaysRelayed { .. } => EventKind::StaysRelayed,
             Self::Undelivered(_) => EventKind::Undelivered,
             Self::Undecodable { .. } => EventKind::Undecodable,
+            Self::HandlerFailed { .. } => EventKind::HandlerFailed,
         }
     }
 
@@ -81,6 +84,7 @@ impl Event {
             | Self::PathChanged { peer, .. }
             | Self::StaysRelayed { peer, .. }
             | Self::Undecodable { peer, .. }
+            | Self::HandlerFailed { peer, .. }
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),

@@ -32,6 +32,7 @@ pub(super) fn log_event(event: &Event) {
         | Event::Failing { .. }
         | Event::Recovered { .. }
         | Event::Undecodable { .. }
+        | Event::HandlerFailed { .. }
         | Event::MessageTooLong { .. } => {}
     }
 }

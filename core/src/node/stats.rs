@@ -129,6 +129,7 @@ impl Counters {
             | Event::StaysRelayed { .. }
             | Event::Undelivered(_)
             | Event::Undecodable { .. }
+            | Event::HandlerFailed { .. }
             | Event::MessageTooLong { .. } => {}
         }
     }

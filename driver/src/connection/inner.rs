@@ -264,6 +264,10 @@ impl StreamState {
         set_waker(&mut self.reader, waker);
     }
 
+    pub(crate) fn has_reader(&self) -> bool {
+        self.reader.is_some()
+    }
+
     pub(crate) fn wait_to_write(&mut self, waker: &Waker) {
         set_waker(&mut self.writer, waker);
     }

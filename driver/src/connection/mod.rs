@@ -29,5 +29,6 @@ pub(crate) use self::{
     owner::{Owner, Report},
     port::Port,
     shared::Shared,
+    stream::Loan,
     wire::{Ends, Wire},
 };

@@ -6,7 +6,7 @@ use std::{
     future::poll_fn,
     io,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, OnceLock, Weak},
     task::{Context, Poll},
 };
 
@@ -25,9 +25,10 @@ const MAX_CHUNK: usize = 64 * 1024;
 
 /// A bidirectional stream of bytes for one protocol.
 ///
-/// Read and write with the traits of `futures-io`, or without copying through [`read_chunk`](Self::read_chunk) and
-/// [`write_chunk`](Self::write_chunk). Closing it as an [`AsyncWrite`] is the same as [`finish`](Self::finish). Errors
-/// of the traits have a [`ReadError`] or [`WriteError`] as their source.
+/// [`send`](Self::send), [`finish`](Self::finish) and [`read_all`](Self::read_all) exchange a request and a response.
+/// For more, read and write with the traits of `futures-io`, or without copying through
+/// [`read_chunk`](Self::read_chunk) and [`write_chunk`](Self::write_chunk). Closing it as an [`AsyncWrite`] is the same
+/// as [`finish`](Self::finish). Errors of the traits have a [`ReadError`] or [`WriteError`] as their source.
 ///
 /// The connection's task sends written data as soon as it runs. A writer that computes for a long time without awaiting
 /// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns,
@@ -38,20 +39,34 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// the peer takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that
 /// pauses, and a node reports its loss as [`Undelivered`](septa_core::node::Event::Undelivered).
 ///
-/// To cancel a download, or a request whose response
-/// is no longer needed, call [`reset`](Self::reset). To be sure that the peer has read everything, finish, then read
-/// until the end.
+/// To cancel a download, or a request whose response is no longer needed, call [`reset`](Self::reset). To be sure that
+/// the peer has read everything, finish, then read until the end.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
     shared: Arc<Shared>,
     id: StreamId,
     priority: Priority,
-    _keeps_open: Handle,
+    keeps_open: Handle,
+    /// Receives the stream when this handle is dropped during a [`Loan`].
+    lender: Weak<OnceLock<Stream>>,
 }
 
 impl Stream {
     pub(crate) fn new(handle: Handle, id: StreamId) -> Self {
-        Self { shared: handle.shared().clone(), id, priority: Priority::default(), _keeps_open: handle }
+        Self {
+            shared: handle.shared().clone(),
+            id,
+            priority: Priority::default(),
+            keeps_open: handle,
+            lender: Weak::new(),
+        }
+    }
+
+    /// Keeps the stream open after this handle is dropped, as long as the result lives.
+    pub(crate) fn lend(&mut self) -> Loan {
+        let returned = Arc::default();
+        self.lender = Arc::downgrade(&returned);
+        Loan { shared: self.shared.clone(), id: self.id, returned }
     }
 
     /// The stream's ID on its connection.
@@ -102,6 +117,25 @@ impl Stream {
     /// See [`ReadError`]; never `Blocked`. All data before the error was already read.
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, ReadError> {
         poll_fn(|cx| self.poll_read_chunk(cx)).await
+    }
+
+    /// Reads until the peer has [finished](Self::finish) its half, and returns all bytes.
+    ///
+    /// `max_len` stops a peer from filling memory. Dropping the future loses the bytes that it has read.
+    ///
+    /// # Errors
+    /// [`ReadError::TooLong`] if the peer sends more than `max_len` bytes. A stream that is reset or cut off is an
+    /// error too, so a part is never taken for the whole.
+    #[doc(alias = "read_to_end")]
+    pub async fn read_all(&mut self, max_len: usize) -> Result<Bytes, ReadError> {
+        let mut all = Vec::new();
+        while let Some(chunk) = self.read_chunk().await? {
+            if chunk.len() > max_len - all.len() {
+                return Err(ReadError::TooLong(max_len));
+            }
+            all.extend_from_slice(&chunk);
+        }
+        Ok(all.into())
     }
 
     /// Writes all of `chunk`, without copying large ones.
@@ -332,6 +366,12 @@ impl AsyncWrite for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
+        if let Some(lender) = self.lender.upgrade() {
+            self.shared.update(|inner| inner.forget_stream(self.id));
+            lender.get_or_init(|| Self::new(self.keeps_open.clone(), self.id));
+            return;
+        }
+
         self.shared.update_and_wake(|inner| {
             inner.forget_stream(self.id);
             if let Ok(core) = inner.core() {
@@ -344,6 +384,25 @@ impl Drop for Stream {
 impl fmt::Debug for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Stream").field("id", &self.id).field("protocol", &self.protocol()).finish_non_exhaustive()
+    }
+}
+
+/// Lets the caller of a handler decide how a stream ends, although the handler owns it.
+pub(crate) struct Loan {
+    shared: Arc<Shared>,
+    id: StreamId,
+    returned: Arc<OnceLock<Stream>>,
+}
+
+impl Loan {
+    /// Whether the borrower waits for data from the peer.
+    pub(crate) fn is_reading(&self) -> bool {
+        self.shared.with_lock(|inner| inner.stream_state(self.id).has_reader())
+    }
+
+    /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.
+    pub(crate) fn end(self) -> Option<Stream> {
+        Arc::into_inner(self.returned)?.into_inner()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use septa_core::{
-    Multiaddr, PeerId,
+    AddressError, InvalidProtocolId, Multiaddr, PeerId,
     connection::CloseReason,
     node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
 };
@@ -140,6 +140,15 @@ pub enum OpenError {
     /// The node was shut down.
     #[error(transparent)]
     ShutDown(#[from] ShutDown),
+    /// The address cannot be dialed, or names no peer.
+    #[error(transparent)]
+    InvalidAddress(AddressError),
+    /// The text is not the name of a protocol.
+    #[error(transparent)]
+    InvalidProtocol(InvalidProtocolId),
+    /// The peer was not reached.
+    #[error(transparent)]
+    Unreachable(Box<ReachError>),
 }
 
 /// The ban was not added.
@@ -187,6 +196,9 @@ septa_core::error_codes!(ReachError {
 septa_core::error_codes!(OpenError {
     Self::NotConnected { .. } => ("not_connected", true),
     Self::Stream { error, .. } => error.classify(),
+    Self::InvalidAddress(error) => error.classify(),
+    Self::InvalidProtocol(_) => ("invalid_argument", false),
+    Self::Unreachable(error) => error.classify(),
     Self::ShutDown(_) => ("closed", false),
 });
 

@@ -71,6 +71,7 @@ error_codes!(ReadError {
     Self::ResourceLimit => ("limit_reached", true),
     Self::Refused(reason) => reason.classify(),
     Self::Unknown => ("closed", false),
+    Self::TooLong(_) => ("too_long", false),
     Self::ConnectionLost(reason) => reason.classify(),
 });
 

@@ -311,6 +311,7 @@ impl World {
             | Event::Failing { .. }
             | Event::Recovered { .. }
             | Event::Undecodable { .. }
+            | Event::HandlerFailed { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
             Event::Undelivered(_) => panic!("no data was sent"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),

@@ -1,0 +1,211 @@
+//! Runs a handler for each inbound stream of a protocol.
+
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    future::poll_fn,
+    pin::pin,
+    sync::{Arc, Mutex, PoisonError},
+    task::Poll,
+};
+
+use septa_core::{
+    PeerId, ProtocolId,
+    connection::codes,
+    logging::Escaped,
+    machine::AcceptError,
+    node::{Event, Undelivered, UndeliveredCause},
+};
+
+use super::{InboundStream, Node, Participant, Stage};
+use crate::connection::{Loan, Stream};
+
+/// Maximum number of running handlers of one protocol. A handler can outlive its stream, so this stops peers that open
+/// and reset streams from filling memory with tasks.
+const MAX_HANDLERS: usize = 8192;
+/// Beyond this number of handlers, each peer gets only its reserve. Stops a few peers from taking all the room.
+const SHARED_HANDLERS: usize = 4096;
+/// Enough for each of a node's 1,024 connections.
+const RESERVED_PER_PEER: usize = 4;
+/// Longest text of an error in an event, in characters. Stops errors that quote a peer's input from filling memory.
+const MAX_ERROR_LEN: usize = 1024;
+
+type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
+
+impl Node {
+    /// Serves a protocol by running `handler` in a task of its own for each stream that a peer opens.
+    ///
+    /// Returns at once, and serves until the node shuts down. A program that only serves must keep its `main` from
+    /// returning, for example by waiting for a signal.
+    ///
+    /// If the handler returns `Ok`, the stream is finished. If it returns an error, the stream is reset, and the error
+    /// is logged and reported as [`Event::HandlerFailed`]. A panic resets the stream too. A stream that the handler has
+    /// passed on to another task stays open.
+    ///
+    /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
+    /// are reset. For other limits, or to stop serving, use [`accept`](Self::accept).
+    ///
+    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that wait for the peer
+    /// to send.
+    ///
+    /// # Errors
+    /// The name is invalid, the protocol is already served, or the node was shut down.
+    #[doc(alias("SetStreamHandler", "handle"))]
+    pub fn serve<H, F>(&self, protocol: impl AsRef<str>, handler: H) -> Result<(), AcceptError>
+    where
+        H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), Box<dyn Error + Send + Sync>>> + Send + 'static,
+    {
+        let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
+        let mut incoming = self.accept(protocol.clone())?;
+        let server = Arc::new(Server { node: self.clone(), protocol, handler });
+        let running = Arc::default();
+
+        self.spawn("server", async move {
+            while let Some(InboundStream { peer, mut stream, .. }) = incoming.next().await {
+                match Permit::acquire(&running, peer) {
+                    Some(permit) => server.node.spawn("handler", server.clone().handle(permit, stream)),
+                    None => stream.reset(codes::stream::RESOURCE_LIMIT),
+                }
+            }
+        });
+        Ok(())
+    }
+}
+
+struct Server<H> {
+    node: Node,
+    protocol: ProtocolId,
+    handler: H,
+}
+
+impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
+    async fn handle(self: Arc<Self>, permit: Permit, mut stream: Stream) {
+        let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        let Ok(shutdown) = self.node.join_shutdown(waker) else {
+            stream.reset(codes::stream::SHUTDOWN);
+            return;
+        };
+
+        let loan = stream.lend();
+        let outcome = until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown).await;
+        match &outcome {
+            Some(Ok(())) => {}
+            Some(Err(error)) => self.report_error(permit.peer, &error.to_string()),
+            None => self.report_cancelled(permit.peer),
+        }
+
+        let Some(mut stream) = loan.end() else { return };
+        match outcome {
+            Some(Ok(())) => {
+                // This fails only if the handler or the peer has already ended the stream.
+                let _ = stream.finish();
+            }
+            Some(Err(_)) => stream.reset(codes::stream::HANDLER_FAILED),
+            None => stream.reset(codes::stream::SHUTDOWN),
+        }
+    }
+
+    fn report_error(&self, peer: PeerId, error: &str) {
+        let error: String = error.chars().take(MAX_ERROR_LEN).collect();
+        septa_core::log!(INFO, "handler failed", peer = peer, protocol = self.protocol, error = error);
+
+        let error = Escaped(&error).to_string();
+        self.node.announce(&Event::HandlerFailed { peer, protocol: self.protocol.clone(), error });
+    }
+
+    fn report_cancelled(&self, peer: PeerId) {
+        let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, UndeliveredCause::Stopped);
+        self.node.announce(&Event::Undelivered(report));
+    }
+}
+
+/// Runs a handler. Returns `None` if a shutdown has cancelled it.
+async fn until_stopped(handler: impl Future<Output = Outcome>, loan: &Loan, shutdown: &Participant) -> Option<Outcome> {
+    let mut handler = pin!(handler);
+    poll_fn(|cx| {
+        // Read first, so that the handler sees the end of its connection before it is cancelled.
+        let stage = shutdown.stage();
+        if let Poll::Ready(outcome) = handler.as_mut().poll(cx) {
+            return Poll::Ready(Some(outcome));
+        }
+
+        match stage {
+            Stage::Stopping => return Poll::Ready(None),
+            // An idle peer must not delay the shutdown.
+            Stage::Delivering if loan.is_reading() => shutdown.set_delivered(),
+            Stage::Running | Stage::Delivering | Stage::Closing => {}
+        }
+        Poll::Pending
+    })
+    .await
+}
+
+/// The numbers of running handlers.
+#[derive(Default)]
+struct Running {
+    total: usize,
+    by_peer: BTreeMap<PeerId, usize>,
+}
+
+/// Counts one handler as running until it is dropped.
+struct Permit {
+    running: Arc<Mutex<Running>>,
+    peer: PeerId,
+}
+
+impl Permit {
+    fn acquire(running: &Arc<Mutex<Running>>, peer: PeerId) -> Option<Self> {
+        let mut counts = running.lock().unwrap_or_else(PoisonError::into_inner);
+        let of_peer = counts.by_peer.get(&peer).copied().unwrap_or(0);
+        let limit = if of_peer < RESERVED_PER_PEER { MAX_HANDLERS } else { SHARED_HANDLERS };
+        if counts.total >= limit {
+            return None;
+        }
+
+        counts.total += 1;
+        counts.by_peer.insert(peer, of_peer + 1);
+        Some(Self { running: running.clone(), peer })
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut counts = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        counts.total -= 1;
+        if let Some(of_peer @ 2..) = counts.by_peer.remove(&self.peer) {
+            counts.by_peer.insert(self.peer, of_peer - 1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use septa_core::Identity;
+
+    use super::*;
+
+    fn take_all(running: &Arc<Mutex<Running>>, peer: usize) -> Vec<Permit> {
+        let mut seed = [0; 32];
+        seed[..size_of::<usize>()].copy_from_slice(&peer.to_le_bytes());
+        let peer = Identity::from_ed25519_seed(seed).peer_id();
+        std::iter::from_fn(|| Permit::acquire(running, peer)).collect()
+    }
+
+    #[test]
+    fn a_greedy_peer_leaves_the_others_their_reserve() {
+        let running = Arc::default();
+        let greedy = take_all(&running, 0);
+        assert_eq!(greedy.len(), SHARED_HANDLERS);
+
+        let others: Vec<_> = (1..=1024).map(|peer| take_all(&running, peer)).collect();
+        assert!(others.iter().all(|permits| permits.len() == RESERVED_PER_PEER));
+        assert!(take_all(&running, 1025).is_empty());
+
+        drop(greedy);
+        drop(others);
+        let running = running.lock().unwrap();
+        assert_eq!(running.total, 0);
+        assert!(running.by_peer.is_empty());
+    }
+}
