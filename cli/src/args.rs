@@ -305,7 +305,7 @@ pub(crate) struct ChatArgs {
     /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
-    pub(crate) listen: Vec<address::Listen>,
+    pub(crate) listen: Vec<address::Binding>,
     #[command(flatten)]
     pub(crate) websocket: websocket::WebSocketArgs,
     #[command(flatten)]

@@ -5,45 +5,27 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
-use septa_core::{Multiaddr, multiaddr::Transport};
-use septa_driver::{ListenError, Node, Runtime};
+use septa_core::{
+    Multiaddr,
+    multiaddr::{Transport, binding},
+};
+use septa_driver::{Node, Runtime};
 
-use crate::{args::address::Listen, failure::Failure, output::warn};
+use crate::{args::address::Binding, failure::Failure, output::warn};
 
 /// Listens on `addresses`, or without any on a free port of every address. Returns the listeners, those of TCP first.
-pub(crate) async fn listen(node: &Node, addresses: &[Listen]) -> Result<Vec<Multiaddr>, Failure> {
-    let any_ipv4 = [Listen { address: Transport::Tcp.at((Ipv4Addr::UNSPECIFIED, 0).into()), adds_quic: true }];
-    let (mut bound, mut twins) = (Vec::new(), Vec::new());
-    for Listen { address, adds_quic } in if addresses.is_empty() { &any_ipv4 } else { addresses } {
-        let listener =
-            node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        let is_any_port = address.socket_addr().is_some_and(|at| at.port() == 0);
-        twins.extend(listener.socket_addr().filter(|_| *adds_quic).map(|at| (at, is_any_port)));
-        bound.push(listener);
-    }
-    if addresses.is_empty()
-        && let Some(listener) = listen_on_ipv6(node, twins[0].0.port()).await
-    {
-        twins.extend(listener.socket_addr().map(|at| (at, true)));
-        bound.push(listener);
-    }
-    for (at, is_any_port) in twins {
-        if !bound.iter().any(|named| named.socket() == Some((Transport::Quic, at))) {
-            bound.extend(add_quic(node, at, is_any_port).await);
-        }
-    }
-    Ok(bound)
-}
+pub(crate) async fn listen(node: &Node, addresses: &[Binding]) -> Result<Vec<Multiaddr>, Failure> {
+    let address = Transport::Tcp.at((Ipv4Addr::UNSPECIFIED, 0).into());
+    let everywhere = [Binding { address, adds_quic: true, adds_ipv6: true }];
+    let bindings = if addresses.is_empty() { &everywhere } else { addresses };
 
-/// Listens on the UDP port with the number of a TCP listener. A failure leaves TCP, which reaches every peer.
-async fn add_quic(node: &Node, at: SocketAddr, is_any_port: bool) -> Option<Multiaddr> {
-    let listening = match node.listen(&Transport::Quic.at(at)).await {
-        Err(_) if is_any_port => node.listen(&Transport::Quic.at(SocketAddr::new(at.ip(), 0))).await,
-        listening => listening,
+    let skipped = |address: Multiaddr, error| {
+        // Many machines lack IPv6, which is not worth a warning.
+        if address.transport() == Some(Transport::Quic) {
+            warn(format_args!("{error}; only TCP is used there"));
+        }
     };
-    // With --keylog, the node has no QUIC.
-    let is_off = matches!(listening, Err(ListenError::Unsupported { .. }));
-    listening.inspect_err(|error| _ = (!is_off).then(|| warn(format_args!("{error}; only TCP is used there")))).ok()
+    node.bind_all(bindings, skipped).await.map_err(|error| Failure::new(error, "choose another --listen address"))
 }
 
 /// Listens on every IPv6 address, at `port` if that is free. `None` on a machine without IPv6.
@@ -85,22 +67,6 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
 /// Returns each IP and port that the listeners serve.
 pub(crate) async fn served_sockets(runtime: &dyn Runtime, listeners: &[SocketAddr]) -> Vec<SocketAddr> {
     let interfaces = runtime.interfaces().await.unwrap_or_default();
-    let has_ipv4 = listeners.iter().any(SocketAddr::is_ipv4);
-    let mut sockets = Vec::new();
-    for socket in listeners {
-        // Beside IPv4, the wildcard of IPv6 matters only for addresses that lead to other machines.
-        let is_spare = socket.is_ipv6() && socket.ip().is_unspecified() && has_ipv4;
-        let is_served = |ip: &IpAddr| match ip {
-            _ if !socket.ip().is_unspecified() || (is_spare && ip.is_loopback()) => false,
-            IpAddr::V4(_) => socket.is_ipv4(),
-            IpAddr::V6(ip) => socket.is_ipv6() && !ip.is_unicast_link_local(),
-        };
-        let ips: Vec<_> = interfaces.iter().map(|interface| interface.ip).filter(is_served).collect();
-        sockets.extend((ips.is_empty() && !is_spare).then_some(socket));
-        sockets.extend(ips.into_iter().map(|ip| SocketAddr::new(ip, socket.port())));
-    }
-    if !sockets.iter().all(|socket| socket.ip().is_loopback()) {
-        sockets.retain(|socket| !socket.ip().is_loopback());
-    }
-    sockets
+    let ips: Vec<_> = interfaces.iter().map(|interface| interface.ip).collect();
+    binding::served_sockets(listeners, &ips)
 }

@@ -1,66 +1,37 @@
-//! Addresses as people type them: multiaddrs, `HOST:PORT` or a part of it, and lines of this program's output.
+//! The kinds of addresses that the program's options take. Core parses the text.
 
 #[cfg(test)]
 mod tests;
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 
+pub(crate) use septa_core::multiaddr::{
+    binding::Binding,
+    notation::{for_quic, is_dialable, names_transport, over_quic},
+};
 use septa_core::{
-    Multiaddr, PeerId,
-    multiaddr::{Protocol, Transport},
+    AddressError, Multiaddr,
+    multiaddr::{
+        Transport,
+        notation::{self, Defaults, Remains, bare, for_transport, is_direct},
+    },
 };
 
-/// The usual port of libp2p, and that of `septa relay`.
-const PORT: u16 = 4001;
-
-/// The meaning of a missing host or port. Without one, that part is required.
-#[derive(Clone, Copy, Default)]
-struct Defaults {
-    ip: Option<Ipv4Addr>,
-    port: Option<u16>,
-}
-
-/// An address that stands for both transports, unless it was written as a multiaddr, which names one.
-#[derive(Clone, Debug)]
-pub(crate) struct Listen {
-    pub(crate) address: Multiaddr,
-    pub(crate) adds_quic: bool,
-}
-
 /// Works like [`to_listen`], for the commands that listen on both transports.
-pub(super) fn to_listen_on_both(text: &str) -> Result<Listen, String> {
-    let address = to_listen(text)?;
-    Ok(Listen { adds_quic: !names_transport(text), address })
-}
-
-pub(crate) fn names_transport(text: &str) -> bool {
-    ["tcp", "quic", "ws", "wss"]
-        .iter()
-        .any(|name| text.split([':', '/', '-']).any(|word| word.eq_ignore_ascii_case(name)))
+pub(super) fn to_listen_on_both(text: &str) -> Result<Binding, String> {
+    let binding = notation::to_listen(text).map_err(AddressError::into_explanation)?;
+    // The option takes a list, in which `[::]:PORT` can follow `PORT`.
+    Ok(Binding { adds_ipv6: false, ..binding })
 }
 
 /// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
 pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
-    check_brackets(bare(text))?;
-    let defaults = Defaults { ip: Some(Ipv4Addr::UNSPECIFIED), port: Some(PORT) };
-    parse(text, defaults).ok().filter(|address| address.socket().is_some()).ok_or_else(|| {
-        let Remains { host, port, .. } = Remains::of(text);
-        let port = port.unwrap_or(PORT);
-        let scheme = ["wss", "ws"].into_iter().find(|name| text.split([':', '/']).any(|word| word == *name));
-        if let Some(scheme) = scheme.map(|scheme| if text.contains("/tls/") { "wss" } else { scheme }) {
-            return format!("write an IP address of this machine, or for all of them {scheme}://0.0.0.0:{port}");
-        }
-        match host.and_then(ip) {
-            Some(ip) if is_meant_for_quic(text) => format!("for QUIC, write {}", Transport::Quic.at((ip, port).into())),
-            Some(ip) => format!("write an IP address and a TCP port, such as {}", SocketAddr::new(ip, port)),
-            None => format!("write an IP address of this machine and a TCP port, or for all of them 0.0.0.0:{port}"),
-        }
-    })
+    notation::to_listen(text).map(|binding| binding.address).map_err(AddressError::into_explanation)
 }
 
 /// Parses the address of a peer. A port alone is on this machine.
 pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
-    parse(text, Defaults { ip: Some(Ipv4Addr::LOCALHOST), port: Some(PORT) })
+    parse(text, Defaults::PEER)
 }
 
 /// Works like [`of_peer`], but requires the port. For a chat or a sender, which listen on any free one.
@@ -131,182 +102,11 @@ pub(crate) fn how_to_name(address: &Multiaddr) -> String {
     }
 }
 
-/// Whether an address has a transport that this program speaks, or names a peer behind a relay that has.
-pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    is_direct(address) || (address.peer_id().is_some() && address.relay_addr().is_some_and(|relay| is_direct(&relay)))
-}
-
-/// Whether an address is a host with a port and a transport. A node would only report that the transport failed.
-fn is_direct(address: &Multiaddr) -> bool {
-    address.location().is_some()
-}
-
 fn only_direct(address: Multiaddr) -> Result<Multiaddr, String> {
-    let text = address.to_string();
-    let advice =
-        format!("write an address of TCP, QUIC or WebSocket, such as {}", Remains::of(&text).example_like(&text));
-    Some(address).filter(is_direct).ok_or(advice)
+    if is_direct(&address) { Ok(address) } else { Err(for_transport(&address)) }
 }
 
-/// Returns the advice for an address that cannot be dialed, if it asks for QUIC.
-pub(crate) fn for_quic(address: &Multiaddr) -> Option<String> {
-    let text = address.to_string();
-    is_meant_for_quic(&text).then(|| format!("for QUIC, write {}", Remains::of(&text).example_like(&text)))
-}
-
-/// Whether a text that is no usable address asks for QUIC, as `/udp/4001/quic` does.
-fn is_meant_for_quic(text: &str) -> bool {
-    text.to_lowercase().split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
-}
-
+/// The error leaves the text out, because the caller prints it with the name of the option.
 fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
-    let text = bare(text);
-    check_brackets(text)?;
-    if let Some(address) = meant(text, defaults) {
-        return Ok(address);
-    }
-    let words = text.split(|c: char| c.is_whitespace() || matches!(c, ',' | '"'));
-    let found: Vec<_> = words.filter_map(|word| Some((word, meant(word, Defaults::default())?))).collect();
-    match &found[..] {
-        // A line of output, such as `LISTENING /ip4/...`.
-        [(word, address)] if word.starts_with('/') && !text.starts_with('/') => Ok(address.clone()),
-        [(first, _), _, ..] => {
-            let list = found.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(",");
-            Err(format!("write one address, such as {first}, or if several are allowed, {list}"))
-        }
-        _ => {
-            let remains = Remains::of(text);
-            let problem = match text.parse::<Multiaddr>() {
-                Err(error) if text.starts_with('/') => error.to_string(),
-                _ if remains.port.is_none() && remains.host == Some(text) => "the port is missing".to_owned(),
-                _ if remains.port.is_some() && remains.host.is_none() => "the host is missing".to_owned(),
-                _ => "this is no address".to_owned(),
-            };
-            Err(format!("{problem}; write one such as {}", remains.example_like(text)))
-        }
-    }
-}
-
-/// Fails for a text such as `::1:4001`, which is an IP, but usually meant as one with a port.
-fn check_brackets(text: &str) -> Result<(), String> {
-    if let Some((host, port)) = text.rsplit_once(':')
-        && port.len() == 4
-        && port.parse::<u16>().is_ok()
-        && [host, text].iter().all(|ip| ip.parse::<Ipv6Addr>().is_ok())
-    {
-        return Err(format!("{port} can be a port or a part of the IP; write [{text}]:PORT or [{host}]:{port}"));
-    }
-    Ok(())
-}
-
-/// Converts one address in any notation to a multiaddr.
-fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
-    if let Some(rest) = text.strip_prefix("quic://").filter(|rest| !rest.contains("://")) {
-        return over_quic(&meant(rest, defaults)?);
-    }
-    if let Some((scheme, rest)) = text.split_once("://").filter(|(_, rest)| !rest.contains("://")) {
-        match scheme.to_ascii_lowercase().as_str() {
-            "ws" => return of_url(rest, Transport::WebSocket, Defaults { port: Some(80), ..defaults }),
-            "wss" => return of_url(rest, Transport::SecureWebSocket, Defaults { port: Some(443), ..defaults }),
-            _ => {}
-        }
-    }
-    let text = text.strip_prefix("tcp://").unwrap_or(text);
-    if let Ok(address) = text.parse().or_else(|_| format!("/{text}").parse()) {
-        return Some(address);
-    }
-    if let Some((address, peer)) = text.split_once("/p2p/") {
-        return format!("{}/p2p/{peer}", meant(address, defaults)?).parse().ok();
-    }
-    if let Ok(address) = text.parse() {
-        return Some(Multiaddr::from_socket_addr(address));
-    }
-    let (host, port) = if is_host(text) {
-        (text, defaults.port?)
-    } else {
-        let (host, port) = text.rsplit_once(':').unwrap_or(("", text));
-        (host, port.parse().ok()?)
-    };
-    match if matches!(host, "" | "*") { Some(defaults.ip?.into()) } else { ip(host) } {
-        Some(ip) => Some(Multiaddr::from_socket_addr(SocketAddr::new(ip, port))),
-        None => Multiaddr::from_protocols([Protocol::Dns(host), Protocol::Tcp(port)]).ok().filter(|_| is_name(host)),
-    }
-}
-
-/// Converts `HOST[:PORT][/PATH][/p2p/PEER_ID]`.
-fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multiaddr> {
-    // The path of a proxy can itself be `/p2p`.
-    let is_peer = |at: &usize| text[*at..].starts_with("/p2p/") && !text[at + 4..].starts_with("/p2p/");
-    let (url, peer) = text.split_at(text.match_indices('/').map(|(at, _)| at).find(is_peer).unwrap_or(text.len()));
-    let (host, path) = url.split_once('/').unwrap_or((url, ""));
-    let tcp = meant(host, defaults)?;
-    let mut location = tcp.location()?;
-    (location.transport, location.path) = (transport, Some(path).filter(|path| !path.is_empty()));
-    // The certificate has the name.
-    location.server_name = host.split(':').next().filter(|name| *name == "localhost");
-    format!("{}{peer}", location.to_multiaddr().ok()?).parse().ok()
-}
-
-/// Returns the address of QUIC with the same host, port and peer.
-pub(crate) fn over_quic(address: &Multiaddr) -> Option<Multiaddr> {
-    let mut location = address.location()?;
-    location.transport = Transport::Quic;
-    let quic = location.to_multiaddr().ok()?;
-    address.peer_id().map_or(Some(quic.clone()), |peer| quic.with_peer(peer).ok())
-}
-
-fn ip(host: &str) -> Option<IpAddr> {
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    if host == "localhost" { Some(Ipv4Addr::LOCALHOST.into()) } else { host.parse().ok() }
-}
-
-fn is_name(host: &str) -> bool {
-    host.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.'))
-}
-
-/// Whether a word is a host even without a port. A mistyped IP or a peer ID must not be sent to a resolver.
-fn is_host(word: &str) -> bool {
-    let has_letter = word.trim_end_matches('.').rsplit('.').next().is_some_and(|top| top.contains(char::is_alphabetic));
-    let fits = word.split('.').all(|label| label.len() < 64);
-    ip(word).is_some() || (is_name(word) && has_letter && fits && word.parse::<PeerId>().is_err())
-}
-
-/// Removes what comes with an address that was pasted or read from a file: spaces, a line end, quotes, a final slash.
-fn bare(text: &str) -> &str {
-    let text = text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\''));
-    text.strip_suffix('/').unwrap_or(text)
-}
-
-/// The usable parts of a text that is no address.
-struct Remains<'a> {
-    host: Option<&'a str>,
-    port: Option<u16>,
-    peer: Option<PeerId>,
-}
-
-impl<'a> Remains<'a> {
-    fn of(text: &'a str) -> Self {
-        const PROTOCOLS: [&str; 10] = ["ip4", "ip6", "ipv4", "ipv6", "dns", "dns4", "dns6", "dnsaddr", "tcp", "udp"];
-        let text = bare(text.split_once("://").map_or(text, |(_, rest)| rest));
-        let words = text.split(['/', ' ', ',', ';', '@', '[', ']']).filter(|word| !PROTOCOLS.contains(word));
-        let words = words.flat_map(|word| word.split(move |c| c == ':' && ip(word).is_none()));
-        let is_port = |word: &str| word.parse::<u16>().is_ok();
-        Self {
-            host: words.clone().take_while(|word| !is_port(word) && *word != "p2p").find(|word| is_host(word)),
-            port: words.clone().find_map(|word| word.parse().ok()),
-            peer: words.clone().find_map(|word| word.parse().ok()),
-        }
-    }
-
-    /// Completes the parts to an address of the transport that `text` asks for.
-    fn example_like(&self, text: &str) -> String {
-        let quic = meant(&self.example(), Defaults::default()).filter(|_| is_meant_for_quic(text));
-        quic.as_ref().and_then(over_quic).map_or_else(|| self.example(), |quic| quic.to_string())
-    }
-
-    fn example(&self) -> String {
-        let (host, port) = (self.host.unwrap_or("192.0.2.1"), self.port.unwrap_or(PORT));
-        let peer = self.peer.map(|peer| format!("/p2p/{peer}")).unwrap_or_default();
-        if host.contains(':') { format!("[{host}]:{port}{peer}") } else { format!("{host}:{port}{peer}") }
-    }
+    notation::parse(text, defaults).map_err(AddressError::into_explanation)
 }

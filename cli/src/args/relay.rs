@@ -20,7 +20,7 @@ pub(crate) struct RelayArgs {
     /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, default_value = "0.0.0.0:4001", value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
-    pub(crate) listen: Vec<address::Listen>,
+    pub(crate) listen: Vec<address::Binding>,
     #[command(flatten)]
     pub(crate) websocket: WebSocketArgs,
     /// The public host or address, if no interface of this machine has it; can be repeated.

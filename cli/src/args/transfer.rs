@@ -58,7 +58,7 @@ pub(crate) struct NetworkArgs {
     /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
-    pub(crate) listen: Vec<address::Listen>,
+    pub(crate) listen: Vec<address::Binding>,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,
