@@ -66,6 +66,26 @@ fn first_packets(count: u8) -> Vec<Datagram> {
     (1..=count).map(packet).collect()
 }
 
+#[test]
+fn a_host_takes_a_write_beyond_the_send_quota_whole() {
+    let mut config = Config::default();
+    Arc::make_mut(&mut config.yamux).send_quota = 1000;
+    let mut net = connected(&config);
+    let id = stream(&mut net);
+    let [outbound, inbound] = [(0, 1), (1, 0)].map(|(from, to)| {
+        let connection = net.hosts[from].connection_to(&net.hosts[to].peer_id()).unwrap();
+        septa_core::host::StreamId { connection, stream: id }
+    });
+
+    net.hosts[0].write(outbound, [7; 5000]).unwrap();
+    assert_eq!(net.hosts[0].write(outbound, [8]), Err(WriteError::Blocked));
+    net.hosts[0].stream(outbound).unwrap().finish().unwrap();
+
+    let mut received = Vec::new();
+    assert!(net.run(SECOND, |net| net.hosts[1].read_available(inbound, &mut received).unwrap()));
+    assert_eq!(received, [7; 5000]);
+}
+
 /// RFC 9001, appendix A.4.
 #[test]
 fn the_tag_of_a_retry_packet_is_that_of_the_rfc() {

@@ -34,7 +34,7 @@ pub use septa_core::{
     connection::{CloseReason, Config as ConnectionConfig, DialSecurity, OwnHandshake, ReadError, WriteError},
     machine::InboundLimits,
     node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered},
-    requests::CircuitBreaker,
+    requests::{CircuitBreaker, RequestOptions},
     trace::Propagator,
     websocket::Config as WebSocketConfig,
 };
@@ -44,7 +44,7 @@ pub use septa_driver::{
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
     node::{OpenError, ReachError},
-    requests::{Request, RequestError, RequestOptions, Responder, TypedRequests},
+    requests::{Request, RequestError, Responder, TypedRequests},
 };
 #[cfg(feature = "tokio")]
 pub use septa_tokio::{TokioStream, build_node, start, start_node};

@@ -34,8 +34,6 @@ use septa_core::crypto::RustCrypto as Crypto;
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
     host::{self, MachineId},
-    node::Node,
-    noise::Credentials,
     protocol::{identify, ping},
 };
 use septa_mesh::topics::Mesh;
@@ -201,22 +199,25 @@ impl Host {
     pub fn start(&mut self, now: u64) -> Result<()> {
         self.check_not_started()?;
         let now = instant(now)?;
-        let mut node = Node::new(self.settings.node(), self.peer_id(), now, self.seed.child("node"))
-            .map_err(|errors| ErrorKind::Invalid.because(errors))?;
-        #[cfg(not(target_os = "unknown"))]
-        node.enable_websocket(Default::default());
-        #[cfg(target_os = "unknown")]
-        node.delegate_websocket();
-        node.set_dialable(platform::is_dialable);
         let mut config = self.settings.connection();
         config.protocols = self.protocols.iter().cloned().collect();
-        let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));
+
+        let builder = septa_core::Host::builder(self.identity.clone(), self.seed.child("host"))
+            .config(self.settings.node())
+            .connection_config(config)
+            .provider(Arc::new(Crypto));
         #[cfg(not(target_os = "unknown"))]
-        let (credentials, udp) = self.with_tls(credentials);
-        let mut core = septa_core::Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))
-            .map_err(|errors| ErrorKind::Invalid.because(errors))?;
+        let (builder, udp) = self.with_tls(builder);
+        let mut core = builder.build(now).map_err(|errors| ErrorKind::Invalid.because(errors))?;
+
+        #[cfg(not(target_os = "unknown"))]
+        core.node_mut().enable_websocket(Default::default());
+        #[cfg(target_os = "unknown")]
+        core.node_mut().delegate_websocket();
+        core.node_mut().set_dialable(platform::is_dialable);
         // The credentials are those of this identity.
         let _ = core.sign_addrs(now, self.created, self.identity.clone());
+
         let mut running = Running {
             core,
             now,

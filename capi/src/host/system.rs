@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use septa_core::{Seed, noise::Credentials};
+use septa_core::{Seed, host::HostBuilder};
 use septa_quic::Quic;
 use septa_tls::Tls;
 use zeroize::Zeroizing;
@@ -25,12 +25,12 @@ impl Host {
         Self::create(key, seed, created, Settings::default())
     }
 
-    /// Adds TLS to `credentials`, and prepares QUIC with it.
-    pub(super) fn with_tls(&mut self, credentials: Credentials) -> (Credentials, Udp) {
+    /// Adds TLS to `builder`, and prepares QUIC with it.
+    pub(super) fn with_tls(&mut self, builder: HostBuilder) -> (HostBuilder, Udp) {
         // The library follows no clock, so the dates of certificates are not checked.
         let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
         let tls = Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()));
-        (credentials.with_tls(tls.clone()), Udp::new(Quic::new(tls, self.seed.child("quic"))))
+        (builder.tls(tls.clone()), Udp::new(Quic::new(tls, self.seed.child("quic"))))
     }
 }
 

@@ -166,6 +166,11 @@ impl Events {
         }
     }
 
+    /// Removes the `Readable` of a stream that has nothing more to read.
+    pub(super) fn remove_readable(&mut self, ended: StreamId) {
+        self.queue.retain(|event| !matches!(event, Event::Readable { id } if *id == ended));
+    }
+
     /// Removes the events of a stream that the application has released.
     pub(super) fn remove_stream(&mut self, gone: StreamId) {
         self.queue.retain(|event| match event {

@@ -48,6 +48,7 @@ impl Mux {
         consume(self: &mut Self, id: StreamId, len: usize);
         is_receiving(self: &Self, id: StreamId) -> bool;
         write(self: &mut Self, id: StreamId, data: &[u8]) -> Result<usize, WriteError>;
+        write_whole(self: &mut Self, id: StreamId, data: &[u8]) -> Result<usize, WriteError>;
         write_chunk(self: &mut Self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError>;
         lost(self: &mut Self, id: StreamId) -> WriteError;
         flushed(self: &mut Self, id: StreamId) -> Result<(), WriteError>;

@@ -1,9 +1,12 @@
 //! One stream of a connection, borrowed for a few calls.
 
+use alloc::vec::Vec;
+
 use bytes::Bytes;
 
 use super::{
     Connection, ReadError, WriteError,
+    event::Wake,
     mux::Mux,
     phase::Phase,
     streams::{Entry, EntryState},
@@ -71,6 +74,33 @@ impl Stream<'_> {
     pub fn write_chunk(&mut self, data: &mut Bytes) -> Result<usize, WriteError> {
         self.check_closing()?;
         self.write_with(|session, id| session.write_chunk(id, data))
+    }
+
+    /// Copies all of `data`, unless the send quota is already used up.
+    pub(crate) fn write_whole(&mut self, data: &[u8]) -> Result<(), WriteError> {
+        self.check_closing()?;
+        self.write_with(|session, id| session.write_whole(id, data)).map(drop)
+    }
+
+    /// Appends all received bytes to `out`. Returns true at the end of the stream.
+    pub(crate) fn read_available(&mut self, out: &mut Vec<u8>) -> Result<bool, ReadError> {
+        let end = loop {
+            match self.read_chunk(usize::MAX) {
+                Ok(Some(chunk)) => out.extend_from_slice(&chunk),
+                Err(ReadError::Blocked) => return Ok(false),
+                Ok(None) => break Ok(true),
+                Err(error) => break Err(error),
+            }
+        };
+
+        // An application that reads at both `Negotiated` and `Readable` would otherwise handle the end twice.
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id))
+            && entry.readable != Wake::Idle
+        {
+            entry.readable = Wake::Idle;
+            self.connection.events.remove_readable(self.id);
+        }
+        end
     }
 
     /// Whether the peer can still send: it has neither finished its half nor reset the stream, and the connection has

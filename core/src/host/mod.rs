@@ -10,6 +10,7 @@
 //!
 //! The [front page](crate#in-your-own-event-loop) shows the loop.
 
+mod builder;
 mod builtins;
 mod circuits;
 mod closing;
@@ -38,9 +39,11 @@ use alloc::{
     sync::Arc,
 };
 
+pub use builder::{BuildError, HostBuilder};
 pub use machines::{MachineId, Running};
 pub use output::{Action, Event, Output, PingError, Transmit};
 pub use parts::Parts;
+pub use streams::MAX_COLLECTED;
 
 #[doc(inline)]
 pub use crate::quic::Datagrams;
@@ -67,7 +70,7 @@ use udp::Udp;
 /// not read it.
 pub const MAX_CLOSED: usize = 256;
 
-/// A node with all its connections, for one event loop.
+/// A node with all its connections, for one event loop. [`Host::builder`] creates one.
 ///
 /// # Driving it
 ///
@@ -80,7 +83,8 @@ pub const MAX_CLOSED: usize = 256;
 ///   [`handle_reset`](Self::handle_reset), [`handle_failure`](Self::handle_failure),
 ///   [`handle_sent`](Self::handle_sent), [`handle_flushed`](Self::handle_flushed),
 ///   [`handle_datagrams`](Self::handle_datagrams), [`handle_timeout`](Self::handle_timeout).
-/// * **Commands**: those of [`node_mut`](Self::node_mut), [`open`](Self::open), [`stream`](Self::stream),
+/// * **Commands**: those of [`node_mut`](Self::node_mut), [`keep`](Self::keep), [`open`](Self::open),
+///   [`write`](Self::write), [`read_available`](Self::read_available), [`stream`](Self::stream),
 ///   [`run`](Self::run), [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
 /// * **Outputs**: [`poll`](Self::poll) until it returns `None`, then [`poll_timeout`](Self::poll_timeout).
 ///

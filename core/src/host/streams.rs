@@ -1,12 +1,19 @@
 //! Streams, and the events about them.
 
+use alloc::vec::Vec;
+
 use super::{Event, Host, StreamId};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
-    connection::{self, OpenError, Stream},
+    connection::{self, OpenError, ReadError, Stream, WriteError},
     protocol::perf,
     services,
 };
+
+/// The length beyond which [`Host::read_available`] adds nothing to a buffer: 16 MiB.
+///
+/// Stops a peer that never ends its stream from filling the memory of an application that waits for the end.
+pub const MAX_COLLECTED: usize = 16 * 1024 * 1024;
 
 impl Host {
     /// Opens a stream to a connected peer and proposes `protocols` in this order. See [`Connection::open`].
@@ -39,6 +46,40 @@ impl Host {
     #[inline]
     pub fn stream(&mut self, id: StreamId) -> Option<Stream<'_>> {
         Some(self.connection(id.connection)?.stream(id.stream))
+    }
+
+    /// Queues all of `data` on a stream, whatever its length, or nothing.
+    ///
+    /// The host sends it as the peer grants credit. A stream holds at most its
+    /// [send quota](crate::yamux::Config::send_quota) plus one such write, so a peer that does not read cannot fill the
+    /// memory. [`Stream::write`] takes only the part that fits the quota.
+    ///
+    /// # Errors
+    /// Nothing was queued. [`Blocked`](WriteError::Blocked) means that earlier data fills the quota, that the peer has
+    /// yet to choose among several protocols, or that the connection is closing. Repeat the call at
+    /// [`Event::Writable`].
+    #[doc(alias = "write_all")]
+    pub fn write(&mut self, stream: StreamId, data: impl AsRef<[u8]>) -> Result<(), WriteError> {
+        self.stream(stream).ok_or(WriteError::Unknown)?.write_whole(data.as_ref())
+    }
+
+    /// Appends all bytes that have arrived on a stream to `out`. Returns true if the peer has finished the stream.
+    ///
+    /// After false, [`Event::Readable`] follows when there is more. After true or an error, it does not follow.
+    /// [Release](Stream::release) the stream when you are done with it.
+    ///
+    /// One call adds at most the stream's receive window. For a lower limit than [`MAX_COLLECTED`], check the length
+    /// of `out` after each call.
+    ///
+    /// # Errors
+    /// * The stream was refused or reset, or its connection was lost. `out` has the bytes that arrived before.
+    /// * [`TooLong`](ReadError::TooLong): `out` already holds more than [`MAX_COLLECTED`] bytes, and nothing was read.
+    ///   To continue, empty `out` and repeat the call.
+    pub fn read_available(&mut self, stream: StreamId, out: &mut Vec<u8>) -> Result<bool, ReadError> {
+        if out.len() > MAX_COLLECTED {
+            return Err(ReadError::TooLong(MAX_COLLECTED));
+        }
+        self.stream(stream).ok_or(ReadError::Unknown)?.read_available(out)
     }
 
     /// Accepts the next inbound stream. Returns an event if it is for the application.

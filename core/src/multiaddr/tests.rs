@@ -1,5 +1,6 @@
 mod oracle;
 mod table;
+mod typed;
 
 use super::*;
 use alloc::{

@@ -23,6 +23,10 @@ impl Session {
         self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write(data, quota, spares))
     }
 
+    pub(crate) fn write_whole(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
+        self.write_with(id, data.is_empty(), |queue, _, spares| queue.write(data, usize::MAX, spares))
+    }
+
     pub(crate) fn write_chunk(&mut self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError> {
         self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write_chunk(data, quota, spares))
     }

@@ -52,6 +52,11 @@ impl Session {
         self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write(data, quota, spares))
     }
 
+    /// Copies all of `data`, even beyond the send quota, unless the quota is already used up.
+    pub(crate) fn write_whole(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
+        self.write_with(id, data.is_empty(), |queue, _, spares| queue.write(data, usize::MAX, spares))
+    }
+
     /// Takes as much from the front of `data` as fits the send quota, and returns the number of bytes.
     ///
     /// Large chunks are not copied.

@@ -30,7 +30,7 @@ pub use listen::listen;
 pub use offload::{Offload, UdpIo};
 pub use septa_tls::has_aes_instructions;
 pub use sockets::{AcceptByFuture, socket};
-pub use system::{MonotonicClock, OsSeeds, unix_time};
+pub use system::{MonotonicClock, OsSeeds, new_seed, unix_time};
 pub use timer::SleepTimer;
 #[cfg(feature = "dns")]
 pub use txt::resolve_txt;

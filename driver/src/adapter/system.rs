@@ -37,6 +37,14 @@ pub fn unix_time() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
+/// Reads an unpredictable seed from the operating system.
+///
+/// # Errors
+/// The operating system provides no randomness.
+pub fn new_seed() -> io::Result<Seed> {
+    Ok(OsSeeds::new()?.draw())
+}
+
 /// A source of unpredictable seeds, derived from one seed of the operating system.
 pub struct OsSeeds(Mutex<Seed>);
 

@@ -1,5 +1,6 @@
 //! Tests of the simulator through its public API, in one binary to save link time.
 
+mod binding;
 mod campaign;
 mod content;
 mod contract;

@@ -8,6 +8,7 @@ mod delivery;
 mod delivery_wire;
 mod machines;
 mod messages;
+mod plain;
 mod scale;
 mod services;
 mod shutdown;

@@ -1,0 +1,129 @@
+//! Creates a host from one identity and one seed.
+
+use alloc::{sync::Arc, vec::Vec};
+use core::fmt;
+
+use super::Host;
+#[cfg(feature = "aws-lc-rs")]
+use crate::crypto::AwsLc as DefaultProvider;
+#[cfg(not(feature = "aws-lc-rs"))]
+use crate::crypto::RustCrypto as DefaultProvider;
+use crate::{
+    Identity, Instant, ProtocolId, Seed,
+    connection::{self, ConfigErrors},
+    crypto::Provider,
+    node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
+    noise::Credentials,
+    tls::Handshaker,
+};
+
+/// The settings of a new [`Host`]. Each has a default.
+#[must_use]
+pub struct HostBuilder {
+    identity: Arc<Identity>,
+    seed: Seed,
+    config: node::Config,
+    connection_config: connection::Config,
+    served: Vec<ProtocolId>,
+    provider: Arc<dyn Provider>,
+    tls: Option<Arc<dyn Handshaker>>,
+}
+
+/// The host was not created.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BuildError {
+    /// The settings of the node are invalid.
+    #[error(transparent)]
+    Config(#[from] InvalidValues),
+    /// The settings of the connections are invalid.
+    #[error(transparent)]
+    ConnectionConfig(#[from] ConfigErrors),
+}
+
+impl Host {
+    /// Starts configuring a host that proves `identity` to its peers.
+    ///
+    /// All session keys derive from `seed`. Outside of tests, it must be secret, unpredictable and new at each start.
+    pub fn builder(identity: impl Into<Arc<Identity>>, seed: Seed) -> HostBuilder {
+        HostBuilder {
+            identity: identity.into(),
+            seed,
+            config: node::Config::default(),
+            connection_config: connection::Config::default(),
+            served: Vec::new(),
+            provider: Arc::new(DefaultProvider),
+            tls: None,
+        }
+    }
+}
+
+impl HostBuilder {
+    /// Lets peers open streams for a protocol, in addition to those of the connection settings.
+    ///
+    /// [`Event::Accepted`](super::Event::Accepted) reports each such stream.
+    pub fn serve(mut self, protocol: ProtocolId) -> Self {
+        self.served.push(protocol);
+        self
+    }
+
+    /// Replaces the settings for dialing, admission and the address book.
+    pub fn config(mut self, config: node::Config) -> Self {
+        self.config = config;
+        self
+    }
+
+    /// Replaces the settings of every connection.
+    pub fn connection_config(mut self, config: connection::Config) -> Self {
+        self.connection_config = config;
+        self
+    }
+
+    /// Sets the cryptography. Default: `AwsLc` with the feature `aws-lc-rs`, and `RustCrypto` without it.
+    pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
+        self.provider = provider;
+        self
+    }
+
+    /// Adds TLS beside Noise. `tls` is a `septa_tls::Tls` with the identity of the host. Default: only Noise.
+    pub fn tls(mut self, tls: Arc<dyn Handshaker>) -> Self {
+        self.tls = Some(tls);
+        self
+    }
+
+    /// Creates the host, with an empty address book.
+    ///
+    /// # Errors
+    /// The settings are invalid.
+    pub fn build(mut self, now: Instant) -> Result<Host, BuildError> {
+        let node = Node::new(self.config.clone(), self.identity.peer_id(), now, self.seed.child("node"))?;
+        self.assemble(now, node)
+    }
+
+    /// Creates the host with the address book and the bans of a [snapshot](Node::snapshot). See [`Node::restored`].
+    ///
+    /// # Errors
+    /// The settings are invalid.
+    pub fn restore(mut self, now: Instant, snapshot: Snapshot, wall: WallTime) -> Result<(Host, Restored), BuildError> {
+        let seed = self.seed.child("node");
+        let (node, restored) = Node::restored(self.config.clone(), self.identity.peer_id(), now, seed, snapshot, wall)?;
+        Ok((self.assemble(now, node)?, restored))
+    }
+
+    fn assemble(mut self, now: Instant, node: Node) -> Result<Host, BuildError> {
+        let mut credentials = Credentials::new(&self.identity, self.provider, self.seed.child("noise"));
+        if let Some(tls) = self.tls {
+            credentials = credentials.with_tls(tls);
+        }
+
+        let mut config = self.connection_config;
+        config.protocols = config.protocols.iter().chain(&self.served).cloned().collect();
+        Ok(Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))?)
+    }
+}
+
+impl fmt::Debug for HostBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HostBuilder").field("peer", &self.identity.peer_id()).finish_non_exhaustive()
+    }
+}
