@@ -4,7 +4,8 @@
 #include <string.h>
 
 static uint64_t topic;
-static uint8_t input[4096], data[65536];
+static uint8_t input[4096];
+static uint8_t data[65536];
 static size_t filled;
 static bool ended;
 
@@ -13,12 +14,17 @@ static void read_input(void);
 /* Reads on only when the lines so far have left. A line waits for a peer and for room. */
 static void publish_lines(void) {
     on_input = NULL;
-    for (uint8_t *end; (end = memchr(input, '\n', filled));) {
+    while (true) {
+        uint8_t *end = memchr(input, '\n', filled);
+        if (!end) break;
+
         size_t len = (size_t)(end - input);
-        if (check(septa_subscribers(host, topic, 1)) < 0 || check(septa_publish(host, now(), topic, input, len)) < 0)
-            return;
-        memmove(input, end + 1, filled -= len + 1);
+        if (check(septa_subscribers(host, topic, 1)) == SEPTA_BLOCKED) return;
+        if (check(septa_publish(host, now(), topic, input, len)) == SEPTA_BLOCKED) return;
+        filled -= len + 1;
+        memmove(input, end + 1, filled);
     }
+
     if (filled == sizeof input) errx(1, "a line is too long");
     if (ended) check(septa_shutdown(host, now()));
     else on_input = read_input;
@@ -27,17 +33,16 @@ static void publish_lines(void) {
 static void read_input(void) {
     ssize_t len = read(STDIN_FILENO, input + filled, sizeof input - filled);
     if (len < 0) err(1, "cannot read the input");
+
     filled += (size_t)len;
     ended = len == 0;
     if (ended && filled) input[filled++] = '\n';
     publish_lines();
 }
 
-static void handle(const septa_event *event) {
-    if (event->error || event->kind == SEPTA_FAILING) warnx("%s", event->text);
-    if (event->kind == SEPTA_SENDABLE) publish_lines();
-    for (septa_message line;
-         event->kind == SEPTA_RECEIVABLE && !septa_receive(host, topic, data, sizeof data, &line);) {
+static void print_lines(void) {
+    septa_message line;
+    while (septa_receive(host, topic, data, sizeof data, &line) == 0) {
         /* The peer chooses this text, so it must not control the terminal. 0xc2 begins the C1 controls. */
         for (size_t i = 0; i < line.len; i++)
             if (data[i] < ' ' || (i && data[i - 1] == 0xc2 && data[i] < 0xa0)) data[i] = '?';
@@ -45,14 +50,22 @@ static void handle(const septa_event *event) {
     }
 }
 
+static void handle(const septa_event *event) {
+    if (event->error || event->kind == SEPTA_FAILING) warnx("%s", event->text);
+    if (event->kind == SEPTA_SENDABLE) publish_lines();
+    if (event->kind == SEPTA_RECEIVABLE) print_lines();
+}
+
 int main(int argc, char **argv) {
     if (argc != 3) errx(2, "usage: chat RELAY_ADDRESS PEER_ADDRESS");
     setlinebuf(stdout);
+
     create_host();
     check(septa_relays(host, argv[1]));
     check(septa_start(host, now()));
     check(septa_keep(host, now(), argv[2]));
     check(septa_subscribe(host, now(), "septa-chat", &topic));
+
     on_input = read_input;
     run_host(handle);
     return 0;

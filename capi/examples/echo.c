@@ -34,6 +34,7 @@ static void run_server(uint64_t stream, struct backlog *backlog) {
             backlog->end = MAX(len, 0);
         }
     } while (len > 0);
+
     if (len == SEPTA_BLOCKED) return;
     if (len == 0) septa_finish(host, stream);
     septa_close(host, stream);
@@ -48,12 +49,15 @@ static void run_client(void) {
         received += (size_t)len;
     }
     echoed = len == 0;
+
     size_t end = MIN(total, (received / message + 1) * message);
-    while (sent < end &&
-           (len = check(septa_write(host, client, pattern + sent % PERIOD, MIN(end - sent, CHUNK)))) > 0) {
+    while (sent < end) {
+        len = check(septa_write(host, client, pattern + sent % PERIOD, MIN(end - sent, CHUNK)));
+        if (len <= 0) break;
         sent += (size_t)len;
         if (sent == total) check(septa_finish(host, client));
     }
+
     if (!echoed) return;
     if (received != total) errx(1, "the echo ended after %zu bytes", received);
     printf("echoed %zu bytes in %.6f s\n", total, (double)(now() - started) / 1e9);
@@ -79,7 +83,10 @@ static void handle(const septa_event *event) {
         break;
     case SEPTA_ACCEPTED: check(septa_set_user(host, event->stream, allocate(sizeof(struct backlog)))); break;
     case SEPTA_READABLE:
-    case SEPTA_WRITABLE: dialing ? run_client() : run_server(event->stream, event->user); break;
+    case SEPTA_WRITABLE:
+        if (dialing) run_client();
+        else run_server(event->stream, event->user);
+        break;
     case SEPTA_PEER_DENIED: warnx("%s", event->text); break;
     case SEPTA_CLOSED: printf("closed: %s\n", event->text); break;
     default: break;
@@ -99,6 +106,7 @@ int main(int argc, char **argv) {
     if (!dialing && (argc < 2 || argc > 4 || strcmp(argv[1], "listen") != 0)) errx(2, USAGE);
     protocol = argc > 3 ? argv[3] : "/echo/1";
     setlinebuf(stdout);
+
     create_host();
     check(septa_start(host, now()));
     if (dialing) {
@@ -111,11 +119,13 @@ int main(int argc, char **argv) {
         check(septa_serve(host, protocol));
         uint16_t port = listen_on(argc > 2 ? (uint16_t)number(argv[2], 0, UINT16_MAX) : 0);
         open_udp(port);
+
         char peer[SEPTA_PEER_SIZE];
         check(septa_peer_id(host, peer, sizeof peer));
         printf("listening on /ip4/127.0.0.1/tcp/%d/p2p/%s\n", port, peer);
         printf("and on /ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s\n", port, peer);
     }
+
     run_host(handle);
     return dialing && !echoed;
 }

@@ -58,7 +58,9 @@ static void watch(int operation, int fd, uint32_t events, void *owner) {
 
 static void watch_socket(int operation, struct sock *sock) {
     /* EPOLLHUP cannot be turned off. After the end of the input, EPOLLET stops it from repeating. */
-    watch(operation, sock->fd, (sock->eof ? EPOLLET : EPOLLIN) | (sock->connecting || sock->full ? EPOLLOUT : 0), sock);
+    uint32_t events = sock->eof ? EPOLLET : EPOLLIN;
+    if (sock->connecting || sock->full) events |= EPOLLOUT;
+    watch(operation, sock->fd, events, sock);
 }
 
 static void add_socket(int fd, uint64_t id, bool connecting) {
@@ -74,22 +76,31 @@ static int connect_from(uint16_t port, const struct sockaddr_in *to) {
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_port = htons(port)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
     if (fd < 0) return -1;
-    if (port) setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));
-    if ((!port || !bind(fd, (struct sockaddr *)&from, sizeof from)) &&
-        (!connect(fd, (const struct sockaddr *)to, sizeof *to) || errno == EINPROGRESS))
-        return fd;
+
+    int result = 0;
+    if (port) {
+        setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));
+        result = bind(fd, (struct sockaddr *)&from, sizeof from);
+    }
+    if (result == 0) result = connect(fd, (const struct sockaddr *)to, sizeof *to);
+    if (result == 0 || errno == EINPROGRESS) return fd;
+
     close(fd);
     return -1;
 }
 
 static void connect_socket(uint64_t id, const char *ip, uint16_t port) {
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port)};
-    int fd = -1, from, error = EAFNOSUPPORT;
+    int fd = -1;
+    int error = EAFNOSUPPORT;
     bool is_ipv4 = inet_pton(AF_INET, ip, &to.sin_addr);
-    for (size_t i = 0; is_ipv4 && fd < 0 && (from = septa_local_port(host, id, i)) >= 0; i++) {
+    for (size_t i = 0; is_ipv4 && fd < 0; i++) {
+        int from = septa_local_port(host, id, i);
+        if (from < 0) break;
         fd = connect_from((uint16_t)from, &to);
         error = errno;
     }
+
     if (fd < 0) septa_failed(host, now(), id, error);
     else add_socket(fd, id, true);
 }
@@ -109,6 +120,7 @@ static inline void open_udp(uint16_t port) {
     udp = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
     if (udp < 0 || bind(udp, (struct sockaddr *)&at, sizeof at)) err(1, "cannot bind UDP port %d", port);
     watch(EPOLL_CTL_ADD, udp, EPOLLIN, &udp);
+
     char ip[INET_ADDRSTRLEN];
     uint16_t bound = local_address(udp, ip);
     check(septa_udp_socket(host, ip, bound, port != 0, &udp_id));
@@ -137,6 +149,7 @@ static inline uint16_t listen_on(uint16_t port) {
         err(1, "cannot listen on port %d", port);
     /* Edge-triggered, so that the loop does not spin while the process is out of file descriptors. */
     watch(EPOLL_CTL_ADD, listener, EPOLLIN | EPOLLET, &listener);
+
     char ip[INET_ADDRSTRLEN], address[64];
     port = local_address(listener, ip);
     snprintf(address, sizeof address, "/ip4/%s/tcp/%d", ip, port);
@@ -146,7 +159,10 @@ static inline uint16_t listen_on(uint16_t port) {
 
 static void accept_sockets(void) {
     struct sockaddr_in from = {0};
-    for (int fd; (fd = accept4(listener, (struct sockaddr *)&from, &(socklen_t){sizeof from}, SOCK_NONBLOCK)) >= 0;) {
+    while (true) {
+        int fd = accept4(listener, (struct sockaddr *)&from, &(socklen_t){sizeof from}, SOCK_NONBLOCK);
+        if (fd < 0) break;
+
         uint64_t id;
         char ip[INET_ADDRSTRLEN];
         uint16_t port = local_address(fd, ip);
@@ -160,7 +176,10 @@ static void accept_sockets(void) {
 static void send_buffer(struct sock *sock, size_t len) {
     ssize_t result = send(sock->fd, buffer, len, MSG_NOSIGNAL);
     /* A broken socket discards the bytes. Reading reports its end, after the input that it still holds. */
-    size_t taken = result >= 0 ? (size_t)result : errno == EAGAIN ? 0 : len;
+    size_t taken = len;
+    if (result >= 0) taken = (size_t)result;
+    else if (errno == EAGAIN) taken = 0;
+
     septa_sent(host, now(), sock->id, buffer + taken, len - taken);
     sock->full = taken < len;
     if (sock->full) watch_socket(EPOLL_CTL_MOD, sock);
@@ -180,9 +199,12 @@ static void socket_ready(struct sock *sock, uint32_t events) {
         sock->eof = len == 0;
         if (sock->eof) watch_socket(EPOLL_CTL_MOD, sock);
     }
+
     if (error) septa_failed(host, now(), sock->id, error);
     if (error || !(events & EPOLLOUT)) return;
-    sock->connecting = sock->full = false;
+
+    sock->connecting = false;
+    sock->full = false;
     watch_socket(EPOLL_CTL_MOD, sock);
     septa_writable(host, now(), sock->id);
 }
@@ -211,6 +233,7 @@ static void wait_for_sockets(int timeout) {
         if (poll(both, 2, timeout) > 0 && both[0].revents) on_input();
         timeout = 0;
     }
+
     struct epoll_event ready[MAX_READY];
     int count = epoll_wait(epoll, ready, MAX_READY, timeout);
     if (count < 0 && errno != EINTR) err(1, "epoll_wait");
@@ -229,6 +252,7 @@ static void create_host(void) {
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGALRM);
     sigprocmask(SIG_BLOCK, &set, NULL);
+
     epoll = epoll_create1(0);
     signals = signalfd(-1, &set, 0);
     watch(EPOLL_CTL_ADD, signals, EPOLLIN | EPOLLONESHOT, &signals);
@@ -238,7 +262,10 @@ static void create_host(void) {
 /* Passes the events that are not about sockets to `handle` until the host has stopped, and frees the host. */
 static void run_host(void (*handle)(const septa_event *)) {
     septa_event event;
-    for (ptrdiff_t kind; (kind = check(septa_poll(host, now(), buffer, sizeof buffer, &event))) != SEPTA_STOPPED;) {
+    while (true) {
+        ptrdiff_t kind = check(septa_poll(host, now(), buffer, sizeof buffer, &event));
+        if (kind == SEPTA_STOPPED) break;
+
         if (!kind) wait_for_sockets(septa_timeout_ms(host, now()));
         else if (!carry_out(&event)) handle(&event);
     }

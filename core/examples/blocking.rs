@@ -28,21 +28,22 @@ use septa_core::{
     noise::Credentials,
 };
 
+type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
 const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<()> {
     let server = Identity::generate(seed()?);
     let server_id = server.peer_id();
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     println!("listening on {address} as {server_id}");
 
-    let server = thread::spawn(move || -> Result<(), String> {
-        let (socket, _) = listener.accept().map_err(|error| error.to_string())?;
+    let server = thread::spawn(move || -> Result<()> {
+        let (socket, _) = listener.accept()?;
         let config = Config { protocols: [ECHO].into_iter().collect(), ..Config::default() };
-        let seed = seed().map_err(|error| error.to_string())?;
-        let connection = connection(Link::listener(seed), &server, config).map_err(|error| error.to_string())?;
-        drive(connection, socket, echo).map_err(|error| error.to_string())
+        let connection = connection(Link::listener(seed()?), &server, config)?;
+        drive(connection, socket, echo)
     });
 
     let socket = TcpStream::connect(address)?;
@@ -59,15 +60,17 @@ fn drive(
     mut connection: Connection,
     mut socket: TcpStream,
     mut application: impl FnMut(&mut Connection, Instant, Event),
-) -> Result<(), Box<dyn Error>> {
+) -> Result<()> {
     let epoch = Clock::now();
     let now = || Instant::EPOCH.saturating_add(epoch.elapsed());
     let mut output = vec![0; TRANSMIT_BUFFER];
     let mut input = vec![0; 64 * 1024];
     let mut half_closed = false;
+
     socket.set_nodelay(true)?;
     // During a blocking write this loop cannot call `handle_transmit_blocked`, so the socket detects a stall.
     socket.set_write_timeout(Some(Duration::from_secs(30)))?;
+
     loop {
         // Events cause output, and sent output causes events: continue until neither is left.
         let mut settled = false;
@@ -84,6 +87,7 @@ fn drive(
                 }
             }
         }
+
         // Checked after the events, so that those which arrived with the close are still handled.
         if connection.is_closed() {
             break;
@@ -93,6 +97,7 @@ fn drive(
             // The peer may have closed first; then there is nothing left to half-close.
             let _ = socket.shutdown(Shutdown::Write);
         }
+
         let wait = connection.poll_timeout().map(|at| at.saturating_duration_since(now()));
         socket.set_read_timeout(wait.map(|wait| wait.max(Duration::from_millis(1))))?;
         // Never 0 here. With manual admission it can be: then do not read, as an empty read looks like the end.
@@ -106,6 +111,7 @@ fn drive(
         }
         connection.handle_timeout(now());
     }
+
     if let Some(reason) = connection.close_reason() {
         println!("{:?}: {reason}", connection.role());
     }
@@ -118,14 +124,17 @@ fn echo(connection: &mut Connection, _now: Instant, event: Event) {
         Event::Incoming => while connection.accept().is_some() {},
         Event::Readable { id } => {
             let mut buffer = [0; 1024];
-            // Data that does not fit the send quota is lost here. An echo of more than a line would keep it until
-            // `Writable`.
             while let Ok(n) = connection.stream(id).read(&mut buffer) {
                 if n == 0 {
                     let _ = connection.stream(id).finish();
                     return connection.stream(id).release();
                 }
-                let _ = connection.stream(id).write(&buffer[..n]);
+
+                // An echo of more than a line would keep the rest until `Writable`. This one gives up.
+                let written = connection.stream(id).write(&buffer[..n]);
+                if written != Ok(n) {
+                    return connection.stream(id).reset(0);
+                }
             }
         }
         _ => {}
@@ -167,7 +176,7 @@ fn print_answer(connection: &mut Connection, now: Instant, id: StreamId) {
     }
 }
 
-fn connection(link: Link, identity: &Identity, config: Config) -> Result<Connection, Box<dyn Error>> {
+fn connection(link: Link, identity: &Identity, config: Config) -> Result<Connection> {
     config.validate()?;
     let credentials = Credentials::new(identity, Arc::new(RustCrypto), seed()?);
     Ok(Connection::new(link, Arc::new(config), Arc::new(credentials), Instant::EPOCH))

@@ -53,7 +53,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     application::run(|clock, host, application, listener| {
         let (sender, inbox) = sync_channel(INBOX);
         listen(listener, sender.clone());
-        HostThread { clock, host, inbox, sender, sockets: BTreeMap::new(), dialing: BTreeSet::new() }.run(application);
+
+        let thread = HostThread { clock, host, inbox, sender, sockets: BTreeMap::new(), dialing: BTreeSet::new() };
+        thread.run(application);
         Ok(())
     })
 }
@@ -105,6 +107,7 @@ impl HostThread {
                     Output::Event(event) => application.handle(&mut self.host, now, event),
                 }
             }
+
             let timeout = self.host.poll_timeout().map(|at| at.saturating_duration_since(self.clock.now()));
             if let Ok(message) = self.inbox.recv_timeout(timeout.unwrap_or(Duration::MAX)) {
                 self.handle(message);
@@ -121,9 +124,13 @@ impl HostThread {
                     self.add(now, id, stream);
                 }
             }
-            // The node has given up the dial, but the thread could not be interrupted.
-            Message::Connected(id, _) if !self.dialing.remove(&id) => {}
             Message::Connected(id, stream) => {
+                let is_wanted = self.dialing.remove(&id);
+                if !is_wanted {
+                    // The node has given up the dial, but the thread could not be interrupted.
+                    return;
+                }
+
                 let ends = stream.and_then(|stream| Ok((stream.local_addr()?, stream.peer_addr()?, stream)));
                 match ends {
                     Ok((local, remote, stream)) => {
@@ -155,9 +162,12 @@ impl HostThread {
             Action::Resolve { id, .. } => self.host.handle_resolved(self.clock.now(), id, &[]),
             Action::Connect { id, addr } => {
                 self.dialing.insert(id);
-                let (host, addr) = (self.sender.clone(), addr.socket_addr().ok_or(ErrorKind::Unsupported.into()));
+                let host = self.sender.clone();
                 thread::spawn(move || {
-                    let connected = addr.and_then(|addr| TcpStream::connect_timeout(&addr, DIAL_TIMEOUT));
+                    let connected = match addr.socket_addr() {
+                        Some(addr) => TcpStream::connect_timeout(&addr, DIAL_TIMEOUT),
+                        None => Err(ErrorKind::Unsupported.into()),
+                    };
                     let _ = host.send(Message::Connected(id, connected));
                 });
             }
@@ -182,7 +192,9 @@ impl HostThread {
 
     fn add(&mut self, now: Instant, id: ConnectionId, stream: TcpStream) {
         match start(id, stream, &self.sender) {
-            Ok(socket) => drop(self.sockets.insert(id, socket)),
+            Ok(socket) => {
+                self.sockets.insert(id, socket);
+            }
             Err(error) => self.host.handle_failure(now, id, &error.to_string()),
         }
     }
@@ -207,11 +219,12 @@ fn listen(listener: TcpListener, host: SyncSender<Message>) {
 fn start(id: ConnectionId, stream: TcpStream, host: &SyncSender<Message>) -> io::Result<Socket> {
     // Disables Nagle's algorithm, which delays small messages until earlier ones are acknowledged.
     stream.set_nodelay(true)?;
-    let (mut reading, mut writing) = (stream.try_clone()?, stream.try_clone()?);
+    let mut reading = stream.try_clone()?;
+    let mut writing = stream.try_clone()?;
+
     let (reader, buffers) = sync_channel::<Vec<u8>>(1);
-    let (writer, outputs) = sync_channel::<Vec<u8>>(1);
     let _ = reader.try_send(vec![0; 64 * 1024]);
-    let (to_host, from_writer) = (host.clone(), host.clone());
+    let to_host = host.clone();
     thread::spawn(move || {
         while let Ok(mut buffer) = buffers.recv() {
             let result = loop {
@@ -225,14 +238,18 @@ fn start(id: ConnectionId, stream: TcpStream, host: &SyncSender<Message>) -> io:
             }
         }
     });
+
+    let (writer, outputs) = sync_channel::<Vec<u8>>(1);
+    let to_host = host.clone();
     thread::spawn(move || {
         while let Ok(output) = outputs.recv() {
             // If it fails, so does the reader.
             let _ = writing.write_all(&output);
-            if from_writer.send(Message::Written(id)).is_err() {
+            if to_host.send(Message::Written(id)).is_err() {
                 return;
             }
         }
     });
+
     Ok(Socket { stream, reader, writer })
 }

@@ -19,6 +19,7 @@ async def chat(relay: str, peer: str) -> None:
         topic = node.subscribe("septa-chat")
         tasks.create_task(show(topic))
         await node.connect(peer)
+
         while line := await asyncio.to_thread(sys.stdin.buffer.readline):
             await topic.wait_for_peers(1)
             await topic.publish(line.rstrip(b"\r\n"))
@@ -27,6 +28,7 @@ async def chat(relay: str, peer: str) -> None:
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit("usage: chat.py RELAY_ADDRESS PEER_ADDRESS")
+
     # KeyboardInterrupt would wait for the thread that reads the input.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     try:

@@ -52,7 +52,8 @@ async def dial(address: str, protocol: str, size: int, count: int) -> None:
         began = time.perf_counter()
         async with await node.open(address, protocol) as stream:
             for index in range(count):
-                start, end = index * size, (index + 1) * size
+                start = index * size
+                end = start + size
                 # Both at once: a peer whose echo is not read stops reading, too.
                 await asyncio.gather(send(stream, start, end), expect(stream, start, end))
             stream.finish()
@@ -64,14 +65,17 @@ async def dial(address: str, protocol: str, size: int, count: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
+
     server = commands.add_parser("listen", help="echo on 127.0.0.1 until interrupted")
     server.add_argument("port", nargs="?", type=int, default=0)
     server.add_argument("protocol", nargs="?", default="/echo/1")
+
     client = commands.add_parser("dial", help="send messages to a server and compare the echo")
     client.add_argument("address")
     client.add_argument("protocol", nargs="?", default="/echo/1")
     client.add_argument("bytes", nargs="?", type=int, default=100, help="the length of a message")
     client.add_argument("count", nargs="?", type=int, default=1, help="the number of messages")
+
     args = parser.parse_args()
     try:
         if args.command == "listen":

@@ -9,13 +9,11 @@ mod command;
 mod node;
 mod streams;
 
-use std::{error::Error, io, net::TcpListener, sync::Arc, thread, time::Duration};
+use std::{error::Error, io, net::TcpListener, thread, time::Duration};
 
 use septa_core::{
-    Host, Identity, Instant, Multiaddr, PeerId, ProtocolId, connection,
-    crypto::AwsLc,
-    node::{Backoff, Config, Node},
-    noise::Credentials,
+    Host, Identity, Instant, Multiaddr, ProtocolId,
+    node::{Backoff, Config},
 };
 
 pub(crate) use node::Application;
@@ -48,18 +46,25 @@ pub(crate) fn run(event_loop: EventLoop) -> Result<(), Box<dyn Error>> {
 fn three_hosts(event_loop: EventLoop) -> Result<(), Box<dyn Error>> {
     let clock = Clock::start();
     let start = |host, mut application: Application, socket| {
-        thread::spawn(move || event_loop(clock, host, &mut application, socket).map(|()| application.assert_is_done()))
+        thread::spawn(move || -> io::Result<()> {
+            event_loop(clock, host, &mut application, socket)?;
+            application.assert_is_done();
+            Ok(())
+        })
     };
+
+    let listener = host(clock.now())?;
     let socket = TcpListener::bind("127.0.0.1:0")?;
-    let addr = Multiaddr::from_socket_addr(socket.local_addr()?);
-    println!("listening on {addr}");
-    let (listener, peer) = host(clock.now())?;
+    let address = Multiaddr::from_socket_addr(socket.local_addr()?).with_peer(listener.peer_id())?;
+    println!("listening on {address}");
     let mut threads = vec![start(listener, Application::listener(), socket)];
+
     for number in 1..=VISITORS {
-        let (mut visitor, _) = host(clock.now())?;
-        let application = Application::visitor(number, &mut visitor, clock.now(), peer, &addr)?;
-        threads.push(start(visitor, application, TcpListener::bind("127.0.0.1:0")?));
+        let mut visitor = host(clock.now())?;
+        let peer = visitor.keep(clock.now(), &address)?;
+        threads.push(start(visitor, Application::visitor(number, peer), TcpListener::bind("127.0.0.1:0")?));
     }
+
     // Visitors first: if one of them fails, the listener never ends.
     for thread in threads.into_iter().rev() {
         thread.join().map_err(|_| "a host panicked")??;
@@ -68,12 +73,9 @@ fn three_hosts(event_loop: EventLoop) -> Result<(), Box<dyn Error>> {
 }
 
 /// Creates a host with a new identity. A real program stores its identity.
-fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
+fn host(now: Instant) -> Result<Host, Box<dyn Error>> {
     let identity = Identity::generate(seed()?);
-    let credentials = Arc::new(Credentials::new(&identity, Arc::new(AwsLc), seed()?));
-    let config = Config { backoff: Backoff { initial: BACKOFF, ..Backoff::default() }, ..Config::default() };
-    let node = Node::new(config, identity.peer_id(), now, seed()?)?;
-    let protocols = [ECHO, HANG_UP].into_iter().collect();
-    let connections = connection::Config { protocols, ..connection::Config::default() };
-    Ok((Host::new(node, connections, credentials, now, seed()?)?, identity.peer_id()))
+    let backoff = Backoff { initial: BACKOFF, ..Backoff::default() };
+    let config = Config { backoff, ..Config::default() };
+    Ok(Host::builder(identity, seed()?).config(config).serve(ECHO).serve(HANG_UP).build(now)?)
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use septa_core::{
-    ConnectionId, Host, Instant, Multiaddr, PeerId, Role,
+    ConnectionId, Host, Instant, PeerId, Role,
     host::{Event, StreamId},
-    node::{self, DialError, Intent, PeerState},
+    node::{self, PeerState},
 };
 
 use super::{
     ECHO, HANG_UP, MESSAGE_LEN, VISITORS, VISITS,
-    streams::{Asking, PIECE, Progress, Task},
+    streams::{Asking, Echo, PIECE, Progress, Task},
 };
 
 /// The application of one host: it handles the host's events, and shuts the host down when its part is done.
@@ -50,17 +50,9 @@ impl Application {
         Self::new("listener", Part::Listener { gone: 0 })
     }
 
-    /// Creates a visitor, and adds the listener to its host as a persistent peer.
-    pub(crate) fn visitor(
-        number: usize,
-        host: &mut Host,
-        now: Instant,
-        listener: PeerId,
-        addr: &Multiaddr,
-    ) -> Result<Self, DialError> {
-        host.node_mut().add_peer(now, listener, std::slice::from_ref(addr), Intent::Persistent)?;
+    pub(crate) fn visitor(number: usize, listener: PeerId) -> Self {
         let part = Part::Visitor { listener, arrivals: 0, states: Vec::new() };
-        Ok(Self::new(&format!("visitor {number}"), part))
+        Self::new(&format!("visitor {number}"), part)
     }
 
     pub(crate) fn handle(&mut self, host: &mut Host, now: Instant, event: Event) {
@@ -71,7 +63,7 @@ impl Application {
                 host.handle_failure(now, stream.connection, "the peer has asked for it");
             }
             Event::Accepted { stream, .. } => {
-                self.streams.insert(stream, Task::Echo(Default::default()));
+                self.streams.insert(stream, Task::Echo(Echo::default()));
                 self.advance(host, now, stream);
             }
             Event::Readable { stream, .. } | Event::Writable { stream, .. } => self.advance(host, now, stream),
@@ -90,10 +82,12 @@ impl Application {
             node::Event::Closed { reason, .. } => println!("{name}: closed: {reason}"),
             other => println!("{name}: {other:?}"),
         }
+
         if let node::Event::Closed { connection, .. } = event {
             self.streams.retain(|stream, _| stream.connection != *connection);
             host.forget(*connection);
         }
+
         match (&mut self.part, event) {
             (Part::Listener { gone }, node::Event::Closed { was_open: true, .. }) => {
                 *gone += 1;
@@ -127,11 +121,13 @@ impl Application {
 
     /// Continues a stream until it is blocked.
     fn advance(&mut self, host: &mut Host, now: Instant, id: StreamId) {
-        let (Some(task), Some(mut stream)) = (self.streams.get_mut(&id), host.stream(id)) else { return };
+        let Some(task) = self.streams.get_mut(&id) else { return };
+        let Some(mut stream) = host.stream(id) else { return };
         let progress = task.advance(&mut stream, &mut self.buffer);
         if progress == Progress::Blocked {
             return;
         }
+
         stream.release();
         let Some(Task::Ask(_)) = self.streams.remove(&id) else { return };
         match (&mut self.part, progress) {

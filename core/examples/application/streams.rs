@@ -1,4 +1,6 @@
-//! Both ends of the echo protocol.
+//! Both ends of the echo protocol, for streams of any length in a fixed amount of memory.
+//!
+//! For messages that fit into memory, `Host::write` and `Host::read_available` are simpler.
 
 use septa_core::connection::{ReadError, Stream, WriteError};
 
@@ -57,14 +59,19 @@ impl Echo {
         loop {
             while !self.pending.is_empty() {
                 match stream.write(&self.pending) {
-                    Ok(count) => drop(self.pending.drain(..count)),
+                    Ok(count) => {
+                        self.pending.drain(..count);
+                    }
                     Err(WriteError::Blocked) => return Progress::Blocked,
                     Err(_) => return Progress::Failed,
                 }
             }
+
             match stream.read(buffer) {
-                Ok(0) if stream.finish().is_ok() => return Progress::Ended,
-                Ok(0) => return Progress::Failed,
+                Ok(0) => match stream.finish() {
+                    Ok(()) => return Progress::Ended,
+                    Err(_) => return Progress::Failed,
+                },
                 Ok(count) => {
                     // Only the rest is copied. After an error, the next write returns it again.
                     let written = stream.write(&buffer[..count]).unwrap_or(0);
@@ -98,6 +105,7 @@ impl Asking {
                 Err(_) => return Progress::Failed,
             }
         }
+
         match self.write(stream) {
             Ok(()) | Err(WriteError::Blocked) => Progress::Blocked,
             Err(_) => Progress::Failed,
@@ -111,6 +119,7 @@ impl Asking {
         while self.written < end {
             self.written += stream.write(self.piece(self.written, PIECE.min(end - self.written)))?;
         }
+
         if self.written == self.total_len && !self.is_finished {
             stream.finish()?;
             self.is_finished = true;

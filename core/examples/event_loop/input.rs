@@ -22,10 +22,15 @@ pub(crate) struct Lines {
 impl Lines {
     /// Starts the thread, which wakes the loop after each line and at the end.
     pub(super) fn new(waker: Waker) -> Self {
-        let ((sender, lines), waker) = (mpsc::sync_channel(16), Arc::new(waker));
+        let (sender, lines) = mpsc::sync_channel(16);
+        let waker = Arc::new(waker);
         let input = Self { lines, next: None, _waker: waker.clone() };
+
         thread::spawn(move || {
-            io::stdin().lines().try_for_each(|line| sender.send(line).map_err(io::Error::other).and(waker.wake()))?;
+            for line in io::stdin().lines() {
+                sender.send(line).map_err(io::Error::other)?;
+                waker.wake()?;
+            }
             drop(sender);
             waker.wake()
         });

@@ -18,7 +18,7 @@ use mio::{
     net::{TcpListener, TcpStream},
 };
 use septa_core::{
-    ConnectionId, Host, Instant,
+    ConnectionId, Host, Instant, Multiaddr,
     connection::TRANSMIT_BUFFER,
     host::{Action, Event, Output},
     node::Endpoints,
@@ -55,13 +55,27 @@ struct Socket {
 
 impl EventLoop {
     pub(crate) fn new(clock: Clock, listener: Option<std::net::TcpListener>) -> io::Result<Self> {
-        listener.iter().try_for_each(|listener| listener.set_nonblocking(true))?;
-        let (poll, mut listener) = (Poll::new()?, listener.map(TcpListener::from_std));
-        listener
-            .iter_mut()
-            .try_for_each(|listener| poll.registry().register(listener, LISTENER, Interest::READABLE))?;
-        let (sockets, buffer) = (BTreeMap::new(), vec![0; TRANSMIT_BUFFER]);
-        Ok(Self { poll, ready: None, clock, now: clock.now(), listener, accept_at: None, sockets, buffer })
+        let poll = Poll::new()?;
+        let listener = match listener {
+            Some(listener) => {
+                listener.set_nonblocking(true)?;
+                let mut listener = TcpListener::from_std(listener);
+                poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
+                Some(listener)
+            }
+            None => None,
+        };
+
+        Ok(Self {
+            poll,
+            ready: None,
+            clock,
+            now: clock.now(),
+            listener,
+            accept_at: None,
+            sockets: BTreeMap::new(),
+            buffer: vec![0; TRANSMIT_BUFFER],
+        })
     }
 
     /// The time at which the last wait ended.
@@ -76,7 +90,7 @@ impl EventLoop {
 
     /// Reads standard input, whose lines end a wait. It takes the [waker](Self::waker).
     pub(crate) fn stdin(&self) -> io::Result<input::Lines> {
-        self.waker().map(input::Lines::new)
+        Ok(input::Lines::new(self.waker()?))
     }
 
     /// Carries out the host's actions and writes its data, until it has an event or nothing more to do.
@@ -86,7 +100,10 @@ impl EventLoop {
                 Output::Action(action) => self.act(host, action),
                 Output::Transmit(transmit) => {
                     let data = &self.buffer[..transmit.len];
-                    let sent = self.sockets.get(&transmit.id).map_or(0, |socket| write(&socket.stream, data));
+                    let sent = match self.sockets.get(&transmit.id) {
+                        Some(socket) => write(&socket.stream, data),
+                        None => 0,
+                    };
                     host.handle_sent(self.now, transmit.id, &data[sent..]);
                 }
                 Output::Event(event) => return Some(event),
@@ -104,6 +121,7 @@ impl EventLoop {
         {
             return Err(error);
         }
+
         self.now = self.clock.now();
         for event in &ready {
             match event.token() {
@@ -113,6 +131,7 @@ impl EventLoop {
             }
         }
         self.ready = Some(ready);
+
         if self.accept_at.is_some_and(|at| at <= self.now) {
             self.accept(host);
         }
@@ -127,8 +146,7 @@ impl EventLoop {
             // `mio::Waker`. Here, all addresses are numeric.
             Action::Resolve { id, .. } => host.handle_resolved(now, id, &[]),
             Action::Connect { id, addr } => {
-                let stream = addr.socket_addr().ok_or(ErrorKind::Unsupported.into()).and_then(TcpStream::connect);
-                if let Err(error) = stream.and_then(|stream| self.add(id, stream, false)) {
+                if let Err(error) = self.connect(id, &addr) {
                     host.handle_dial_failed(now, id, failure(&error));
                 }
             }
@@ -138,10 +156,17 @@ impl EventLoop {
                     let _ = socket.stream.shutdown(std::net::Shutdown::Write);
                 }
             }
-            Action::Close { id, .. } => drop(self.sockets.remove(&id)),
+            Action::Close { id, .. } => {
+                self.sockets.remove(&id);
+            }
             // Actions of later versions.
             _ => {}
         }
+    }
+
+    fn connect(&mut self, id: ConnectionId, addr: &Multiaddr) -> io::Result<()> {
+        let addr = addr.socket_addr().ok_or(ErrorKind::Unsupported)?;
+        self.add(id, TcpStream::connect(addr)?, false)
     }
 
     fn add(&mut self, id: ConnectionId, mut stream: TcpStream, is_connected: bool) -> io::Result<()> {
@@ -195,6 +220,7 @@ impl EventLoop {
                 Err(error) => return host.handle_dial_failed(now, id, failure(&error)),
             }
         }
+
         if event.is_writable() {
             let sent = write(&socket.stream, host.unsent(id));
             host.handle_flushed(now, id, sent);
@@ -216,6 +242,7 @@ impl EventLoop {
                 Err(error) => return host.handle_failure(now, id, &error.to_string()),
             }
         }
+
         // Readiness is reported only once, unless the socket is registered again.
         if let Err(error) = self.poll.registry().reregister(&mut socket.stream, token(id), INTEREST) {
             host.handle_failure(now, id, &error.to_string());

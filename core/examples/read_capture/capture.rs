@@ -49,6 +49,7 @@ pub(crate) fn read(dialer: &[u8], listener: &[u8], key_log: &str) -> Result<Conv
         .ok_or("the handshake messages are too short for Noise XX: is this the dialer's side first?")?;
     let mut logged = key_log.lines().filter_map(|line| line.parse::<TransportKeys>().ok());
     let keys = logged.find(|keys| keys.handshake_hash == handshake_hash).ok_or("the key log has no such connection")?;
+
     let provider: Arc<dyn Provider> = Arc::new(RustCrypto);
     let [from_dialer, from_listener] = keys.openers(&provider);
     Ok(Conversation {
@@ -92,6 +93,7 @@ fn handshake_hash([message_1, message_2, message_3]: [&[u8]; 3]) -> Option<[u8; 
     let (ephemeral_2, rest) = message_2.split_at_checked(KEY)?;
     let (static_2, payload_2) = rest.split_at_checked(SEALED_KEY)?;
     let (static_3, payload_3) = message_3.split_at_checked(SEALED_KEY)?;
+
     // The protocol name is as long as a hash, so it is used unhashed. The libp2p prologue is empty.
     let prologue: &[u8] = &[];
     let name = *b"Noise_XX_25519_ChaChaPoly_SHA256";
@@ -118,16 +120,19 @@ fn frames(plaintext: &[u8]) -> Result<Vec<Frame>> {
         None | Some(0) => plaintext,
         Some(_) => after_negotiation(plaintext, "/yamux/1.0.0")?,
     };
+
     let mut frames = Vec::new();
     while let Some((header, rest)) = bytes.split_first_chunk::<{ yamux::HEADER_LEN }>() {
         let [version, kind, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3] = *header;
         if version != 0 {
             return Err(format!("not a Yamux frame: {header:02x?}"));
         }
+
+        let flags = u16::from_be_bytes([f0, f1]);
+        let stream = u32::from_be_bytes([s0, s1, s2, s3]);
         let length = u32::from_be_bytes([l0, l1, l2, l3]);
         let body_len = if kind == 0 { usize::try_from(length).unwrap_or(usize::MAX).min(rest.len()) } else { 0 };
         let (body, rest) = rest.split_at(body_len);
-        let (flags, stream) = (u16::from_be_bytes([f0, f1]), u32::from_be_bytes([s0, s1, s2, s3]));
         frames.push(Frame { kind, flags, stream, length, body: body.to_vec() });
         bytes = rest;
     }

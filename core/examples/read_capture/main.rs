@@ -92,7 +92,9 @@ fn demonstration() -> Result<(Vec<u8>, Vec<u8>, String), Failure> {
         let identity = Identity::generate(Seed::from_bytes([number; 32]));
         Credentials::new(&identity, Arc::new(RustCrypto), Seed::from_bytes([number; 32]))
     };
-    let (here, there) = (credentials(1).dangerous_key_log(log.clone()), credentials(2));
+    let here = credentials(1).dangerous_key_log(log.clone());
+    let there = credentials(2);
+
     let link = Link::dialer(ExpectedPeer::Exactly(there.peer_id()), Seed::from_bytes([3; 32]));
     let config = Arc::new(Config { protocols: [GREETING].into_iter().collect(), ..Config::default() });
     let now = Instant::EPOCH;
@@ -107,6 +109,7 @@ fn demonstration() -> Result<(Vec<u8>, Vec<u8>, String), Failure> {
     listener.accept().ok_or("no stream was opened")?;
     listener.stream(stream).write(b"good evening")?;
     carry(&mut dialer, &mut listener, &mut sent)?;
+
     let [dialer, listener] = sent;
     let key_log = log.0.lock().map_err(|error| error.to_string())?.clone();
     Ok((dialer, listener, key_log))
