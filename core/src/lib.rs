@@ -162,7 +162,3 @@ pub use time::Instant;
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/embedding/host.md")]
-struct HostPage;

@@ -114,7 +114,8 @@ impl Host {
     /// Serves the protocols of a [machine](crate::machine) of any form, and runs it within [`poll`](Self::poll).
     ///
     /// Peers that are already connected arrive, too. `host[running]` is the machine, and [`Event::Machine`] announces
-    /// its events.
+    /// its events. Changing the machine is a command, so poll again afterwards. A machine that is not `Send` and `Sync`
+    /// needs a [`Carrier`] that you drive yourself.
     ///
     /// # Errors
     /// See [`AcceptError`]. The machine is dropped.

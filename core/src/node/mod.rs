@@ -133,6 +133,9 @@ pub struct DialId(u64);
 pub struct AttemptId(u64);
 
 /// The addresses of a connection's two ends.
+///
+/// If the remote address has no IP, bans and limits by network do not apply to it. A peer whose [`Scope`] is unknown
+/// counts as public, so the node drops the private addresses that it announces.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[doc(alias = "ConnectedPoint")]
 pub struct Endpoints {

@@ -9,6 +9,13 @@
 // Simulating.
 
 // Embedding.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/embedding/host.md")]
+struct Host;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/embedding/connection.md")]
+struct Connection;
 
 // Topics, content and clusters.
 #[cfg(doctest)]
