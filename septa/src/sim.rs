@@ -34,8 +34,8 @@
 //! [`Test::faults`] chooses other [kinds](FaultKind).
 //!
 //! Each seed is one run, and decides the faults, the links and the order of tasks. If a seed fails, [`Test::check`] prints
-//! the error, the fewest faults that cause it, and a command that replays the run. [`check`] lists the environment
-//! variables that choose other seeds, and [`main`] makes a program for long campaigns.
+//! the error, the fewest faults that cause it, and a command that replays the run. [`check()`] lists the environment
+//! variables that choose other seeds, and [`main()`] makes a program for long campaigns.
 //!
 //! # Keeping a run repeatable
 //!
@@ -57,12 +57,13 @@
 //! # More control
 //!
 //! A [`Scenario`] creates its own hosts in a [`Simulation`], for example behind NATs, and has its own [`Menu`] of faults.
-//! [`play`] runs a single [`Plan`], which you can write by hand or draw with [`plan_of`].
+//! There, an [`EventLoop`] gives sockets to a [`Host`](crate::host::Host).
+//! [`play()`] runs a single [`Plan`], which you can write by hand or draw with [`plan_of`].
 
 pub use septa_core::multiaddr::Transport;
-pub use septa_driver::Disk;
+pub use septa_driver::{Disk, EventLoop};
 pub use septa_sim::{
-    Context, Failed, Failure, Menu, Run, Scenario, Simulation, Test, check, main,
+    Context, Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, Test, check, main,
     plan::{FaultKind, Plan},
     plan_of, play,
 };

@@ -21,16 +21,24 @@ use septa_sim::{
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1);
-    let which = arguments.next();
+    let only_figure = arguments.next();
     let size: Option<usize> = arguments.next().map(|size| size.parse()).transpose()?;
-    let only = arguments.next();
-    let wants = |name: &str| which.as_deref().is_none_or(|which| which == name);
-    for (name, provider) in [("fast", Arc::new(FastCrypto) as Arc<dyn Provider>), ("real", Arc::new(RustCrypto))] {
-        if only.as_deref().is_some_and(|only| only != name) {
+    let only_cipher = arguments.next();
+
+    let wants = |name: &str| only_figure.as_deref().is_none_or(|only| only == name);
+    let cuts = match size {
+        Some(size) => vec![size],
+        None => vec![256, 1024, 4096, 16_384],
+    };
+
+    let fast: Arc<dyn Provider> = Arc::new(FastCrypto);
+    let real: Arc<dyn Provider> = Arc::new(RustCrypto);
+    for (name, provider) in [("fast", fast), ("real", real)] {
+        if only_cipher.as_deref().is_some_and(|only| only != name) {
             continue;
         }
         if wants("pair") {
-            for cut in size.map_or(vec![256, 1024, 4096, 16_384], |size| vec![size]) {
+            for &cut in &cuts {
                 transfer(name, &provider, cut)?;
             }
         }
@@ -48,9 +56,11 @@ fn transfer(cipher: &str, provider: &Arc<dyn Provider>, cut: usize) -> Result<()
     let simulation = Simulation::new(1);
     let cuts = Cut::Random(cut);
     simulation.set_link(LinkOptions { read_cut: cuts, write_cut: cuts, ..LinkOptions::default() });
+
     // About two million events.
     let bytes = 2_000_000 * cut as u64 / 2 / 8;
     let options = pair::Options { streams: 4, bytes, provider: provider.clone(), is_checked: false };
+
     let begin = Instant::now();
     let counts = pair::run(&simulation, &options)?;
     report(&format!("pair, cuts up to {cut}, {cipher} cipher"), begin.elapsed(), &simulation, counts);
@@ -62,6 +72,7 @@ fn messages(cipher: &str, provider: &Arc<dyn Provider>, nodes: usize) -> Result<
     simulation.set_link(LinkOptions { latency: Duration::from_millis(20), ..LinkOptions::default() });
     let length = Duration::from_secs(600);
     let options = mesh::Options { nodes, length, provider: provider.clone(), ..mesh::Options::default() };
+
     let begin = Instant::now();
     let outcome = mesh::run(&simulation, &options)?;
     let name = format!("mesh of {nodes} nodes, {} messages, {cipher} cipher", outcome.received);
@@ -74,6 +85,7 @@ fn crowd(cipher: &str, provider: &Arc<dyn Provider>, peers: usize) -> Result<(),
     simulation.set_link(LinkOptions { latency: Duration::from_millis(20), ..LinkOptions::default() });
     let length = Duration::from_secs(600);
     let options = idle::Options { peers, length, provider: provider.clone(), ..idle::Options::default() };
+
     let begin = Instant::now();
     let outcome = idle::run(&simulation, &options)?;
     report(&format!("{} idle peers, {cipher} cipher", outcome.hellos), begin.elapsed(), &simulation, outcome.counts);

@@ -113,7 +113,3 @@ pub use trace::TraceHash;
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/simulating.md")]
-struct Simulating;

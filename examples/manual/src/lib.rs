@@ -7,6 +7,9 @@
 // Messages and fuzzing.
 
 // Simulating.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/simulating.md")]
+struct Simulating;
 
 // Embedding.
 #[cfg(doctest)]

@@ -5,6 +5,7 @@ use septa_driver::Node;
 
 use super::{Context, Test, context::BoxError};
 use crate::{
+    Scenario,
     check::check_with,
     plan::{FaultKind::*, Plan},
     plan_of, play,
@@ -133,10 +134,15 @@ fn a_host_restarts_with_its_identity_and_disk_and_runs_share_nothing() {
         .client("client", |cx| async move {
             cx.chaos().await;
             let starts = cx.shared(|starts: &mut Vec<u32>| starts.clone());
-            assert!(starts.len() > 1 && starts.is_sorted(), "{starts:?}");
+            assert_eq!(starts, [0, 1, 2]);
             ping(&cx).await
         });
-    test.check(0..3);
+    assert_eq!(test.menu(2).faults, [Reboot]);
+
+    let plan = "heal 9s\nat 1s crash 1 same\nat 2s for 60s crash 1 same".parse().unwrap();
+    for _ in 0..2 {
+        assert_eq!(play(&test, &plan).result, Ok(()));
+    }
 }
 
 #[test]
