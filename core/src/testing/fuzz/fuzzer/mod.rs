@@ -5,6 +5,8 @@ mod handler;
 mod script;
 mod search;
 mod shrink;
+#[cfg(feature = "typed")]
+mod typed;
 mod watchdog;
 
 use alloc::{boxed::Box, format, rc::Rc, string::String, vec, vec::Vec};
@@ -41,6 +43,8 @@ type Install<M> = Box<dyn Fn(&mut Hooks<'static, M>)>;
 
 /// Fuzzes a machine of any form, a [handler](Self::handler) or a [parser](Self::parser), and shrinks a failure.
 ///
+/// For a handler of serde types, start with `Fuzzer::typed`.
+///
 /// It has the hostile peers of [`any_machine`](super::any_machine), with the ids
 /// [`peer_id`](crate::testing::swarm::peer_id) 0 to 3. If the machine needs an id of its own, give it `peer_id(9)`.
 ///
@@ -48,9 +52,11 @@ type Install<M> = Box<dyn Fn(&mut Hooks<'static, M>)>;
 /// end, or if its [size](Self::size) or the [heap](Self::heap) grows without bound. Each run has a new machine and new
 /// clones of the closures, so a `move` closure can keep state for one run.
 ///
-/// ```
-/// use septa_core::testing::fuzz::Fuzzer;
+/// A machine does not come to rest if a deadline stays in the past, if it retries a failed dial at once, or if a `poll_*`
+/// method never returns `None`.
 ///
+/// ```
+/// # use septa_core::testing::fuzz::Fuzzer;
 /// fn name(message: &[u8]) -> Option<&[u8]> {
 ///     let (len, rest) = message.strip_prefix(b"NAME")?.split_first()?;
 ///     rest.get(..usize::from(*len))
@@ -114,6 +120,9 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// Adds valid messages, without the length prefix. Peers send them as they are and with mutations.
     ///
     /// Give one of each kind, in the order of a conversation: peers often follow that order.
+    ///
+    /// Mutations put boundary values into fields, keep a length field right or make it lie, and quote ids and challenges
+    /// from the machine's last message. Some messages are sent 300 times, and one input in 250 sends one 66,000 times.
     pub fn samples(mut self, messages: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
         self.settings.rules.format.samples.extend(messages.into_iter().map(|message| message.as_ref().to_vec()));
         self
@@ -153,6 +162,12 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// The two talk, while their messages are mutated, dropped, repeated, reordered and replayed in both directions.
     /// The partner brings its samples, dictionary, command, event handler, invariant and size. Its other settings are
     /// ignored, and a failure of it counts, too.
+    ///
+    /// A real connection changes no message, but a hostile peer can. So assert only what must hold against any peer. To
+    /// find an echo loop, give the machine a copy of itself.
+    ///
+    /// The channels and requests of a host are machines too. A partner writes the frames around their bodies, and your
+    /// code goes into [`on_event`](Self::on_event).
     pub fn partner<P: Protocol + 'static>(mut self, partner: Fuzzer<P>) -> Self {
         let format = partner.settings.rules.format.clone();
         self.settings.has_size |= partner.settings.has_size;
@@ -217,7 +232,7 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// Runs a random input for each of these seeds. For a test: it needs neither nightly Rust nor libFuzzer.
     ///
     /// With `SEPTA_SEED=N` in the environment, only the seed N is run. With `SEPTA_TRACE=1`, each step is printed before
-    /// it is taken, which shows the cause of an abort.
+    /// it is taken, which shows the cause of an abort. `RUST_BACKTRACE=1` adds the backtrace of a panic to the report.
     ///
     /// # Panics
     /// A run has failed. The message has the cause, the smallest run that shows it, and the command that replays it.
@@ -240,7 +255,7 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         assert!(
             accepted > 0 || refused < MIN_JUDGED || self.settings.partner.is_some(),
             "all {refused} messages were refused, so only the first check of the parser was tested; \
-             give the fuzzer valid `samples` or a `partner`"
+             give the fuzzer valid `samples` or a `partner`, or `examples` if the handler is typed"
         );
         if let Some(warning) = self.warning(tally) {
             // `cargo test` hides what `eprintln!` writes in a test that passes.
@@ -251,7 +266,10 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// Describes why a check that has passed may have tested little.
     fn warning(&self, tally: Tally) -> Option<&'static str> {
         let format = &self.settings.rules.format;
-        if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
+        if format.values.is_some() {
+            let lacks_examples = format.samples.is_empty() && tally.refused > tally.accepted / 10;
+            lacks_examples.then_some("the type has refused many generated values, so parts of it may be untested; add `examples`")
+        } else         if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
             Some("the fuzzer has no `samples`, `dictionary` or `partner`, so it may never have sent a valid message")
         } else if !tally.has_accepted_sample && tally.refused_samples >= MIN_JUDGED {
             Some("every sample was refused; a sample is a valid message without its length prefix")

@@ -128,6 +128,11 @@ impl<'a> Script<'a> {
     }
 
     fn body(&mut self, world: &World<'_>) -> Vec<u8> {
+        if world.mutator.format.values.is_some() {
+            let len = [8, 8, 16, 16, 16, 32, 32, 128][self.input.below(8)];
+            return self.input.bytes(len).to_vec();
+        }
+
         let (input, mutator, cursor) = (&mut self.input, &world.mutator, &mut self.cursors[self.peer]);
         let samples = &mutator.format.samples;
         let known = if !samples.is_empty() && input.below(8) < self.order {

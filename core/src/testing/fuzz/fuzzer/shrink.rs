@@ -24,7 +24,9 @@ pub(super) fn remove<T: Clone>(items: &mut Vec<T>, mut fails: impl FnMut(&[T]) -
 }
 
 /// Replaces each step by simpler ones while `fails` holds. True if it has changed any.
-pub(super) fn simplify(steps: &mut [Step], mut fails: impl FnMut(&[Step]) -> bool) -> bool {
+///
+/// With `is_typed`, the bytes of messages are choices, and never text.
+pub(super) fn simplify(steps: &mut [Step], is_typed: bool, mut fails: impl FnMut(&[Step]) -> bool) -> bool {
     let before = steps.to_vec();
     for index in 0..steps.len() {
         let mut step = steps[index].clone();
@@ -47,7 +49,7 @@ pub(super) fn simplify(steps: &mut [Step], mut fails: impl FnMut(&[Step]) -> boo
         // Text is easier to read as it is.
         for at in (0..bytes.len().min(128)).rev() {
             let byte = bytes[at];
-            if byte != 0 && !bytes.iter().all(|byte| matches!(byte, b' '..=b'~')) {
+            if byte != 0 && (is_typed || !bytes.iter().all(|byte| matches!(byte, b' '..=b'~'))) {
                 bytes[at] = 0;
                 bytes[at] = if accepts(&bytes) { 0 } else { byte };
             }

@@ -1,6 +1,6 @@
 //! The list of what happened in a run. It is formatted only after a failure.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, string::String};
 use core::{fmt, time::Duration};
 use std::{
     io::{self, Write},
@@ -25,19 +25,20 @@ pub(crate) enum Who {
     Other,
 }
 
-/// One line. It allocates nothing, so that it does not disturb a count of the heap.
+/// One line. During repetitions it allocates nothing, so that it does not disturb a count of the heap.
 pub(crate) struct Line {
     who: Who,
     text: &'static str,
     stream: Option<StreamId>,
     bytes: Option<([u8; MAX_SHOWN], usize)>,
+    value: Option<String>,
     time: Option<Duration>,
     count: Option<usize>,
 }
 
 impl Line {
     pub(crate) fn new(who: Who, text: &'static str) -> Self {
-        Self { who, text, stream: None, bytes: None, time: None, count: None }
+        Self { who, text, stream: None, bytes: None, value: None, time: None, count: None }
     }
 
     pub(crate) fn on(self, stream: StreamId) -> Self {
@@ -48,6 +49,10 @@ impl Line {
         let (mut shown, len) = ([0; MAX_SHOWN], bytes.len().min(MAX_SHOWN));
         shown[..len].copy_from_slice(&bytes[..len]);
         Self { bytes: Some((shown, bytes.len())), ..self }
+    }
+
+    pub(crate) fn value(self, value: String) -> Self {
+        Self { value: Some(value), ..self }
     }
 
     pub(crate) fn time(self, time: Duration) -> Self {
@@ -64,6 +69,7 @@ impl fmt::Display for Line {
             Who::Other => {}
         }
         f.write_str(self.text)?;
+if let Some(value) = &self.value { write!(f, " {value}")?; }
         self.stream.map_or(Ok(()), |id| write!(f, " stream {}", id.stream.get()))?;
         self.time.map_or(Ok(()), |time| write!(f, " {time:?}"))?;
         self.count.map_or(Ok(()), |count| write!(f, " ({count} times)"))?;

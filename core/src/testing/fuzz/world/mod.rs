@@ -12,6 +12,8 @@ mod wire;
 use alloc::{boxed::Box, vec::Vec};
 use core::{mem, time::Duration};
 
+#[cfg(feature = "typed")]
+pub(super) use self::mutate::Values;
 pub(super) use self::{
     cause::{Cause, catch},
     log::{Line, Log, Who},
@@ -203,6 +205,14 @@ impl<'a> World<'a> {
         self.log.action(self.now, line);
     }
 
+    fn note_message(&self, peer: usize, stream: StreamId, bytes: &[u8]) {
+        let values = self.mutator.format.values.as_ref().filter(|_| !self.log.is_repeating());
+        self.note(match values.and_then(|values| values.show(bytes)) {
+            Some(value) => Line::new(self.peer(peer), "sends").value(value),
+            None => Line::new(self.peer(peer), "sends on").on(stream).bytes(bytes),
+        });
+    }
+
     fn peer(&self, peer: usize) -> Who {
         Who::Peer(self.main.node.ids[peer])
     }
@@ -282,7 +292,11 @@ impl<'a> World<'a> {
     }
 
     fn send(&mut self, message: &Message) {
-        let mut bytes = message.bytes.clone();
+        let mut bytes = match &self.mutator.format.values {
+            // The handler refuses an empty message, so the tally counts the choices that gave no value.
+            Some(values) => values.make(&message.bytes, self.mutator.format).unwrap_or_default(),
+            None => message.bytes.clone(),
+        };
         if message.is_repaired {
             self.mutator.repair(&mut bytes);
         }
@@ -316,7 +330,7 @@ impl<'a> World<'a> {
         let id = self.route(message).filter(|id| self.main.node.stream(*id).input.len() < WINDOW);
         let (reads, reports) = (self.main.node.reads, self.main.node.reports);
         let is_clear = id.is_some_and(|id| {
-            self.note(Line::new(self.peer(message.peer), "sends on").on(id).bytes(bytes));
+            self.note_message(message.peer, id, bytes);
             let stream = self.main.node.stream(id);
             let is_clear = !stream.is_garbled && stream.input.is_empty();
             self.main.deliver(id, bytes);

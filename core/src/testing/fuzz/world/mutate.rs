@@ -1,6 +1,6 @@
 //! Makes new messages from samples, words of a dictionary, and the messages of a run.
 
-use alloc::{collections::VecDeque, rc::Rc, vec::Vec};
+use alloc::{collections::VecDeque, rc::Rc, string::String, vec::Vec};
 
 use crate::{testing::fuzz::input::Input, varint};
 
@@ -35,6 +35,17 @@ pub(crate) struct Format {
     pub(crate) samples: Vec<Vec<u8>>,
     pub(crate) dictionary: Vec<Vec<u8>>,
     pub(crate) repair: Option<Repair>,
+    /// For a typed handler. The bytes of a step are then choices, and the samples are JSON.
+    pub(crate) values: Option<Rc<dyn Values>>,
+}
+
+/// The values of a serde type.
+pub(crate) trait Values {
+    /// Returns the message that `choices` describe, unless the type refuses them.
+    fn make(&self, choices: &[u8], known: &Format) -> Option<Vec<u8>>;
+
+    /// Returns the debug form of a message.
+    fn show(&self, message: &[u8]) -> Option<String>;
 }
 
 /// The last messages in one direction, the newest first.
