@@ -6,6 +6,10 @@
 
 // Messages and fuzzing.
 
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/messages.md")]
+struct Messages;
+
 // Simulating.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/simulating.md")]

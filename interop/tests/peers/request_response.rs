@@ -1,22 +1,23 @@
-//! rust-libp2p's request-response with its `json` codec, whose messages have no length prefix.
+//! rust-libp2p's request-response with its `cbor` and `json` codecs, whose messages have no length prefix.
 
-use std::{collections::VecDeque, slice};
+use std::{collections::VecDeque, fmt::Debug, pin::pin, slice, str::FromStr};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
 use libp2p::{StreamProtocol, Swarm, SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
-use libp2p_request_response::{Config, Event, Message, ProtocolSupport, json};
-use septa_core::{Instant, PeerId, ProtocolId};
+use libp2p_request_response::{Behaviour, Codec, Config, Event, Message, ProtocolSupport, cbor, json};
+use septa_core::{Format, Instant, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
     Node,
     machine::{Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation},
     requests::{RequestError, RequestOptions},
 };
+use serde::{Deserialize, Serialize};
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::peer::ANSWER;
 
-const NAME: &str = "/septa-interop/json/1.0.0";
+const NAME: &str = "/septa-interop/requests/1.0.0";
 /// The limit of a message at Septa's end. It is more than the initial window of a stream.
 const MAX_LEN: usize = 300_000;
 
@@ -25,21 +26,29 @@ fn text(len: usize) -> Bytes {
     format!(r#""{}""#, "x".repeat(len - 2)).into()
 }
 
-/// Starts a peer that asks `node` once, and reports the length of the response.
-///
-/// It answers a number with a JSON string of that length, and omits the response to 0.
-async fn rust_peer(node: &Node) -> (PeerId, oneshot::Receiver<usize>) {
+/// Returns a swarm with the codec `C` that has begun to dial `node`.
+async fn dial<C: Codec<Protocol = StreamProtocol> + Default + Clone + Send + 'static>(
+    node: &Node,
+) -> Swarm<Behaviour<C>> {
     let protocols = [(StreamProtocol::new(NAME), ProtocolSupport::Full)];
-    let mut swarm: Swarm<json::Behaviour<usize, String>> = SwarmBuilder::with_new_identity()
+    let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
         .unwrap()
-        .with_behaviour(|_| json::Behaviour::new(protocols, Config::default().with_request_timeout(ANSWER)))
+        .with_behaviour(|_| Behaviour::<C>::new(protocols, Config::default().with_request_timeout(ANSWER)))
         .unwrap()
         .with_swarm_config(|config| config.with_idle_connection_timeout(ANSWER))
         .build();
     let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
     swarm.dial(addr.to_string().parse::<libp2p::Multiaddr>().unwrap()).unwrap();
+    swarm
+}
+
+/// Starts a peer that asks `node` once, and reports the length of the response.
+///
+/// It answers a number with a JSON string of that length, and omits the response to 0.
+async fn rust_peer(node: &Node) -> (PeerId, oneshot::Receiver<usize>) {
+    let mut swarm: Swarm<json::Behaviour<usize, String>> = dial(node).await;
     let (id, (sender, response)) = (swarm.local_peer_id().to_string().parse().unwrap(), oneshot::channel());
     let mut sender = Some(sender);
     tokio::spawn(async move {
@@ -82,6 +91,88 @@ async fn exchanges_ask_and_answer() {
     assert!(ask(MAX_LEN).await.unwrap() == text(MAX_LEN));
     assert!(matches!(ask(0).await, Err(RequestError::Lost { .. })));
     assert!(matches!(ask(MAX_LEN + 1).await, Err(RequestError::Violation { .. })));
+}
+
+/// A request, and with more padding its response. Each end uses its own types for the peer and the address.
+#[derive(Serialize, Deserialize, Clone, PartialEq, Debug)]
+struct Contact<P, A> {
+    peer: P,
+    address: Option<A>,
+    status: Result<(), i64>,
+    padding: String,
+}
+
+type RustContact = Contact<libp2p::PeerId, libp2p::Multiaddr>;
+type SeptaContact = Contact<PeerId, Multiaddr>;
+
+impl<P, A: FromStr<Err: Debug>> Contact<P, A> {
+    fn new(peer: P) -> Self {
+        let address = "/ip4/127.0.0.1/tcp/4001".parse().unwrap();
+        Self { peer, address: Some(address), status: Err(-1), padding: String::new() }
+    }
+
+    /// The response is longer than a request can be.
+    fn into_response(self) -> Self {
+        Self { status: Ok(()), padding: "x".repeat(1024 * 1024), ..self }
+    }
+}
+
+/// Each end sends its own contact, and checks that of the other.
+async fn exchange_contacts<C>(format: Format)
+where
+    C: Codec<Protocol = StreamProtocol, Request = RustContact, Response = RustContact>
+        + Default
+        + Clone
+        + Send
+        + 'static,
+{
+    let node = node();
+    let requests = node.typed_requests::<SeptaContact, SeptaContact>(NAME, format).unwrap().with_timeout(ANSWER);
+    requests.serve(|peer, request| async move {
+        assert_eq!(request, SeptaContact::new(peer));
+        request.into_response()
+    });
+
+    let mut swarm = dial::<C>(&node).await;
+    let rust_id = *swarm.local_peer_id();
+    let mut call = pin!(requests.request(rust_id.to_string().parse().unwrap(), &SeptaContact::new(node.peer_id())));
+    let mut septa_response = None;
+    let mut rust_response = None;
+    while septa_response.is_none() || rust_response.is_none() {
+        let event = tokio::select! {
+            response = &mut call, if septa_response.is_none() => {
+                septa_response = Some(response.unwrap());
+                continue;
+            }
+            event = swarm.select_next_some() => event,
+        };
+        match event {
+            SwarmEvent::ConnectionEstablished { peer_id, .. } => {
+                swarm.behaviour_mut().send_request(&peer_id, RustContact::new(rust_id));
+            }
+            SwarmEvent::Behaviour(Event::Message { peer, message, .. }) => match message {
+                Message::Request { request, channel, .. } => {
+                    assert_eq!(request, RustContact::new(peer));
+                    swarm.behaviour_mut().send_response(channel, request.into_response()).unwrap();
+                }
+                Message::Response { response, .. } => rust_response = Some(response),
+            },
+            SwarmEvent::Behaviour(Event::OutboundFailure { error, .. }) => panic!("{error}"),
+            _ => {}
+        }
+    }
+    assert!(septa_response == Some(SeptaContact::new(node.peer_id()).into_response()));
+    assert!(rust_response == Some(RustContact::new(rust_id).into_response()));
+}
+
+#[tokio::test]
+async fn typed_requests_work_with_the_cbor_codec() {
+    exchange_contacts::<cbor::codec::Codec<RustContact, RustContact>>(Format::Cbor).await;
+}
+
+#[tokio::test]
+async fn typed_requests_work_with_the_json_codec() {
+    exchange_contacts::<json::codec::Codec<RustContact, RustContact>>(Format::Json).await;
 }
 
 struct Machine {

@@ -13,6 +13,7 @@ mod scale;
 mod services;
 mod shutdown;
 mod sockets;
+mod typed;
 
 /// Hosts with real cryptography.
 fn net(hosts: usize, seed: u8, node: &node::Config, connection: &connection::Config) -> Net {

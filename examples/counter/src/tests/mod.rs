@@ -26,13 +26,7 @@ fn the_page_shows_its_files_as_they_are_and_the_machine_has_under_100_lines() {
 #[test]
 fn the_page_on_fuzzing_shows_its_files_as_they_are() {
     let page = include_str!("../../../../docs/guide/fuzzing.md");
-    let files = [
-        include_str!("../../fuzz/fuzzer.rs"),
-        include_str!("../../tests/fuzz.rs"),
-        include_str!("../../fuzz/Cargo.toml"),
-        include_str!("../../fuzz/fuzz_targets/peers.rs"),
-        include_str!("../../fuzz/.gitignore"),
-        include_str!("fuzzed_service.rs"),
-    ];
-    files.into_iter().for_each(|file| assert!(page.contains(&format!("\n{file}```\n")), "the page lacks:\n{file}"));
+    let shown: Vec<_> = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    let files = [include_str!("../../../manual/tests/it/fuzzed_handler.rs"), include_str!("../../fuzz/fuzzer.rs")];
+    assert_eq!(shown, files);
 }

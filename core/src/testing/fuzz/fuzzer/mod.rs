@@ -268,8 +268,9 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         let format = &self.settings.rules.format;
         if format.values.is_some() {
             let lacks_examples = format.samples.is_empty() && tally.refused > tally.accepted / 10;
-            lacks_examples.then_some("the type has refused many generated values, so parts of it may be untested; add `examples`")
-        } else         if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
+            lacks_examples
+                .then_some("the type has refused many generated values, so parts of it may be untested; add `examples`")
+        } else if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
             Some("the fuzzer has no `samples`, `dictionary` or `partner`, so it may never have sent a valid message")
         } else if !tally.has_accepted_sample && tally.refused_samples >= MIN_JUDGED {
             Some("every sample was refused; a sample is a valid message without its length prefix")

@@ -218,7 +218,7 @@ impl<'a> Search<'a> {
         // A smaller length could pass the check for overflow, and then abort the process in the allocator. Shorter
         // messages would need more repetitions to fill a queue that is bounded in bytes.
         let keeps_bytes = cause.text.contains("capacity overflow") || cause.key == growth::RULE;
-let is_typed = self.rules.format.values.is_some();
+        let is_typed = self.rules.format.values.is_some();
         loop {
             let Run { steps, cycle } = &mut run;
             let mut has_shrunk = shrink::remove(steps, |steps| fails(steps, cycle.clone()));

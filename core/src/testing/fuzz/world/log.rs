@@ -69,7 +69,9 @@ impl fmt::Display for Line {
             Who::Other => {}
         }
         f.write_str(self.text)?;
-if let Some(value) = &self.value { write!(f, " {value}")?; }
+        if let Some(value) = &self.value {
+            write!(f, " {value}")?;
+        }
         self.stream.map_or(Ok(()), |id| write!(f, " stream {}", id.stream.get()))?;
         self.time.map_or(Ok(()), |time| write!(f, " {time:?}"))?;
         self.count.map_or(Ok(()), |count| write!(f, " ({count} times)"))?;

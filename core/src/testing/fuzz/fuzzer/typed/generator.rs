@@ -35,7 +35,7 @@ impl<'a> Generator<'a> {
             return Err(Error::custom("too large"));
         }
         self.parts += 1;
-self.depth += 1;
+        self.depth += 1;
         let value = seed.deserialize(&mut *self);
         self.depth -= 1;
         value

@@ -1,0 +1,6 @@
+//! Tests of `septa` that need its optional features.
+
+mod formats;
+mod fuzzed_handler;
+mod fuzzing;
+mod typed;
