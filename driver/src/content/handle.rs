@@ -1,19 +1,13 @@
 //! The application's handle.
 
-use std::{fmt, path::Path, sync::Arc, time::Duration};
+use std::{fmt, path::Path, sync::Arc};
 
 use septa_core::group::Group;
 use septa_mesh::hash::{ContentId, Kind};
 use sha2::{Digest, Sha256};
 
 use super::{error::ContentError, files::Held, info::Info, shared::Shared};
-use crate::{
-    dht::Dht,
-    time::{after, within},
-};
-
-/// Time between two rounds of [`Content::copies`].
-const COPIES_INTERVAL: Duration = Duration::from_millis(250);
+use crate::dht::Dht;
 
 /// Adds, fetches and serves files and folders. Cheap to clone; dropping the last clone stops serving.
 ///
@@ -136,15 +130,20 @@ impl Content {
     /// # Errors
     /// This node does not have the content, or was shut down.
     pub async fn copies(&self, id: ContentId, count: usize) -> Result<(), ContentError> {
-        let (shared, runtime) = (self.shared(), &*self.shared().runtime);
-        loop {
+        let shared = self.shared();
+        let mut is_enough = false;
+        while !is_enough {
             self.held(id).ok_or(ContentError::NotHeld(id))?;
-            shared.with(|_, machine, _| machine.ask_copies(&id));
-            let enough = shared.machine.until(|gate| gate.inner().copies(&id) >= count);
-            if let Some(is_enough) = within(runtime, after(runtime, COPIES_INTERVAL), enough).await {
-                return is_enough.then_some(()).ok_or(ContentError::Closed);
+            shared.with(|_, machine, now| machine.count_copies(now, &id));
+            let round = shared.machine.until(|gate| {
+                is_enough = gate.inner().copies(&id) >= count;
+                is_enough || !gate.inner().is_counting_copies(&id)
+            });
+            if !round.await {
+                return Err(ContentError::Closed);
             }
         }
+        Ok(())
     }
 
     /// Waits until this node no longer has the content: a read has found it changed, or it was evicted or removed.

@@ -21,13 +21,7 @@ use super::{
 use crate::{
     content::{ContentError, Info, Progress, Restoring, files::Difference, native},
     node::Node,
-    time::{after, within},
 };
-
-/// The fetch waits this much longer than the receiver, which knows better why the sender is silent.
-const EXTRA_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time for telling the sender why this end gives up.
-const FAREWELL: Duration = Duration::from_secs(1);
 
 /// The place to which an offer is saved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,7 +57,8 @@ pub struct Receiving {
 impl Receiving {
     /// Begins to look for the sender at `address` and among the connected peers.
     ///
-    /// The address needs no peer id, because the sender has to prove the code.
+    /// The address needs no peer id, because the sender has to prove the code. If a TCP address is slow or fails, a
+    /// node with QUIC also tries that on the same port.
     ///
     /// # Errors
     /// The node already has closed content, or was shut down.
@@ -73,8 +68,9 @@ impl Receiving {
         address: Option<Multiaddr>,
         config: Config,
     ) -> Result<Self, OfferError> {
-        let fetch_timeout = config.patience.saturating_add(EXTRA_TIMEOUT);
-        let end = End::open(node, code, |now| Receiver::new(now, config, address).with_manifest()).await?;
+        let end =
+            End::open(node, code, |now| Receiver::new(now, config, address).with_manifest().with_quic(now)).await?;
+        let fetch_timeout = end.with(|receiver| receiver.fetch_timeout());
         Ok(Self { end, progress: Mutex::default(), manifest: OnceLock::new(), fetch_timeout })
     }
 
@@ -162,15 +158,10 @@ impl Receiving {
             Ok(()) => gate.inner_mut().finish(),
             Err(reason) => gate.inner_mut().give_up(reason),
         });
-        let (told, runtime) =
-            (self.end.gate.until(|gate| gate.inner().outcome().is_some()), &**self.end.node.runtime());
-        match outcome {
-            Ok(()) => _ = told.await,
-            Err(_) => _ = within(runtime, after(runtime, FAREWELL), told).await,
-        }
+        self.end.gate.until(|gate| gate.inner().outcome().is_some()).await;
     }
 
-    /// Fetches the manifest, once. A sender of commit 50724da2 has none.
+    /// Fetches the manifest, once. An older sender has none.
     async fn manifest(&self) -> Result<Option<Arc<Manifest>>, OfferError> {
         if let Some(manifest) = self.manifest.get() {
             return Ok(manifest.clone());

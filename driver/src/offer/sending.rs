@@ -4,11 +4,7 @@ use std::{
     ffi::OsString,
     future::pending,
     path::{Path, PathBuf},
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
+    sync::{Arc, OnceLock},
 };
 
 use septa_core::PeerId;
@@ -24,13 +20,7 @@ use super::{
 use crate::{
     content::{ContentError, Info, Kind, Progress, Selection},
     node::Node,
-    time::{after, within},
 };
-
-/// Time that receivers have to learn why the offer ends.
-const FAREWELL: Duration = Duration::from_secs(1);
-/// Further time that receivers on a slow link have to ask after the files have changed.
-const CHANGE_NOTICE: Duration = Duration::from_secs(4);
 
 /// An offer of files and folders. Dropping it ends the offer.
 #[derive(Debug)]
@@ -38,7 +28,6 @@ const CHANGE_NOTICE: Duration = Duration::from_secs(4);
 pub struct Sending {
     end: End<Sender>,
     name: OsString,
-    had_receiver: AtomicBool,
     left_out: OnceLock<Vec<String>>,
 }
 
@@ -51,7 +40,7 @@ impl Sending {
         let end = End::open(node, code, |now| Sender::new(now, name)).await?;
         let is_name = !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && name.len() <= MAX_NAME_LEN;
         let name = if is_name { name.into() } else { end.with(|sender| sender.offer().name.clone().into()) };
-        Ok(Self { end, name, had_receiver: AtomicBool::new(false), left_out: OnceLock::new() })
+        Ok(Self { end, name, left_out: OnceLock::new() })
     }
 
     /// Announces the node on the local network, and dials every peer there.
@@ -106,12 +95,7 @@ impl Sending {
         let result = self.serve(Selection { roots: paths, filter: Some(Arc::new(includes)), is_offer: true }).await;
         match result {
             Ok(_) => {}
-            Err(OfferError::Content(ContentError::Changed(_))) => {
-                self.set_stage(Stage::Changed);
-                self.wait_at_most(CHANGE_NOTICE, self.end.gate.until(|gate| gate.inner().receivers().next().is_none()))
-                    .await;
-                self.linger().await;
-            }
+            Err(OfferError::Content(ContentError::Changed(_))) => self.end_with(Stage::Changed).await,
             Err(_) => self.withdraw().await,
         }
         result
@@ -119,8 +103,7 @@ impl Sending {
 
     /// Tells the receivers not to wait for this sender. Takes at most a second.
     pub async fn withdraw(&self) {
-        self.set_stage(Stage::Withdrawn);
-        self.linger().await;
+        self.end_with(Stage::Withdrawn).await;
     }
 
     /// Serves the manifest, and then the files.
@@ -145,7 +128,6 @@ impl Sending {
             // Hashing has just looked, so a receiver that has waited for it needs no second look.
             if self.receivers().is_empty() {
                 self.end.wait(|sender| sender.receivers().next()).await?;
-                self.had_receiver.store(true, Relaxed);
                 content.confirm(source.clone()).await?;
             }
             pending().await
@@ -162,25 +144,12 @@ impl Sending {
         }
     }
 
-    /// Keeps answering for the whole [`FAREWELL`], unless no receiver has ever come.
-    ///
-    /// A response that was sent has not always arrived. A receiver that moves from a relay to a direct connection loses
-    /// it, and asks again.
-    async fn linger(&self) {
-        if self.had_receiver.load(Relaxed) {
-            self.wait_at_most(FAREWELL, self.end.gate.until(|_| false)).await;
-        }
-    }
-
-    async fn wait_at_most(&self, time: Duration, future: impl Future) {
-        let runtime = &**self.end.node.runtime();
-        within(runtime, after(runtime, time), future).await;
+    async fn end_with(&self, stage: Stage) {
+        self.end.gate.with(|gate, now| gate.inner_mut().end(now, stage));
+        self.end.gate.until(|gate| gate.inner().has_ended()).await;
     }
 
     fn set_stage(&self, stage: Stage) {
-        self.end.with(|sender| {
-            self.had_receiver.fetch_or(sender.receivers().next().is_some(), Relaxed);
-            sender.set_stage(stage);
-        });
+        self.end.with(|sender| sender.set_stage(stage));
     }
 }

@@ -17,8 +17,6 @@ use crate::{
 
 /// Time between two attempts to save while the disk fails.
 const SAVE_RETRY: Duration = Duration::from_secs(5);
-/// Time between two confirmations of owners. Followers take only so many heads of one key.
-const CONFIRM_PAUSE: Duration = Duration::from_secs(1);
 /// Followers after which a lookup in the DHT ends. Many of them may be asleep.
 const ENOUGH_FOLLOWERS: usize = 20;
 
@@ -79,7 +77,6 @@ pub(super) async fn confirm_owners(shared: Arc<Shared>) {
     while shared.machine.until(|gate| gate.inner().has_unconfirmed()).await {
         let unix_time = shared.node.runtime().unix_time();
         shared.with(|follower, now| follower.confirm_owners(now, unix_time));
-        shared.node.runtime().sleep(CONFIRM_PAUSE).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Counts the neighbours that have all of some content.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
 use septa_core::{Instant, PeerId};
@@ -14,6 +14,8 @@ use crate::hash::ContentId;
 /// Maximum number of waiting and open requests, and of known copies. Bounds the memory of counting.
 pub(super) const MAX_COUNTED: usize = 4096;
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Length of a round, in which each neighbour is asked once.
+const ROUND: Duration = Duration::from_millis(250);
 
 #[derive(Default, Debug)]
 pub(super) struct CopyCounter {
@@ -22,9 +24,27 @@ pub(super) struct CopyCounter {
     pending: BTreeSet<(ContentId, PeerId)>,
     /// The oldest first.
     copies: VecDeque<(ContentId, PeerId)>,
+    /// The end of each running round. Only the application begins rounds.
+    rounds: BTreeMap<ContentId, Instant>,
 }
 
 impl CopyCounter {
+    pub(super) fn begin_round(&mut self, now: Instant, id: ContentId) {
+        self.rounds.insert(id, now.saturating_add(ROUND));
+    }
+
+    pub(super) fn has_round(&self, id: &ContentId) -> bool {
+        self.rounds.contains_key(id)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.rounds.values().copied().min()
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        self.rounds.retain(|_, end| now < *end);
+    }
+
     pub(super) fn push(&mut self, id: ContentId, peer: PeerId) {
         if self.pending.len() < MAX_COUNTED && self.pending.insert((id, peer)) {
             self.unasked.push_back((id, peer));

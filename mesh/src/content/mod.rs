@@ -218,6 +218,19 @@ impl Transfers {
         self.neighbours.peers().for_each(|peer| self.copy_counter.push(*id, peer));
     }
 
+    /// Works like [`ask_copies`](Self::ask_copies), but at most once in 250 ms, so it can be called in every turn.
+    pub fn count_copies(&mut self, now: Instant, id: &ContentId) {
+        if !self.is_counting_copies(id) {
+            self.copy_counter.begin_round(now, *id);
+            self.ask_copies(id);
+        }
+    }
+
+    /// Whether it is too early for [`count_copies`](Self::count_copies) to ask again.
+    pub fn is_counting_copies(&self, id: &ContentId) -> bool {
+        self.copy_counter.has_round(id)
+    }
+
     /// Number of connected peers that have stated to have all of the content. Their statements are not verified.
     pub fn copies(&self, id: &ContentId) -> usize {
         self.copy_counter.providers(*id).filter(|peer| self.neighbours.contains(peer)).count()

@@ -91,10 +91,11 @@ impl Protocol for Transfers {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.fetches.values().map(Fetch::poll_timeout).min()
+        self.fetches.values().map(Fetch::poll_timeout).chain(self.copy_counter.poll_timeout()).min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
+        self.copy_counter.handle_timeout(now);
         self.expire(now);
     }
 }

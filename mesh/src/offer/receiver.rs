@@ -10,7 +10,8 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    node::{DialFailure, Dialed, Scope},
+    multiaddr::{Transport, notation::over_quic},
+    node::{self, DialFailure, Dialed, Race, Scope},
 };
 
 use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage};
@@ -23,6 +24,10 @@ const HASHING_TICK: Duration = Duration::from_millis(25);
 /// Time between two requests to a lost sender, each of which dials it.
 const REDIAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for telling the sender why this end gives up.
+const FAREWELL: Duration = Duration::from_secs(1);
+/// A fetch waits this much longer than the receiver, which knows better why the sender is silent.
+const EXTRA_FETCH_TIME: Duration = Duration::from_secs(15);
 
 /// Settings of a [`Receiver`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -74,6 +79,11 @@ pub enum SenderError {
 pub struct Receiver {
     config: Config,
     address: Address,
+    /// The given address over QUIC, if that is tried too.
+    fallback: Option<Multiaddr>,
+    /// Holds the fallback until it is due. `None` once a dial has reached a peer.
+    race: Option<Race<Multiaddr, ()>>,
+    due_dial: Option<Multiaddr>,
     /// Connected peers that may be the sender, and later only the sender.
     candidates: BTreeSet<PeerId>,
     /// Candidates to ask now.
@@ -93,6 +103,8 @@ pub struct Receiver {
     /// Time since the sender's last sign of life. Counted in ticks, so that a pause of this process does not count.
     silence: Duration,
     next_tick: Instant,
+    /// When a receiver that has given up stops trying to tell the sender.
+    farewell_until: Option<Instant>,
     outcome: Option<Result<(), SenderError>>,
 }
 
@@ -112,6 +124,9 @@ impl Receiver {
         Self {
             config,
             address: address.map_or(Address::None, Address::Given),
+            fallback: None,
+            race: None,
+            due_dial: None,
             candidates: BTreeSet::new(),
             due: BTreeSet::new(),
             asked: BTreeMap::new(),
@@ -125,6 +140,7 @@ impl Receiver {
             is_cut: false,
             silence: Duration::ZERO,
             next_tick: now.saturating_add(TICK),
+            farewell_until: None,
             outcome: None,
         }
     }
@@ -133,6 +149,29 @@ impl Receiver {
     #[must_use]
     pub fn with_manifest(self) -> Self {
         Self { reads_manifests: true, ..self }
+    }
+
+    /// Also dials a TCP address over QUIC, which `septa send` has on the same port.
+    ///
+    /// The two race as the addresses of a peer do, with the default [`dial_stagger`](node::Config::dial_stagger). The
+    /// report of a failure does not wait for QUIC, which cannot tell a closed port from a slow one.
+    #[must_use]
+    pub fn with_quic(mut self, now: Instant) -> Self {
+        if let Address::Given(address) = &self.address
+            && address.transport() == Some(Transport::Tcp)
+            && let Some(fallback) = over_quic(address)
+        {
+            let mut race = Race::new(now, [fallback.clone()].into());
+            race.begin((), now.saturating_add(node::Config::default().dial_stagger));
+            self.race = Some(race);
+            self.fallback = Some(fallback);
+        }
+        self
+    }
+
+    /// Returns the [timeout](crate::content::Request::patience) for fetches from the sender.
+    pub fn fetch_timeout(&self) -> Duration {
+        self.config.patience.saturating_add(EXTRA_FETCH_TIME)
     }
 
     /// Returns the id and the size of the manifest. If there is none when the offer is ready, none will come.
@@ -171,13 +210,20 @@ impl Receiver {
         self.due.clone_from(&self.candidates);
     }
 
-    /// Makes one attempt to tell the sender why this end leaves. Only a sender that has manifests can be told.
+    /// Tries for a second to tell the sender why this end leaves. Only a sender that has manifests can be told.
     pub fn give_up(&mut self, reason: Reason) {
         if self.reads_manifests && self.offer.is_some() {
             self.last_report = Some(Report::GaveUp(reason));
             self.due.clone_from(&self.candidates);
         } else {
             self.outcome.get_or_insert(Ok(()));
+        }
+    }
+
+    /// Starts the time for the last report, which [`give_up`](Self::give_up) cannot do without a clock.
+    fn begin_farewell(&mut self, now: Instant) {
+        if matches!(self.last_report, Some(Report::GaveUp(_))) {
+            self.farewell_until.get_or_insert(now.saturating_add(FAREWELL));
         }
     }
 
@@ -230,7 +276,8 @@ impl Receiver {
 }
 
 impl Exchange for Receiver {
-    fn poll_question(&mut self, _: Instant) -> Option<Question> {
+    fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        self.begin_farewell(now);
         while self.outcome.is_none() {
             let (id, to) = (self.next_id, self.due.pop_first()?);
             if self.candidates.contains(&to) && self.asked.values().all(|(peer, _)| *peer != to) {
@@ -305,29 +352,56 @@ impl Protocol for Receiver {
         }
     }
 
-    fn handle_dialed(&mut self, _: Instant, Dialed { reached, failed, .. }: &Dialed) {
+    fn handle_dialed(&mut self, now: Instant, Dialed { addr, reached, failed }: &Dialed) {
         if reached.is_empty() {
-            self.address = Address::Failed(failed.first().map_or(DialFailure::Other, |attempt| attempt.why.clone()));
+            if let Some(race) = &mut self.race {
+                race.end(0, now);
+            }
+            if self.fallback.as_ref() != Some(addr) && !matches!(self.address, Address::Reached(_)) {
+                self.address =
+                    Address::Failed(failed.first().map_or(DialFailure::Other, |attempt| attempt.why.clone()));
+            }
         } else if self.offer.is_none() {
             // One that has connected earlier and has refused is asked again.
             self.candidates.extend(reached);
             self.address = Address::Reached(reached.clone());
+            self.race = None;
         }
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        let Address::Given(addr) = &self.address else { return None };
-        let command = Wish::Dial { addr: addr.clone(), scope: Scope::Machine };
-        self.address = Address::Dialing;
-        Some(command)
+        let addr = if let Address::Given(addr) = &self.address {
+            let addr = addr.clone();
+            self.address = Address::Dialing;
+            addr
+        } else {
+            self.due_dial.take().filter(|_| self.offer.is_none())?
+        };
+        Some(Wish::Dial { addr, scope: Scope::Machine })
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.outcome.is_none().then_some(self.next_tick)
+        if self.outcome.is_some() {
+            return None;
+        }
+        let next_dial = self.race.as_ref().and_then(Race::next_start);
+        [Some(self.next_tick), next_dial, self.farewell_until].into_iter().flatten().min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_some_and(|tick| tick <= now) {
+        if self.outcome.is_some() {
+            return;
+        }
+        if let Some(race) = &mut self.race
+            && let Some(addr) = race.take_next(now)
+        {
+            self.due_dial = Some(addr);
+        }
+
+        self.begin_farewell(now);
+        if self.farewell_until.is_some_and(|until| until <= now) {
+            self.outcome = Some(Ok(()));
+        } else if self.next_tick <= now {
             self.silence = self.silence.saturating_add(self.interval());
             self.next_tick = now.saturating_add(self.interval());
             self.outcome = self.overdue().map(Err);

@@ -27,6 +27,10 @@ pub const MAX_RECEIVERS: usize = 256;
 const TICK: Duration = Duration::from_secs(1);
 /// Number of ticks after which a silent receiver is forgotten.
 const MAX_SILENCE: u8 = 60;
+/// Time that receivers have to learn why the offer ends.
+const FAREWELL: Duration = Duration::from_secs(1);
+/// Further time that receivers on a slow link have to ask after the files have changed.
+const CHANGE_NOTICE: Duration = Duration::from_secs(4);
 
 /// Tells receivers the [`Offer`], and follows their progress.
 #[derive(Debug)]
@@ -43,6 +47,20 @@ pub struct Sender {
     substitute: Option<Stage>,
     /// At most [`MAX_RECEIVERS`]; further ones are dropped.
     notices: VecDeque<Notice>,
+    had_receiver: bool,
+    phase: Phase,
+}
+
+/// The steps of [`Sender::end`], each with its deadline.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    Offering,
+    /// Waits until each connected receiver was told.
+    Telling(Instant),
+    /// Keeps answering, because a response that was sent has not always arrived. A receiver that moves from a relay to
+    /// a direct connection loses it, and asks again.
+    Lingering(Instant),
+    Ended,
 }
 
 /// Something about a receiver that the user of a [`Sender`] wants to know.
@@ -91,6 +109,8 @@ impl Sender {
             manifest: None,
             substitute: None,
             notices: VecDeque::new(),
+            had_receiver: false,
+            phase: Phase::Offering,
         }
     }
 
@@ -102,6 +122,34 @@ impl Sender {
     /// Sets the stage, which each receiver learns with its next request.
     pub fn set_stage(&mut self, stage: Stage) {
         self.offer.stage = stage;
+    }
+
+    /// Ends the offer with [`Stage::Withdrawn`] or [`Stage::Changed`].
+    ///
+    /// Keep the machine running until it [has ended](Self::has_ended). That takes at most 1 s, or 5 s after a change.
+    pub fn end(&mut self, now: Instant, stage: Stage) {
+        self.set_stage(stage);
+        self.phase = match stage {
+            _ if !self.had_receiver => Phase::Ended,
+            Stage::Changed => Phase::Telling(now.saturating_add(CHANGE_NOTICE)),
+            _ => Phase::Lingering(now.saturating_add(FAREWELL)),
+        };
+        self.advance_phase(now);
+    }
+
+    /// Whether the receivers have had their time to learn of the [end](Self::end).
+    pub fn has_ended(&self) -> bool {
+        self.phase == Phase::Ended
+    }
+
+    fn advance_phase(&mut self, now: Instant) {
+        match self.phase {
+            Phase::Telling(until) if until <= now || self.receivers().next().is_none() => {
+                self.phase = Phase::Lingering(now.saturating_add(FAREWELL));
+            }
+            Phase::Lingering(until) if until <= now => self.phase = Phase::Ended,
+            _ => {}
+        }
     }
 
     /// Names the content that is the offer's [`Manifest`](crate::folder::Manifest). Call it before the offer is ready.
@@ -151,7 +199,7 @@ impl Exchange for Sender {
         Ok(())
     }
 
-    fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+    fn handle_question(&mut self, now: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
         let report = Report::decode(&request).ok_or(Violation)?;
         let known = self.receivers.remove(from);
         if known.is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
@@ -173,10 +221,12 @@ impl Exchange for Sender {
                     self.note(if self.substitute.is_some() { Notice::TooOld } else { Notice::Outdated });
                 }
                 self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0, is_noted });
+                self.had_receiver = true;
                 offer.stage = self.substitute.filter(|_| !reads_manifests).unwrap_or(offer.stage);
             }
             _ => {}
         }
+        self.advance_phase(now);
         Ok(Reply::Now(Response { offer, manifest: reads_manifests.then_some(self.manifest) }.encode()))
     }
 }
@@ -204,8 +254,9 @@ impl Protocol for Sender {
         self.receivers.entry(connection_info.id).and_modify(|entry| entry.is_connected = true);
     }
 
-    fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
         self.receivers.entry(*peer).and_modify(|entry| entry.is_connected = false);
+        self.advance_phase(now);
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
@@ -213,10 +264,16 @@ impl Protocol for Sender {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        if self.receivers.is_empty() { self.expiry } else { Some(self.next_tick) }
+        let tick = if self.receivers.is_empty() { self.expiry } else { Some(self.next_tick) };
+        let end_of_phase = match self.phase {
+            Phase::Telling(until) | Phase::Lingering(until) => Some(until),
+            Phase::Offering | Phase::Ended => None,
+        };
+        tick.into_iter().chain(end_of_phase).min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
+        self.advance_phase(now);
         self.expiry = self.expiry.filter(|expiry| now < *expiry);
         if now < self.next_tick {
             return;

@@ -223,3 +223,76 @@ fn notices_and_the_size_of_a_manifest_are_bounded() {
     };
     assert_eq!([max, max + 1].map(is_read), [true, false]);
 }
+
+fn at(millis: u64) -> Instant {
+    START.saturating_add(Duration::from_millis(millis))
+}
+
+#[test]
+fn quic_is_dialed_once_tcp_is_slow_or_has_failed() {
+    let tcp: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
+    let quic: Multiaddr = "/ip4/10.0.0.1/udp/1/quic-v1".parse().unwrap();
+    let dialing = || {
+        let mut receiver = Receiver::new(START, Config::default(), Some(tcp.clone())).with_quic(START);
+        assert!(matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == tcp));
+        receiver
+    };
+    let dials_quic = |receiver: &mut Receiver, now| {
+        receiver.handle_timeout(now);
+        matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == quic)
+    };
+
+    let mut slow = dialing();
+    assert!(!dials_quic(&mut slow, at(249)));
+    assert_eq!(slow.poll_timeout(), Some(at(250)));
+    assert!(dials_quic(&mut slow, at(250)));
+
+    let mut reached = dialing();
+    reached.handle_dialed(at(1), &Dialed { addr: tcp.clone(), reached: [peer_id(1)].into(), failed: Vec::new() });
+    assert!(!dials_quic(&mut reached, at(250)));
+
+    let mut refused = dialing();
+    refused.handle_dialed(at(1), &Dialed::failure(tcp.clone(), DialFailure::Refused));
+    assert!(dials_quic(&mut refused, at(1)));
+    refused.handle_dialed(at(2), &Dialed::failure(quic.clone(), DialFailure::Unsupported));
+    assert_eq!(run(&mut refused, 5, Err(Failure::Closed)), Some(Err(SenderError::Unreachable(DialFailure::Refused))));
+}
+
+#[test]
+fn a_sender_gives_its_receivers_time_to_learn_of_the_end() {
+    let mut unused = sender();
+    unused.end(START, Stage::Changed);
+    assert!(unused.has_ended());
+
+    for (stage, is_told, millis) in
+        [(Stage::Withdrawn, false, 1000), (Stage::Changed, true, 1000), (Stage::Changed, false, 5000)]
+    {
+        let mut sender = sender();
+        answers(&mut sender, 0, Report::Asks(0));
+        sender.end(START, stage);
+        if is_told {
+            answers(&mut sender, 0, Report::Asks(0));
+        }
+
+        let mut now = START;
+        while !sender.has_ended() {
+            now = sender.poll_timeout().unwrap();
+            sender.handle_timeout(now);
+        }
+        assert_eq!(now, at(millis));
+    }
+}
+
+#[test]
+fn a_receiver_that_gives_up_waits_a_second_for_a_silent_sender() {
+    let mut receiver = receiver(None).with_manifest();
+    let response = Response { offer: Offer { name: "a".into(), stage: READY }, manifest: Some(None) };
+    run(&mut receiver, 1, Ok(response.encode()));
+
+    receiver.give_up(Reason::Interrupted);
+    receiver.poll_question(at(2000)).unwrap();
+    receiver.handle_timeout(at(2999));
+    assert_eq!(receiver.poll_timeout(), Some(at(3000)));
+    receiver.handle_timeout(at(3000));
+    assert_eq!(receiver.outcome(), Some(&Ok(())));
+}

@@ -1,7 +1,6 @@
 //! `septa recv`.
 
 use std::{
-    convert::Infallible,
     ffi::OsString,
     fs::File,
     io::{BufRead, IsTerminal, Read, stdin, stdout},
@@ -11,9 +10,7 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
-use septa_core::{Multiaddr, multiaddr::Transport};
 use septa_driver::{
-    Node,
     content::{ContentError, Kind, Progress},
     offer::{Code, Config, Destination, OfferError, Reason, Receiving, Saved, SenderError, Stage},
 };
@@ -25,7 +22,7 @@ use super::{
     showing, start,
 };
 use crate::{
-    args::{RecvArgs, address::over_quic},
+    args::RecvArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
     console::{STDERR, WhenFull},
@@ -38,8 +35,6 @@ use crate::{
 
 /// The most bytes that are read for a code. A pasted line can also have an address through a relay.
 const MAX_LINE: u64 = 4096;
-/// Enough to find a sender over TCP on most lines.
-const TCP_HEAD_START: Duration = Duration::from_secs(1);
 
 /// A failure, and what the sender is told of it.
 type GivingUp = (Failure, Reason);
@@ -59,7 +54,6 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     let node = start(context, context.node(context.identity(None)?, None)?, &args.network).await?;
     let (mut paths, has_mdns) = (path_events(&node), !args.network.no_mdns);
     let config = Config { search: if has_mdns { args.search } else { Duration::ZERO }, patience: args.timeout };
-    let twin = address.as_ref().filter(|it| it.transport() == Some(Transport::Tcp)).and_then(over_quic);
     let receiving = Receiving::open(&node, &code, address, config).await.map_err(failure::of_receiver)?;
     let receiving = if has_mdns { receiving.with_mdns() } else { receiving };
 
@@ -75,7 +69,6 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     let outcome = tokio::select! {
         outcome = receive(&receiving, &code, destination, &args, &mut screen) => outcome,
         failure = next_limited(&node, &mut paths) => Err((failure, Reason::Other)),
-        never = try_quic(&node, &receiving, twin) => match never {},
         failure = stopped(args.is_piped()) => Err((failure, Reason::Interrupted)),
     };
     screen.bar.clear();
@@ -86,16 +79,6 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     let (saved, shown) = outcome.map_err(|(failure, _)| failure)?;
     report(output, &receiving, &saved, &shown);
     Ok(())
-}
-
-/// A sender has QUIC on the port that it prints, so that is dialed if TCP stays silent. Connected peers are asked.
-async fn try_quic(node: &Node, receiving: &Receiving, address: Option<Multiaddr>) -> Infallible {
-    tokio::time::sleep(TCP_HEAD_START).await;
-    if let Some(address) = address.filter(|_| receiving.offer().is_none()) {
-        // The dial over TCP reports a failure.
-        let _ = node.dial_addr(&address).await;
-    }
-    std::future::pending().await
 }
 
 /// A closed output is a failure, too: exit code 0 would claim that the files have arrived.

@@ -135,7 +135,10 @@ impl Screen {
                     continue;
                 }
                 Notice::TooOld => ("outdated", "A receiver cannot take this offer, and must update septa.".into()),
-                _ => ("outdated", "A receiver has an older septa, which drops permissions and times.".into()),
+                Notice::Outdated => {
+                    ("outdated", "A receiver has an older septa, which drops permissions and times.".into())
+                }
+                _ => continue,
             };
             self.bar.clear();
             self.output.print(&text, json!({ "event": event, "text": text }));

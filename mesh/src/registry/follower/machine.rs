@@ -122,6 +122,7 @@ impl Protocol for Follower {
         let neighbours = self.neighbours.values().map(|neighbour| neighbour.timeout(&self.config));
         neighbours
             .chain([self.offers.timeout(), self.announcements.timeout(), self.next_comparison, self.next_search()])
+            .chain([self.next_confirmation])
             .flatten()
             .min()
     }
@@ -146,6 +147,9 @@ impl Protocol for Follower {
         if is_due(self.next_search()) {
             (self.search.is_unreported, self.search.next) = (true, now.saturating_add(self.search.interval));
             self.search.interval = self.search.interval.saturating_mul(2).min(self.config.compare_interval);
+        }
+        if is_due(self.next_confirmation) {
+            self.next_confirmation = None;
         }
         self.check_announcements(now);
         self.fetch_due(now);

@@ -71,6 +71,8 @@ pub struct Follower {
     reported: Reported,
     /// The ledger's number of changes when the owners of names were last confirmed.
     confirmed: Option<u64>,
+    /// The end of the pause after a confirmation.
+    next_confirmation: Option<Instant>,
 }
 
 /// The search for further followers.
@@ -122,6 +124,7 @@ impl Follower {
             rng: seed.public_stream(),
             next_comparison: None,
             confirmed: None,
+            next_confirmation: None,
             search: Search { next: Instant::EPOCH, interval: MIN_INTERVAL, is_unreported: false, found: Vec::new() },
         })
     }

@@ -13,6 +13,8 @@ use crate::registry::{FullName, PublishError, Record};
 pub(in crate::registry) const MAX_CONFIRMED_LEN: usize = 256 * 1024;
 /// A clock that is further behind the registry owner's last head is wrong.
 const MAX_CLOCK_LAG: Duration = Duration::from_secs(600);
+/// Time between two confirmations of owners. Followers limit the rate of new heads of one key.
+const CONFIRM_PAUSE: Duration = Duration::from_secs(1);
 
 impl Follower {
     /// Checks a record as [`append`](Self::append) does, without adding it.
@@ -76,13 +78,19 @@ impl Follower {
     }
 
     /// Whether [`confirm_owners`](Self::confirm_owners) is due. Only true at the owner of the registry.
+    ///
+    /// It is false for a second after each confirmation.
     pub fn has_unconfirmed(&self) -> bool {
+        self.next_confirmation.is_none() && self.has_changes_to_confirm()
+    }
+
+    fn has_changes_to_confirm(&self) -> bool {
         self.confirmed != Some(self.ledger.changes) && self.can_confirm()
     }
 
     /// Signs the current owners of each name, so that a backdated claim cannot displace them.
     pub fn confirm_owners(&mut self, now: Instant, unix_time: Duration) {
-        if !self.has_unconfirmed() {
+        if !self.has_changes_to_confirm() {
             return;
         }
         let mut room = MAX_CONFIRMED_LEN.saturating_sub(self.ledger.own_lists_len());
@@ -93,6 +101,7 @@ impl Follower {
         // If the key is exhausted, the claims' times decide, as they do while this node is away.
         _ = self.append_all(now, unix_time, &records);
         self.confirmed = Some(self.ledger.changes);
+        self.next_confirmation = Some(now.saturating_add(CONFIRM_PAUSE));
     }
 
     /// A node that has not caught up could confirm the later of two claims.

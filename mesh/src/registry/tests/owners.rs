@@ -230,3 +230,18 @@ fn many_names_fill_neither_the_owners_index_nor_memory() {
     let mut changes = (0..10).map(|n| node.set_owner(START, Duration::ZERO, &"carol/t".parse().unwrap(), n % 2 == 0));
     assert_eq!(changes.find_map(Result::err), Some(PublishError::Exhausted));
 }
+
+#[test]
+fn confirmations_are_due_a_second_apart() {
+    let (mut node, peer) = member(unpaced(), ALICE);
+    sync(&mut node, peer);
+    node.confirm_owners(START, Duration::ZERO);
+    peer.serve(&mut node, START, &signed(BOB, 1, &versions(0..1))).unwrap();
+
+    node.handle_timeout(START.saturating_add(Duration::from_millis(999)));
+    assert!(!node.has_unconfirmed());
+    let end = START.saturating_add(Duration::from_secs(1));
+    assert_eq!(node.poll_timeout(), Some(end));
+    node.handle_timeout(end);
+    assert!(node.has_unconfirmed());
+}

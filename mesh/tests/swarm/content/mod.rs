@@ -2,6 +2,7 @@
 
 mod disk;
 mod hostile;
+mod hosts;
 mod node;
 mod speed;
 
