@@ -39,5 +39,6 @@ pub use output::{Message, Output};
 pub use septa_core::{
     PeerId,
     channel::Returned,
+    connection::open_retry_delay,
     connection::{MIN_TRANSMIT as MIN_BUFFER, TRANSMIT_BUFFER as BUFFER},
 };

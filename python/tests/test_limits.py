@@ -157,7 +157,7 @@ async def test_a_peer_killed_before_it_answers_ends_open_and_ping() -> None:
 async def test_streams_beyond_max_handlers_are_reset(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("septa._node.RETRY_TIMEOUT", 0)
+    monkeypatch.setattr("septa._node.open_retry_delay", lambda *_: None)
 
     async def visit() -> septa.Stream:
         stream = await node.open(server.addresses[0], PROTOCOL)

@@ -2,7 +2,7 @@ import { toMultiaddr } from './addresses.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
-import { report, SeptaError } from './errors.js'
+import { hasCode, report, SeptaError } from './errors.js'
 import { listen, type NodeEvents } from './events.js'
 import type { WasmSource } from './load.js'
 import { pace } from './pace.js'
@@ -128,11 +128,31 @@ export class Node {
     return Number(micros) / 1000
   }
 
-  /** Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn. */
+  /**
+   * Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn.
+   * A peer that is at its own limit is asked again for 10 seconds.
+   */
   async openStream(peer: string, protocol: string): Promise<Stream> {
-    const driver = this.#driver
     const id = await this.dial(peer)
+    let firstRefusal: number | undefined
+    let delay = 0
+    for (;;) {
+      try {
+        return await this.#openAfter(delay, id, protocol)
+      } catch (error) {
+        if (!hasCode(error, 'Refused') || error.resetCode === undefined) throw error
+        firstRefusal ??= performance.now()
+        const waited = Math.floor(performance.now() - firstRefusal)
+        delay = this.#driver.call('open_retry_delay', BigInt(error.resetCode), BigInt(waited))
+        if (delay === BLOCKED) throw error
+      }
+    }
+  }
+
+  async #openAfter(delay: number, id: string, protocol: string): Promise<Stream> {
+    const driver = this.#driver
     const { stream } = await this.#opening.take(id, async () => {
+      if (delay > 0) await new Promise((resolve) => setTimeout(resolve, delay))
       for (;;) {
         const handle = driver.call('open', id, protocol)
         // In an object, so that the turn does not last for the round trip.

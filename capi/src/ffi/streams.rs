@@ -62,6 +62,13 @@ pub unsafe extern "C" fn septa_reset(host: *mut septa_host, stream: u64, code: u
     status(unsafe { enter(host, |host| host.reset(stream, code)) })
 }
 
+/// See [`open_retry_delay`](crate::open_retry_delay). Returns milliseconds, or 0 if the refusal is final.
+#[unsafe(no_mangle)]
+pub extern "C" fn septa_open_retry_ms(code: u32, waited_ms: u64) -> c_int {
+    let delay = crate::open_retry_delay(code, std::time::Duration::from_millis(waited_ms)).unwrap_or_default();
+    c_int::try_from(delay.as_millis()).unwrap_or(c_int::MAX)
+}
+
 /// See [`Host::reset_code`](crate::Host::reset_code).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_reset_code(host: *mut septa_host, stream: u64, code: *mut u32) -> c_int {

@@ -15,6 +15,7 @@ mod failure;
 mod handshake;
 mod mux;
 mod negotiation;
+mod open_retry;
 mod phase;
 mod receive;
 mod records;
@@ -43,6 +44,7 @@ pub use error::{
 };
 pub use event::Event;
 pub use negotiation::YAMUX;
+pub use open_retry::open_retry_delay;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
 pub use security::Security;
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
@@ -298,7 +300,7 @@ impl Connection {
     ///
     /// With a single protocol the negotiation is optimistic: data can be written at once and is sent together with the
     /// proposal. With several, writing is blocked until one is agreed. [`Event::Negotiated`] or [`Event::Refused`]
-    /// follows.
+    /// follows. [`open_retry_delay`] tells whether to ask again after a refusal.
     pub fn open(&mut self, now: Instant, protocols: &[ProtocolId]) -> Result<StreamId, OpenError> {
         self.advance(now);
         let negotiation = Negotiation::of_outbound_stream(protocols)?;

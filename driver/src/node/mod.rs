@@ -22,6 +22,7 @@ mod metrics;
 mod open;
 mod persister;
 mod reach;
+mod retrying;
 mod serve;
 mod shared;
 mod shutdown;

@@ -1,7 +1,5 @@
 //! Dials a peer and opens a stream to it, in one call.
 
-use std::slice;
-
 use septa_core::{PeerId, ProtocolId, ToMultiaddr};
 
 use super::{Node, OpenError};
@@ -14,7 +12,7 @@ impl Node {
     /// or in the address book, its [`PeerId`] is enough.
     ///
     /// Returns once the peer has accepted the protocol. [`open_stream`](Self::open_stream) saves that round trip, but
-    /// reports a refusal only to a later read.
+    /// reports a refusal only to a later read. A peer that has no room for another stream is asked again for 10 s.
     ///
     /// # Errors
     /// See [`OpenError`]. No data was sent.
@@ -46,11 +44,5 @@ impl Node {
         };
         let connection = connected.map_err(|error| OpenError::Unreachable(Box::new(error)))?;
         Ok(connection.peer_id())
-    }
-
-    async fn open_negotiated(&self, peer: PeerId, protocol: &ProtocolId) -> Result<Stream, OpenError> {
-        let mut stream = self.open_stream(&peer, slice::from_ref(protocol)).await?;
-        stream.negotiated().await.map_err(|error| OpenError::Stream { peer, error })?;
-        Ok(stream)
     }
 }

@@ -21,6 +21,7 @@ use super::{
     interfaces::leaves_machine,
     lag::Lag,
     persister::{Persister, StorageHealth},
+    retrying::Retries,
     shutdown::Shutdown,
     subscription::Subscribers,
 };
@@ -38,6 +39,7 @@ use crate::{
 pub(crate) struct NodeShared {
     pub(super) endpoint: Arc<EndpointInner>,
     pub(super) incoming: Incoming,
+    pub(super) retries: Retries,
     state: Mutex<State>,
     mail: Mutex<Mail>,
 }
@@ -121,7 +123,7 @@ impl NodeShared {
             is_cut: false,
         };
         let (state, mail) = (Mutex::new(state), Mutex::default());
-        Self { endpoint, incoming: Incoming::new(limits), state, mail }
+        Self { endpoint, incoming: Incoming::new(limits), retries: Retries::default(), state, mail }
     }
 
     pub(super) fn now(&self) -> Instant {

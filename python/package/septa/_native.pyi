@@ -3,10 +3,11 @@ from typing import Self, final
 
 from .events import Event
 
-__all__ = ["Host", "__version__", "interfaces", "peer_id_of"]
+__all__ = ["Host", "__version__", "interfaces", "open_retry_delay", "peer_id_of"]
 __version__: str
 
 def interfaces() -> list[str]: ...
+def open_retry_delay(code: int, waited: float) -> float | None: ...
 def peer_id_of(peer: str) -> str: ...
 
 @final

@@ -17,7 +17,7 @@ from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
 from ._mailboxes import Mailboxes
 from ._multicast import Multicast
 from ._named import Named
-from ._native import Host, peer_id_of
+from ._native import Host, open_retry_delay, peer_id_of
 from ._peers import News, Peers
 from ._requests import NO_TIMEOUT, Requests
 from ._sockets import Socket, share_port
@@ -27,8 +27,6 @@ from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamRe
 
 # Seconds. A peer need not answer identify at all.
 IDENTIFY_TIMEOUT = 30
-# Seconds. A peer at its limit gets one retry in each interval, which stays below what Septa takes for a flood.
-RETRY_INTERVAL, RETRY_TIMEOUT = 0.004, 10
 
 
 class Node:
@@ -168,13 +166,13 @@ class Node:
         its own limit is asked again for 10 seconds, and then StreamResetError is raised.
         """
         peer, driver = await self._connect(peer), self._running()
-        # Yamux has no credit for streams, and the two ends count them at different moments. So the peer can be full
-        # while this end is not. Asking again is safe, because the program has not written anything yet.
-        give_up: float | None = None
+        # Asking a full peer again is safe, because the program has not written anything yet.
+        first_refusal: float | None = None
+        delay: float | None = None
         while True:
             async with self._peers.open_lock(peer):
-                if give_up is not None:
-                    await asyncio.sleep(RETRY_INTERVAL)
+                if delay is not None:
+                    await asyncio.sleep(delay)
                 while (handle := self._command().open(peer, protocol)) is None:
                     await self._wait_connected(peer, events.OpenUnblocked)
             stream = self._new_stream(handle, peer, protocol)
@@ -190,8 +188,10 @@ class Node:
                 # The reset of a handler has overtaken the agreement. The first read raises it, as it otherwise would.
                 return stream
             stream.reset()
-            give_up = give_up or driver.loop.time() + RETRY_TIMEOUT
-            if not isinstance(refusal, StreamResetError) or driver.loop.time() >= give_up:
+            if not isinstance(refusal, StreamResetError):
+                raise refusal
+            first_refusal = first_refusal or driver.loop.time()
+            if (delay := open_retry_delay(refusal.code, driver.loop.time() - first_refusal)) is None:
                 raise refusal
 
     async def ping(self, peer: str) -> float:

@@ -417,6 +417,11 @@ int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
  * SEPTA_STATE. The code is 0 if the peer sent none. */
 int septa_reset_code(septa_host *host, uint64_t stream, uint32_t *code);
 
+/* Returns the milliseconds before opening a stream again that the peer has refused with the reset `code`, or 0 to give
+ * up. A full peer is asked for 10 s; `waited_ms` counts from its first refusal. Retry only if you have written nothing,
+ * and let the streams to one peer wait one after another. */
+int septa_open_retry_ms(uint32_t code, uint64_t waited_ms);
+
 /* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
  * After septa_finish, written data is delivered, or SEPTA_UNDELIVERED follows. Without it, the stream is reset with
  * code 0. It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */

@@ -14,6 +14,7 @@ mod opening;
 mod own_handshake;
 mod persistence;
 mod reconnecting;
+mod retrying;
 mod serving;
 mod shutting_down;
 mod surplus;
