@@ -2,6 +2,8 @@
 
 use std::{borrow::Cow, fmt, path::Path};
 
+use septa_core::hints::without_hint;
+
 use crate::{escape, settings::advice, signals::Stop};
 
 /// Maximum number of mistakes in the settings that are listed. A wrong file has one in each line.
@@ -42,11 +44,9 @@ impl Failure {
         }
     }
 
-    /// Converts an error of a library. Most have their own hint, after a semicolon.
-    pub(crate) fn explain(error: impl fmt::Display, default_hint: &str) -> Self {
-        let text = error.to_string();
-        let (what, hint) = text.split_once("; ").unwrap_or((&text, default_hint));
-        Self::new(what, hint.to_owned())
+    /// Converts an error of a library, given its `hint()`.
+    pub(crate) fn explain(error: impl fmt::Display, hint: Option<String>, default_hint: &str) -> Self {
+        Self::new(without_hint(error, hint.as_deref()), hint.unwrap_or_else(|| default_hint.to_owned()))
     }
 
     /// Replaces the advice, for a caller that knows better what works.

@@ -155,9 +155,13 @@ impl InvalidConfig {
 
 /// The metadata exceeds [`MAX_META_ENTRIES`] or [`MAX_META_LEN`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`meta` can have at most {MAX_META_ENTRIES} entries and {MAX_META_LEN} bytes; keep larger data in the state")]
+#[error("`meta` can have at most {MAX_META_ENTRIES} entries and {MAX_META_LEN} bytes; {}", self.advice())]
 #[non_exhaustive]
 pub struct MetaTooLarge;
+
+septa_core::error_hints!(MetaTooLarge {
+    _ => "keep larger data in the state",
+});
 
 pub(crate) fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), MetaTooLarge> {
     let len: usize = meta.keys().chain(meta.values()).map(String::len).sum();

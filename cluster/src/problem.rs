@@ -2,7 +2,7 @@
 
 use alloc::string::{String, ToString};
 
-use septa_core::{Multiaddr, PeerId, group::Refusal, node::DialFailure};
+use septa_core::{Multiaddr, PeerId, group::Refusal, hints::hint_in, node::DialFailure};
 
 use crate::{clock::ClockSkew, state, view::MAX_MEMBERS};
 
@@ -20,10 +20,7 @@ pub enum Problem {
         reason: Refusal,
     },
     /// The instance is alone, and its seeds do not answer. It works as a cluster of one.
-    #[error(
-        "no other member was found, so this instance runs alone and keeps asking its seeds; \
-         unless it is the only one, check the seed {addr}: {cause}"
-    )]
+    #[error("no other member was found, so this instance runs alone and keeps asking its seeds; {}", self.advice())]
     SeedsUnreachable {
         /// The first address that failed.
         addr: Multiaddr,
@@ -31,36 +28,30 @@ pub enum Problem {
         cause: DialFailure,
     },
     /// The instance is alone, although a node answers at a seed. A new instance does not become ready.
-    #[error(
-        "the seed {addr} answers but does not admit this instance; check that it runs a cluster with the same name \
-         and key, and that no other instance uses this identity file"
-    )]
+    #[error("the seed {addr} answers but does not admit this instance; {}", self.advice())]
     NotAdmitted {
         /// The seed.
         addr: Multiaddr,
     },
     /// A seed leads to another node with this identity. A new instance does not become ready while it is alone.
-    #[error("the instance at {addr} has the same identity as this one; give each instance its own identity file")]
+    #[error("the instance at {addr} has the same identity as this one; {}", self.advice())]
     SeedSharesIdentity {
         /// The address of the other node.
         addr: Multiaddr,
     },
     /// Two running instances have had one identity within the last minute. Only one of them stays a member.
-    #[error("two instances have the same identity, {peer}; give each instance its own identity file")]
+    #[error("two instances have the same identity, {peer}; {}", self.advice())]
     DuplicateIdentity {
         /// The identity.
         peer: PeerId,
     },
     /// This instance has withdrawn for good, because a running member has its identity.
-    #[error(
-        "another instance has the same identity, so this one stays out of the cluster; \
-         restart it with its own identity file"
-    )]
+    #[error("another instance has the same identity, so this one stays out of the cluster; {}", self.advice())]
     IdentityTaken,
     /// A member is alive, but this instance has lacked a link to it for 20 s.
     #[error(
-        "the member {peer} is alive but cannot be reached from here, nor can it reach this instance; \
-         on both, check firewalls, bans and the addresses that the node listens on and announces"
+        "the member {peer} is alive but cannot be reached from here, nor can it reach this instance; {}",
+        self.advice()
     )]
     MemberUnreachable {
         /// The member.
@@ -68,20 +59,14 @@ pub enum Problem {
     },
     /// An instance was left out within the last minute, because of its own or a member's
     /// [`max_members`](crate::ClusterOptions::max_members). It waits for room.
-    #[error(
-        "the cluster is full, so further instances cannot join; stop some, or raise `max_members` on all instances: \
-         the least value applies, and the default is a maximum of {MAX_MEMBERS} members"
-    )]
+    #[error("the cluster is full, so further instances cannot join; {}", self.advice())]
     Full,
     /// The wall clock disagrees with the other members, so writes are refused.
     #[error(transparent)]
     Clock(ClockSkew),
     /// A new instance is not among its seeds, and none of them answers. It does not become ready, because it cannot
     /// tell a first start from a wrong seed.
-    #[error(
-        "no seed answers, so this instance cannot tell whether its cluster runs, and waits; check the seed {addr}: \
-         {cause}. To start a new cluster, make this instance one of its seeds, or use `start_alone`"
-    )]
+    #[error("no seed answers, so this instance cannot tell whether its cluster runs, and waits; {}", self.advice())]
     NoSeedAnswers {
         /// The first address that failed.
         addr: Multiaddr,
@@ -91,7 +76,8 @@ pub enum Problem {
     /// At least half of the members are lost. It ends when enough have returned or were replaced.
     #[error(
         "the cluster is split, or the others have crashed: this instance sees {members} of {expected} members and \
-         goes on without the rest; check the network, or start the missing instances"
+         goes on without the rest; {}",
+        self.advice()
     )]
     Split {
         /// The members in this instance's view, including itself.
@@ -100,10 +86,7 @@ pub enum Problem {
         expected: usize,
     },
     /// A member has tried the addresses of this instance in vain, and no member has ever dialed it.
-    #[error(
-        "other members cannot reach this instance: {peer} has tried its addresses; \
-         check firewalls and the addresses that the node listens on and announces"
-    )]
+    #[error("other members cannot reach this instance: {peer} has tried its addresses; {}", self.advice())]
     Undialable {
         /// The member that has tried.
         peer: PeerId,
@@ -112,16 +95,13 @@ pub enum Problem {
     #[error("the state is full, so writes can fail: {0}")]
     StateFull(state::Error),
     /// The instance has left with data, as the last member of its cluster.
-    #[error(
-        "this was the last member, so the state and the cache were not handed off and are lost; \
-         to keep them, stop a member only while another one is ready"
-    )]
+    #[error("this was the last member, so the state and the cache were not handed off and are lost; {}", self.advice())]
     LastMember,
     /// The instance is cut off from the other members, so it has left with its data, or
     /// [waits for one](crate::Instance::hand_off).
     #[error(
-        "no other member could be reached, so this instance's state and cache were not handed off; \
-         check the network, and whether the others run"
+        "no other member could be reached, so this instance's state and cache were not handed off; {}",
+        self.advice()
     )]
     NotHandedOff,
     /// The store of snapshots fails. A new instance does not become ready, and a running one keeps trying to save.
@@ -139,9 +119,39 @@ pub enum Problem {
         defect: &'static str,
     },
     /// Stands in for [`LastMember`](Self::LastMember) where the state goes to a snapshot.
-    #[error("this was the last member, so the cache is lost; snapshots keep only the state")]
+    #[error("this was the last member, so the cache is lost; {}", self.advice())]
     CacheLost,
 }
+
+septa_core::error_hints!(Problem {
+    Self::SeedsUnreachable { addr, cause } => format_args!("unless it is the only one, check the seed {addr}: {cause}"),
+    Self::NotAdmitted { .. } => {
+        "check that it runs a cluster with the same name and key, and that no other instance uses this identity file"
+    },
+    Self::SeedSharesIdentity { .. } | Self::DuplicateIdentity { .. } => "give each instance its own identity file",
+    Self::IdentityTaken => "restart it with its own identity file",
+    Self::MemberUnreachable { .. } => {
+        "on both, check firewalls, bans and the addresses that the node listens on and announces"
+    },
+    Self::Full => format_args!(
+        "stop some, or raise `max_members` on all instances: the least value applies, and the default is a maximum of \
+         {MAX_MEMBERS} members"
+    ),
+    Self::Clock(error) => error.hint()?,
+    Self::NoSeedAnswers { addr, cause } => format_args!(
+        "check the seed {addr}: {cause}. To start a new cluster, make this instance one of its seeds, or use \
+         `start_alone`"
+    ),
+    Self::Split { .. } => "check the network, or start the missing instances",
+    Self::Undialable { .. } => "check firewalls and the addresses that the node listens on and announces",
+    Self::StateFull(error) => error.hint()?,
+    Self::LastMember => "to keep them, stop a member only while another one is ready",
+    Self::NotHandedOff => "check the network, and whether the others run",
+    Self::CacheLost => "snapshots keep only the state",
+    Self::Refused { reason, .. } => explain(reason.hint()?),
+    Self::SnapshotStore { cause } => hint_in(cause)?,
+    Self::UnusableSnapshot { defect, .. } => hint_in(defect)?,
+});
 
 impl Problem {
     /// Whether its details tell an operator what to repair.
@@ -165,6 +175,6 @@ impl Problem {
 }
 
 /// A gate speaks of its group, which users know as the cluster.
-fn explain(reason: Refusal) -> String {
-    reason.to_string().replace("group", "cluster")
+fn explain(text: impl ToString) -> String {
+    text.to_string().replace("group", "cluster")
 }

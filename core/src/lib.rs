@@ -109,6 +109,7 @@ pub mod crypto;
 mod error_codes;
 mod format;
 pub mod group;
+pub mod hints;
 pub mod host;
 pub mod identity;
 mod invariant;

@@ -4,11 +4,15 @@ use alloc::{borrow::Cow, string::String};
 
 /// The bytes are not text in UTF-8 or UTF-16.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("line {line} is not UTF-8 text: save the file as UTF-8")]
+#[error("line {line} is not UTF-8 text: {}", self.advice())]
 pub struct NotText {
     /// The first line with invalid bytes, counted from 1.
     pub line: usize,
 }
+
+crate::error_hints!(NotText {
+    _ => "save the file as UTF-8",
+});
 
 /// The encoding of a file.
 enum Encoding {

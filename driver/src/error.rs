@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr, time::Duration};
 use septa_core::{
     Multiaddr, PeerId,
     connection::{self, CloseReason, OpenError, ReadError, RefuseReason, WriteError},
+    hints::hint_in,
     multiaddr::Transport,
     multistream,
     node::InvalidValues,
@@ -14,9 +15,9 @@ use septa_core::{
 
 mod of_system;
 
-use crate::system_error::{describe, describe_resolver};
+use crate::system_error::{describe, describe_resolver, resolver_hint};
 pub(crate) use of_system::explain_connect;
-use of_system::{CONNECT_HINTS, LISTEN_HINTS, describe_with};
+use of_system::{CONNECT_HINTS, LISTEN_HINTS, describe_with, hint_with};
 
 /// All invalid values of an endpoint's configuration. The endpoint was not created.
 #[derive(Clone, PartialEq, Eq, Debug, Default, thiserror::Error)]
@@ -50,7 +51,7 @@ pub enum ConfigError {
     #[error(transparent)]
     Relays(septa_nat::InvalidRelay),
     /// The dialer is to propose TLS, which is turned off.
-    #[error("dial_security asks for TLS, but tls(false) or a key log has turned it off; remove one of the two")]
+    #[error("dial_security asks for TLS, but tls(false) or a key log has turned it off; {}", self.advice())]
     TlsIsOff,
     /// The agent version is longer than the 256 bytes that peers keep.
     #[error("the agent version has {len} bytes; at most 256 are kept by peers")]
@@ -59,6 +60,11 @@ pub enum ConfigError {
         len: usize,
     },
 }
+
+septa_core::error_hints!(ConfigError {
+    Self::Relays(error) => error.hint()?,
+    Self::TlsIsOff => "remove one of the two",
+});
 
 /// Completes the advice for an address that is not supported.
 fn transport_advice(addr: &Multiaddr) -> &'static str {
@@ -78,10 +84,7 @@ fn transport_advice(addr: &Multiaddr) -> &'static str {
 #[non_exhaustive]
 pub enum ListenError {
     /// The address is not suitable for listening.
-    #[error(
-        "cannot listen on {addr}: use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>{}",
-        transport_advice(addr)
-    )]
+    #[error("cannot listen on {addr}: {}", self.advice())]
     Unsupported {
         /// The address.
         addr: Multiaddr,
@@ -118,6 +121,15 @@ pub enum ListenError {
     Address(septa_core::AddressError),
 }
 
+septa_core::error_hints!(ListenError {
+    Self::Unsupported { addr } => format_args!(
+        "use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>{}", transport_advice(addr)
+    ),
+    Self::Io { kind, .. } => hint_with(*kind, LISTEN_HINTS)?,
+    Self::Certificate { cause, .. } => hint_in(cause)?,
+    Self::Address(error) => error.hint()?,
+});
+
 /// An inbound connection failed. The listener continues, except after [`ShutDown`](AcceptError::ShutDown).
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -148,9 +160,7 @@ pub enum AcceptError {
         reason: Box<CloseReason>,
     },
     /// The endpoint has reached its connection limit; the new connection was dropped.
-    #[error(
-        "the connection from {remote} was dropped: the limit of {limit} connections is reached; raise max_connections"
-    )]
+    #[error("the connection from {remote} was dropped: the limit of {limit} connections is reached; {}", self.advice())]
     TooManyConnections {
         /// The address of the peer.
         remote: SocketAddr,
@@ -162,21 +172,24 @@ pub enum AcceptError {
     ShutDown,
 }
 
+septa_core::error_hints!(AcceptError {
+    Self::Upgrade { reason, .. } => reason.hint()?,
+    Self::TooManyConnections { .. } => "raise max_connections",
+    Self::Io { kind, .. } => hint_with(*kind, &[])?,
+});
+
 /// The connection was not established; nothing of it remains.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// The address has no host and port, or a transport that is unknown or turned off.
-    #[error(
-        "cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}",
-        transport_advice(addr)
-    )]
+    #[error("cannot connect to {addr}: {}", self.advice())]
     Unsupported {
         /// The address.
         addr: Multiaddr,
     },
     /// The address has no peer ID.
-    #[error("{addr} does not name a peer: add /p2p/<peer id>, or allow any peer")]
+    #[error("{addr} does not name a peer: {}", self.advice())]
     NoPeer {
         /// The address.
         addr: Multiaddr,
@@ -222,7 +235,7 @@ pub enum ConnectError {
         cause: String,
     },
     /// No connection was established in time.
-    #[error("cannot connect to {addr}: no answer in time (a firewall may drop the packets, or the host is off)")]
+    #[error("cannot connect to {addr}: no answer in time ({})", self.advice())]
     Timeout {
         /// The address passed by the caller.
         addr: Multiaddr,
@@ -236,7 +249,7 @@ pub enum ConnectError {
         reason: Box<CloseReason>,
     },
     /// The endpoint has reached its connection limit; close a connection or raise the limit.
-    #[error("the limit of {limit} connections is reached; close one or raise max_connections")]
+    #[error("the limit of {limit} connections is reached; {}", self.advice())]
     TooManyConnections {
         /// [`Limits::max_connections`](crate::Limits::max_connections).
         limit: usize,
@@ -245,6 +258,18 @@ pub enum ConnectError {
     #[error("the endpoint was shut down")]
     ShutDown,
 }
+
+septa_core::error_hints!(ConnectError {
+    Self::Unsupported { addr } => format_args!(
+        "use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}", transport_advice(addr)
+    ),
+    Self::NoPeer { .. } => "add /p2p/<peer id>, or allow any peer",
+    Self::Upgrade { reason, .. } => reason.hint()?,
+    Self::TooManyConnections { .. } => "close one or raise max_connections",
+    Self::Io { kind, .. } => hint_with(*kind, CONNECT_HINTS)?,
+    Self::Resolve { kind, .. } => resolver_hint(*kind)?,
+    Self::Timeout { .. } => "a firewall may drop the packets, or the host is off",
+});
 
 /// The stream was not opened.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -257,13 +282,13 @@ pub enum OpenStreamError {
     #[error(transparent)]
     InvalidProposals(multistream::InvalidProposals),
     /// All stream IDs of this connection were used; open a new connection.
-    #[error("all stream ids of this connection are used; make a new connection")]
+    #[error("all stream ids of this connection are used; {}", self.advice())]
     IdsExhausted,
     /// The application handshake is not complete; wait for [`Connection::ready`](crate::Connection::ready).
     #[error("the application handshake is not done yet")]
     NotReady,
     /// The connection is a [restricted](septa_core::node::Circuit::is_restricted) circuit.
-    #[error("the connection leads through a limited relay; wait for a direct one, or allow limited relays")]
+    #[error("the connection leads through a limited relay; {}", self.advice())]
     LimitedRelay,
     /// This end is closing the connection.
     #[error("this node is closing the connection")]
@@ -272,6 +297,13 @@ pub enum OpenStreamError {
     #[error("connection lost: {0}")]
     ConnectionLost(CloseReason),
 }
+
+septa_core::error_hints!(OpenStreamError {
+    Self::Refused(reason) => reason.hint()?,
+    Self::IdsExhausted => "make a new connection",
+    Self::LimitedRelay => "wait for a direct one, or allow limited relays",
+    Self::ConnectionLost(reason) => reason.hint()?,
+});
 
 septa_core::error_codes!(ConnectError {
     Self::Unsupported { .. } | Self::NoPeer { .. } | Self::OtherPeer { .. } => ("invalid_address", false),
@@ -323,12 +355,19 @@ pub enum PingError {
     #[error("cannot ping: {0}")]
     Write(#[from] WriteError),
     /// Too many pings are already queued on this connection: wait for some of them.
-    #[error("cannot ping: {max} pings wait on this connection already; wait for their answers first")]
+    #[error("cannot ping: {max} pings wait on this connection already; {}", self.advice())]
     TooManyWaiting {
         /// The maximum number of queued pings.
         max: usize,
     },
 }
+
+septa_core::error_hints!(PingError {
+    Self::Open(error) => error.hint()?,
+    Self::Read(error) => error.hint()?,
+    Self::Write(error) => error.hint()?,
+    Self::TooManyWaiting { .. } => "wait for their answers first",
+});
 
 /// The peer did not identify itself. The connection is unaffected.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -344,6 +383,11 @@ pub enum IdentifyError {
     #[error("cannot identify: {0}")]
     Read(#[from] ReadError),
 }
+
+septa_core::error_hints!(IdentifyError {
+    Self::Open(error) => error.hint()?,
+    Self::Read(error) => error.hint()?,
+});
 
 /// The perf run has no result. The connection is unaffected.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -362,3 +406,9 @@ pub enum PerfError {
     #[error("cannot measure: {0}")]
     Write(#[from] WriteError),
 }
+
+septa_core::error_hints!(PerfError {
+    Self::Open(error) => error.hint()?,
+    Self::Read(error) => error.hint()?,
+    Self::Write(error) => error.hint()?,
+});

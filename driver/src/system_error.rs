@@ -101,7 +101,7 @@ pub(crate) fn describe(kind: io::ErrorKind) -> String {
     with_hint(words.to_owned(), hint(kind))
 }
 
-fn hint(kind: io::ErrorKind) -> Option<&'static str> {
+pub(crate) fn hint(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::QuotaExceeded => Some("raise the limit, see `ulimit -n`, or keep fewer connections"),
         io::ErrorKind::OutOfMemory => Some("the machine is short of memory"),
@@ -119,11 +119,19 @@ pub(crate) fn with_hint(words: String, hint: Option<&str>) -> String {
 /// Describes a kind that [`classify_resolver`] returned, with a hint on what to try.
 pub(crate) fn describe_resolver(kind: io::ErrorKind) -> String {
     let words = match kind {
-        io::ErrorKind::NotFound => "Name or service not known (check the spelling)",
-        io::ErrorKind::TimedOut => "Temporary failure in name resolution (check the network and the name server)",
+        io::ErrorKind::NotFound => "Name or service not known",
+        io::ErrorKind::TimedOut => "Temporary failure in name resolution",
         kind => return describe(kind),
     };
-    words.to_owned()
+    with_hint(words.to_owned(), resolver_hint(kind))
+}
+
+pub(crate) fn resolver_hint(kind: io::ErrorKind) -> Option<&'static str> {
+    match kind {
+        io::ErrorKind::NotFound => Some("check the spelling"),
+        io::ErrorKind::TimedOut => Some("check the network and the name server"),
+        kind => hint(kind),
+    }
 }
 
 /// Describes `error` as the system does, with a hint on what to try if there is one.

@@ -88,12 +88,16 @@ impl RelayConfig {
 #[non_exhaustive]
 pub enum InvalidRelay {
     /// The address is neither TCP nor QUIC, or does not end in the relay's id.
-    #[error("{0} is not the address of a relay; it must look like /ip4/IP/tcp/PORT/p2p/RELAY_ID")]
+    #[error("{0} is not the address of a relay; {advice}", advice = self.advice())]
     Addr(Multiaddr),
     /// There are more than [`MAX_RELAYS`] addresses.
     #[error("there are more than {MAX_RELAYS} addresses of relays")]
     TooMany,
 }
+
+septa_core::error_hints!(InvalidRelay {
+    Self::Addr(_) => "it must look like /ip4/IP/tcp/PORT/p2p/RELAY_ID",
+});
 
 impl Config {
     /// Checks the list of relays.

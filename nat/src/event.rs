@@ -130,6 +130,10 @@ pub enum RelayError {
     Refused(Status),
 }
 
+septa_core::error_hints!(RelayError {
+    Self::Unreachable(error) => error.hint()?,
+});
+
 impl From<RelayError> for DialFailure {
     fn from(error: RelayError) -> Self {
         Self::Relay { cause: error.to_string() }

@@ -41,7 +41,7 @@ impl Target {
                 .problems()
                 .into_iter()
                 .find(|problem| matches!(problem, Problem::LastMember | Problem::CacheLost))),
-            Err(error @ LeaveError::CutOff) => Err(Failure::explain(error, "see the node's log")),
+            Err(error @ LeaveError::CutOff) => Err(Failure::explain(error, error.hint(), "see the node's log")),
             Err(LeaveError::NotSaved) => Err(not_saved(cluster, "its latest writes end with the last member")),
             Err(_) => Err(Failure::new(
                 "the other members did not confirm the hand-off in time, so they treat this node as crashed",
@@ -80,7 +80,7 @@ impl Target {
             )
             .with_code((if error == LeaveError::CutOff { "unreachable" } else { "timed_out" }, true)));
         }
-        self.leave().await?.map_or(Ok(()), |loss| Err(Failure::explain(loss, "see the node's log")))
+        self.leave().await?.map_or(Ok(()), |loss| Err(Failure::explain(&loss, loss.hint(), "see the node's log")))
     }
 
     #[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has the control socket"))]
@@ -156,7 +156,9 @@ impl Target {
                 .with_code(("closed", false)));
         }
         Err(match cluster.problems().first() {
-            Some(problem) => Failure::explain(format_args!("the node is not ready: {problem}"), "see its log"),
+            Some(problem) => {
+                Failure::explain(format_args!("the node is not ready: {problem}"), problem.hint(), "see its log")
+            }
             None => Failure::new("the node is not ready: it is still joining", "wait with septa ready --wait"),
         }
         .with_code(("not_ready", true)))
@@ -182,12 +184,13 @@ impl Target {
 }
 
 fn not_saved(cluster: &Cluster, result: &str) -> Failure {
-    let cause = cluster
-        .problems()
-        .into_iter()
-        .find_map(|it| if let Problem::SnapshotStore { cause } = it { Some(cause) } else { None });
-    let cause = cause.unwrap_or_else(|| "the store has not answered, or has an unusable snapshot".to_owned());
-    Failure::explain(format_args!("the state was not saved, so {result}: {cause}"), "see the node's log")
+    let problems = cluster.problems();
+    let of_store = problems.iter().find_map(|problem| match problem {
+        Problem::SnapshotStore { cause } => Some((cause.as_str(), problem.hint())),
+        _ => None,
+    });
+    let (cause, hint) = of_store.unwrap_or(("the store has not answered, or has an unusable snapshot", None));
+    Failure::explain(format_args!("the state was not saved, so {result}: {cause}"), hint, "see the node's log")
         .with_code(("not_saved", true))
 }
 
@@ -227,6 +230,7 @@ impl From<cluster::Error> for Failure {
     fn from(error: cluster::Error) -> Self {
         Self::explain(
             &error,
+            error.hint(),
             if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" },
         )
         .with_code(error.classify())

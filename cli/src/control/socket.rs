@@ -62,5 +62,5 @@ impl Socket {
 }
 
 fn failure(error: io::Error) -> Failure {
-    Failure::explain(error, "check the limits of this process")
+    Failure::explain(&error, file::hint(&error), "check the limits of this process")
 }

@@ -64,19 +64,19 @@ pub enum Error {
         max: usize,
     },
     /// An owner cannot keep the value, and has dropped the key's previous one. An owner with more memory may keep it.
-    #[error("the entry needs more than half of an owner's cache memory of {max_bytes} bytes; raise max_bytes")]
+    #[error("the entry needs more than half of an owner's cache memory of {max_bytes} bytes; {}", self.advice())]
     TooLarge {
         /// That owner's [`max_bytes`](super::Config::max_bytes).
         max_bytes: u64,
     },
     /// Too many requests are running. Nothing was written.
-    #[error("too many cache requests are running; try again, or raise max_requests")]
+    #[error("too many cache requests are running; {}", self.advice())]
     Busy,
     /// No owner has answered in time. A write may still take effect.
-    #[error("no owner of the key answered in time; try again, and check that the members can reach each other")]
+    #[error("no owner of the key answered in time; {}", self.advice())]
     Unavailable,
     /// Another caller's load of the key has not ended in time. It goes on.
-    #[error("another caller is still loading the key; check the source, or raise load_timeout")]
+    #[error("another caller is still loading the key; {}", self.advice())]
     LoadTimedOut,
     /// This instance is no longer a member. Nothing was written.
     #[error("this instance has left the cluster")]
@@ -88,10 +88,7 @@ pub enum Error {
     #[error(transparent)]
     Clock(#[from] ClockSkew),
     /// Too few owners have stored a write for its [level](super::WriteLevel). It has taken effect on those.
-    #[error(
-        "only {stored} of the {needed} owners that the write needs have stored it; try again, and check that enough \
-         members run and reach each other. While one is too old to know `owners`, keys have only two"
-    )]
+    #[error("only {stored} of the {needed} owners that the write needs have stored it; {}", self.advice())]
     TooFewReplicas {
         /// The owners that have it.
         stored: usize,
@@ -99,6 +96,19 @@ pub enum Error {
         needed: usize,
     },
 }
+
+septa_core::error_hints!(Error {
+    Self::TooLarge { .. } => "raise max_bytes",
+    Self::Busy => "try again, or raise max_requests",
+    Self::Unavailable => "try again, and check that the members can reach each other",
+    Self::LoadTimedOut => "check the source, or raise load_timeout",
+    Self::Clock(error) => error.hint()?,
+    Self::TooFewReplicas { .. } => {
+        "try again, and check that enough members run and reach each other. While one is too old to know `owners`, \
+         keys have only two"
+    },
+    Self::TooManyCleared => crate::state::Error::TooManyCleared.hint()?,
+});
 
 septa_core::error_codes!(Error {
     Self::TooLong { .. } | Self::TooLarge { .. } => ("too_long", false),

@@ -60,10 +60,10 @@ impl Stamp {
 /// Its own clock counts. If two instances disagree and there is no third, both refuse: either could be wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "this host's clock is {} s {} that of {disagreeing} of its {peers} peers, so writes are refused; \
-     check the hosts' time synchronization (NTP)",
+    "this host's clock is {} s {} that of {disagreeing} of its {peers} peers, so writes are refused; {}",
     .offset.as_secs(),
-    if *.is_ahead { "ahead of" } else { "behind" }
+    if *.is_ahead { "ahead of" } else { "behind" },
+    self.advice()
 )]
 #[non_exhaustive]
 pub struct ClockSkew {
@@ -76,6 +76,10 @@ pub struct ClockSkew {
     /// The number of peers whose clocks are known.
     pub peers: usize,
 }
+
+septa_core::error_hints!(ClockSkew {
+    _ => "check the hosts' time synchronization (NTP)",
+});
 
 /// The times that an instance tells its peers, in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -26,20 +26,25 @@ pub enum StartError {
 #[non_exhaustive]
 pub enum LeaveError {
     /// The [leave timeout](super::ClusterOptions::leave_timeout) has passed.
-    #[error("the other members did not confirm the hand-off in time; check the network, or raise the leave timeout")]
+    #[error("the other members did not confirm the hand-off in time; {}", self.advice())]
     TimedOut,
     /// The node was shut down, or an earlier call has timed out.
-    #[error("the instance stopped before its hand-off was complete; leave before shutting the node down")]
+    #[error("the instance stopped before its hand-off was complete; {}", self.advice())]
     Closed,
     /// The instance held data, and was cut off from all other members.
     #[error("{}", Problem::NotHandedOff)]
     CutOff,
     /// The last snapshot has failed. The instance's problems have the cause.
-    #[error(
-        "the state could not be saved, so its latest writes end with the last member; check the store of snapshots"
-    )]
+    #[error("the state could not be saved, so its latest writes end with the last member; {}", self.advice())]
     NotSaved,
 }
+
+septa_core::error_hints!(LeaveError {
+    Self::TimedOut => "check the network, or raise the leave timeout",
+    Self::Closed => "leave before shutting the node down",
+    Self::NotSaved => "check the store of snapshots",
+    Self::CutOff => Problem::NotHandedOff.hint()?,
+});
 
 /// Why an operation on a cache, the state or the metadata has failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -71,6 +76,12 @@ pub enum Error {
     NotSaved(#[from] NotSaved),
 }
 
+septa_core::error_hints!(Error {
+    Self::Cache(error) => error.hint()?,
+    Self::State(error) => error.hint()?,
+    Self::Topic(error) => error.hint()?,
+});
+
 /// Why a [lookup](super::Lookup), as by `Cache::get_or_load`, has no value.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -80,12 +91,17 @@ pub enum LoadError<E> {
     #[error("{0}")]
     Loader(E),
     /// This caller's [load timeout](super::CacheOptions::load_timeout) has passed.
-    #[error("the value was not loaded in time; check its source, or raise `load_timeout`")]
+    #[error("the value was not loaded in time; {}", self.advice())]
     TimedOut,
     /// The key is too long, or too many requests are running. The loader was not called.
     #[error(transparent)]
     Refused(Error),
 }
+
+septa_core::error_hints!(LoadError<E> {
+    Self::TimedOut => "check its source, or raise `load_timeout`",
+    Self::Refused(error) => error.hint()?,
+});
 
 septa_core::error_codes!(Error {
     Self::Cache(error) => error.classify(),

@@ -8,7 +8,7 @@ use alloc::{
 };
 use core::{mem, time::Duration};
 
-use septa_core::{Instant, metrics::Metrics};
+use septa_core::{Instant, hints::hint_in, metrics::Metrics};
 
 use super::{
     format::{DAMAGED, Defect},
@@ -40,6 +40,10 @@ pub struct Flush(pub(crate) u64);
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NotSaved(pub(crate) String);
+
+septa_core::error_hints!(NotSaved {
+    Self(cause) => hint_in(cause)?,
+});
 
 #[derive(Debug)]
 pub(crate) struct Saver {

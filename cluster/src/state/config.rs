@@ -43,13 +43,13 @@ pub enum Error {
     #[error("the value has {0} bytes, but the state allows at most {MAX_VALUE_LEN}")]
     ValueTooLong(usize),
     /// The key is new, and the state has reached this [`Config::max_keys`].
-    #[error("the state has reached its limit of {0} keys, which counts deleted ones; reuse keys or raise `max_keys`")]
+    #[error("the state has reached its limit of {0} keys, which counts deleted ones; {advice}", advice = self.advice())]
     TooManyKeys(usize),
     /// The state would grow past this [`Config::max_bytes`].
-    #[error("the state would exceed its limit of {0} bytes; delete keys or raise `max_bytes`")]
+    #[error("the state would exceed its limit of {0} bytes; {advice}", advice = self.advice())]
     TooManyBytes(usize),
     /// [`MAX_CLEARED`] other caches have been cleared.
-    #[error("at most {MAX_CLEARED} different caches can be cleared; reuse their names")]
+    #[error("at most {MAX_CLEARED} different caches can be cleared; {}", self.advice())]
     TooManyCleared,
     /// This instance has left, so the write would reach no member.
     #[error("this instance is no longer a member of the cluster")]
@@ -58,6 +58,13 @@ pub enum Error {
     #[error(transparent)]
     Clock(#[from] ClockSkew),
 }
+
+septa_core::error_hints!(Error {
+    Self::TooManyKeys(_) => "reuse keys or raise `max_keys`",
+    Self::TooManyBytes(_) => "delete keys or raise `max_bytes`",
+    Self::TooManyCleared => "reuse their names",
+    Self::Clock(error) => error.hint()?,
+});
 
 septa_core::error_codes!(Error {
     Self::KeyTooLong(_) | Self::ValueTooLong(_) => ("too_long", false),

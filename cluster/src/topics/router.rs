@@ -42,12 +42,16 @@ pub enum TopicError {
     #[error("the name of a topic can have at most {MAX_TOPIC_LEN} bytes")]
     NameTooLong,
     /// The message has more than 64 KiB, beside the tag of its type.
-    #[error("a message can have at most 64 KiB; put larger data in a cache, and publish its key")]
+    #[error("a message can have at most 64 KiB; {}", self.advice())]
     MessageTooLong,
     /// This instance has left.
     #[error("this instance is no longer a member of the cluster")]
     Left,
 }
+
+septa_core::error_hints!(TopicError {
+    Self::MessageTooLong => "put larger data in a cache, and publish its key",
+});
 
 #[derive(Default, Debug)]
 struct Queue {

@@ -22,7 +22,7 @@ pub enum PushError {
     #[error(transparent)]
     TooLong(#[from] TooLong),
     /// The queue has no room now, or other senders are waiting.
-    #[error("the queue is full; wait, or raise the high watermark")]
+    #[error("the queue is full; {}", self.advice())]
     Full,
     /// The queue has no room, and [`Config::max_waiting`] senders are waiting already.
     #[error("too many senders are waiting for room in the queue")]
@@ -31,6 +31,10 @@ pub enum PushError {
     #[error("the channel is closed")]
     Closed,
 }
+
+crate::error_hints!(PushError {
+    Self::Full => "wait, or raise the high watermark",
+});
 
 /// What happened to a message that was accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -33,18 +33,28 @@ pub mod stream {
     /// The application's handler returned an error. This code is Septa's own, from outside the range of libp2p.
     pub const HANDLER_FAILED: u32 = 0x5e03;
 
+    /// Returns what to try after the peer has sent `code`.
+    pub(crate) fn hint(code: u32) -> Option<&'static str> {
+        match code {
+            RESOURCE_LIMIT => Some("open fewer at once"),
+            RATE_LIMITED => Some("wait before the next one"),
+            HANDLER_FAILED => Some("the peer's log and events have the error"),
+            _ => None,
+        }
+    }
+
     /// Explains `code` as sent by the peer, if it is known.
     pub(crate) fn meaning(code: u32) -> Option<&'static str> {
         Some(match code {
             NEGOTIATION_FAILED => "it does not support the protocol",
-            RESOURCE_LIMIT => "the peer's limit of streams or memory is reached; open fewer at once",
-            RATE_LIMITED => "too many requests in too short a time; wait before the next one",
+            RESOURCE_LIMIT => "the peer's limit of streams or memory is reached",
+            RATE_LIMITED => "too many requests in too short a time",
             PROTOCOL_VIOLATION => "this node broke the rules of the protocol on the stream",
             SUPPLANTED => "it keeps another connection to this node",
             GARBAGE_COLLECTED => "to have fewer connections",
             SHUTDOWN => "it is shutting down",
             GATED => "its policy forbids it",
-            HANDLER_FAILED => "its handler has failed; the peer's log and events have the error",
+            HANDLER_FAILED => "its handler has failed",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",
             _ => return None,
         })
@@ -78,14 +88,23 @@ pub mod connection {
     /// The peer's code does not fit into the field.
     pub const CODE_OUT_OF_RANGE: u32 = 0x1008;
 
+    /// Returns what to try after the peer has sent `code`.
+    pub(crate) fn hint(code: u32) -> Option<&'static str> {
+        match code {
+            RESOURCE_LIMIT => Some("try again later"),
+            RATE_LIMITED => Some("wait before the next one"),
+            _ => None,
+        }
+    }
+
     /// Explains `code` as sent by the peer, if it is known and not an ordinary close.
     pub(crate) fn meaning(code: u32) -> Option<&'static str> {
         Some(match code {
             PROTOCOL_ERROR | PROTOCOL_VIOLATION => "it says that this node broke the protocol",
             INTERNAL_ERROR => "it has an internal error",
             NEGOTIATION_FAILED => "no protocol in common",
-            RESOURCE_LIMIT => "the peer's limit of connections or memory is reached; try again later",
-            RATE_LIMITED => "too many connections in too short a time; wait before the next one",
+            RESOURCE_LIMIT => "the peer's limit of connections or memory is reached",
+            RATE_LIMITED => "too many connections in too short a time",
             SUPPLANTED => "it keeps another connection to this node",
             GARBAGE_COLLECTED => "to have fewer connections",
             SHUTDOWN => "it is shutting down",
@@ -97,22 +116,31 @@ pub mod connection {
 }
 
 /// Displays a code in hex, and in words if its meaning is known.
-pub(super) struct Named(pub(super) u32, pub(super) Option<&'static str>);
+pub(super) struct Named {
+    code: u32,
+    meaning: Option<&'static str>,
+    hint: Option<&'static str>,
+}
 
 impl Named {
     pub(super) fn of_stream(code: u32) -> Self {
-        Self(code, stream::meaning(code))
+        Self { code, meaning: stream::meaning(code), hint: stream::hint(code) }
     }
 
     pub(super) fn of_connection(code: u32) -> Self {
-        Self(code, connection::meaning(code))
+        Self { code, meaning: connection::meaning(code), hint: connection::hint(code) }
     }
 }
 
 impl fmt::Display for Named {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(code, meaning) = self;
-        write!(f, "code {code:#x}")?;
-        meaning.map_or(Ok(()), |meaning| write!(f, ": {meaning}"))
+        write!(f, "code {:#x}", self.code)?;
+        if let Some(meaning) = self.meaning {
+            write!(f, ": {meaning}")?;
+        }
+        if let Some(hint) = self.hint {
+            write!(f, "; {hint}")?;
+        }
+        Ok(())
     }
 }

@@ -201,7 +201,7 @@ pub enum ConfigError {
         name: &'static str,
     },
     /// The connection itself uses the protocol.
-    #[error("own_handshake.protocol cannot be {protocol}, which is reserved; choose another name")]
+    #[error("own_handshake.protocol cannot be {protocol}, which is reserved; {}", self.advice())]
     ProtocolTaken {
         /// The protocol.
         protocol: ProtocolId,
@@ -219,6 +219,10 @@ pub enum ConfigError {
     #[error("yamux: {0}")]
     Yamux(yamux::ConfigErrors),
 }
+
+crate::error_hints!(ConfigError {
+    Self::ProtocolTaken { .. } => "choose another name",
+});
 
 /// All errors of a [`Config`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

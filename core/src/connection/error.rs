@@ -5,7 +5,7 @@ mod close_reason;
 
 pub use close_reason::{CloseReason, DenyReason, HandshakeRefusal, Layer, ProtocolError};
 
-use super::codes::Named;
+use super::codes::{Named, stream};
 use crate::{channel::handshake, multistream};
 
 /// Why an outbound stream was refused.
@@ -19,7 +19,7 @@ pub enum RefuseReason {
     #[error("the peer reset the stream with {}", Named::of_stream(*.0))]
     Reset(u32),
     /// This end reset the stream before a protocol was agreed, because its receive memory was short.
-    #[error("this node reset the stream because its receive memory was short; raise the memory limits or read faster")]
+    #[error("this node reset the stream because its receive memory was short; {}", self.advice())]
     ResourceLimit,
     /// No protocol was agreed within the negotiation timeout.
     #[error("the peer did not answer in time")]
@@ -28,6 +28,13 @@ pub enum RefuseReason {
     #[error("multistream-select: {0}")]
     Protocol(multistream::Error),
 }
+
+const MEMORY_HINT: &str = "raise the memory limits or read faster";
+
+crate::error_hints!(RefuseReason {
+    Self::ResourceLimit => MEMORY_HINT,
+    Self::Reset(code) => stream::hint(*code)?,
+});
 
 /// Reports more input than [`recv_room`](super::Connection::recv_room) allows. Nothing was consumed and the state is
 /// unchanged.
@@ -48,12 +55,16 @@ pub enum TransmitError {
     #[error("the output buffer is shorter than 64 bytes")]
     TooSmall,
     /// The record side is detached: use [`poll_frames`](super::Connection::poll_frames).
-    #[error("the record side was detached; ask for frames and seal them")]
+    #[error("the record side was detached; {}", self.advice())]
     Detached,
     /// The record side is not detached: use [`poll_transmit`](super::Connection::poll_transmit).
     #[error("the record side was not detached")]
     Attached,
 }
+
+crate::error_hints!(TransmitError {
+    Self::Detached => "ask for frames and seal them",
+});
 
 /// Why no stream could be opened. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -61,7 +72,7 @@ pub enum TransmitError {
 pub enum OpenError {
     /// Too many streams are open or unacknowledged. [`Event::OpenUnblocked`](super::Event::OpenUnblocked) follows when
     /// one can be opened.
-    #[error("too many streams are open or unanswered; wait until one is closed or answered")]
+    #[error("too many streams are open or unanswered; {}", self.advice())]
     Blocked,
     /// The connection is not open yet; wait for [`Event::Open`](super::Event::Open).
     #[error("the connection is not open yet")]
@@ -75,7 +86,7 @@ pub enum OpenError {
     #[error(transparent)]
     InvalidProposals(#[from] multistream::InvalidProposals),
     /// All stream ids of this connection were used; make a new connection.
-    #[error("all stream ids of this connection are used; make a new connection")]
+    #[error("all stream ids of this connection are used; {}", self.advice())]
     IdsExhausted,
     /// This end is closing the connection.
     #[error("this node is closing the connection")]
@@ -85,9 +96,16 @@ pub enum OpenError {
     ConnectionLost(CloseReason),
     /// The peer's only connection is a [restricted](crate::node::Circuit::is_restricted) circuit. From
     /// [`Host::open`](crate::Host::open) only.
-    #[error("the connection leads through a limited relay; wait for a direct one, or allow limited relays")]
+    #[error("the connection leads through a limited relay; {}", self.advice())]
     LimitedRelay,
 }
+
+crate::error_hints!(OpenError {
+    Self::Blocked => "wait until one is closed or answered",
+    Self::IdsExhausted => "make a new connection",
+    Self::ConnectionLost(reason) => reason.hint()?,
+    Self::LimitedRelay => "wait for a direct one, or allow limited relays",
+});
 
 /// Why a step of the application handshake was not taken. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -97,7 +115,7 @@ pub enum HandshakeError {
     #[error("the handshake of this connection is automatic")]
     Automatic,
     /// The application uses a [protocol of its own](super::OwnHandshake): send the messages over its streams.
-    #[error("the handshake has a protocol of its own; open a stream for its messages")]
+    #[error("the handshake has a protocol of its own; {}", self.advice())]
     OwnProtocol,
     /// The connection is not open yet; wait for [`Event::Open`](super::Event::Open).
     #[error("the connection is not open yet")]
@@ -113,6 +131,11 @@ pub enum HandshakeError {
     ConnectionLost(CloseReason),
 }
 
+crate::error_hints!(HandshakeError {
+    Self::OwnProtocol => "open a stream for its messages",
+    Self::ConnectionLost(reason) => reason.hint()?,
+});
+
 /// Why nothing was read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -125,7 +148,7 @@ pub enum ReadError {
     Reset(u32),
     /// This end reset the stream because its receive memory was short, and unread data is lost. See
     /// [`MemoryLimits::hard_cap`](crate::yamux::MemoryLimits::hard_cap).
-    #[error("this node reset the stream because its receive memory was short; raise the memory limits or read faster")]
+    #[error("this node reset the stream because its receive memory was short; {}", self.advice())]
     ResourceLimit,
     /// The peer did not agree on a protocol.
     #[error("the stream was refused: {0}")]
@@ -141,6 +164,13 @@ pub enum ReadError {
     TooLong(usize),
 }
 
+crate::error_hints!(ReadError {
+    Self::ResourceLimit => MEMORY_HINT,
+    Self::Refused(reason) => reason.hint()?,
+    Self::ConnectionLost(reason) => reason.hint()?,
+    Self::Reset(code) => stream::hint(*code)?,
+});
+
 /// Why nothing was written.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -152,7 +182,7 @@ pub enum WriteError {
     #[error("the peer reset the stream with {}", Named::of_stream(*.0))]
     Reset(u32),
     /// This end reset the stream because its receive memory was short, and unsent data is lost.
-    #[error("this node reset the stream because its receive memory was short; raise the memory limits or read faster")]
+    #[error("this node reset the stream because its receive memory was short; {}", self.advice())]
     ResourceLimit,
     /// This end already finished the stream.
     #[error("this node has finished the stream")]
@@ -167,3 +197,10 @@ pub enum WriteError {
     #[error("connection lost: {0}")]
     ConnectionLost(CloseReason),
 }
+
+crate::error_hints!(WriteError {
+    Self::ResourceLimit => MEMORY_HINT,
+    Self::Refused(reason) => reason.hint()?,
+    Self::ConnectionLost(reason) => reason.hint()?,
+    Self::Reset(code) => stream::hint(*code)?,
+});

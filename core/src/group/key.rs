@@ -18,9 +18,13 @@ pub struct Key(Box<Zeroizing<[u8; KEY_LEN]>>);
 
 /// The text or file holds no key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a group key: expected 32 random bytes in hex or base64; `openssl rand -hex 32` makes one")]
+#[error("not a group key: expected 32 random bytes in hex or base64; {}", self.advice())]
 #[non_exhaustive]
 pub struct InvalidKey;
+
+crate::error_hints!(InvalidKey {
+    _ => "`openssl rand -hex 32` makes one",
+});
 
 impl Key {
     /// Creates a key from `bytes`, which must be unpredictable.

@@ -27,15 +27,21 @@ pub struct Group {
 #[non_exhaustive]
 pub enum Refusal {
     /// The peer's group has another name, or the proof was made for another connection.
-    #[error("the peer belongs to another group; check its address, and the group's name on both ends")]
+    #[error("the peer belongs to another group; {}", self.advice())]
     OtherGroup,
     /// The names are equal, but the two ends have no key in common.
-    #[error("the peer has another key for this group; give both ends the same key, or both keys while it is changed")]
+    #[error("the peer has another key for this group; {}", self.advice())]
     WrongKey,
     /// The peer has sent something else, or nothing in time.
-    #[error("the peer has sent no proof of the group's key; it may be overloaded, or run another program")]
+    #[error("the peer has sent no proof of the group's key; {}", self.advice())]
     NoProof,
 }
+
+crate::error_hints!(Refusal {
+    Self::OtherGroup => "check its address, and the group's name on both ends",
+    Self::WrongKey => "give both ends the same key, or both keys while it is changed",
+    Self::NoProof => "it may be overloaded, or run another program",
+});
 
 impl Group {
     /// Creates a group. Names are compared byte by byte.

@@ -197,3 +197,8 @@ pub enum PingError {
     #[error("the connection closed during the ping")]
     Closed,
 }
+
+crate::error_hints!(PingError {
+    Self::Open(error) => error.hint()?,
+    Self::Refused(reason) => reason.hint()?,
+});

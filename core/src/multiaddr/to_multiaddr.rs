@@ -196,3 +196,7 @@ impl fmt::Display for AddressError {
 crate::error_codes!(AddressError {
     Self { .. } => ("invalid_address", false),
 });
+
+crate::error_hints!(AddressError {
+    Self { advice, .. } => advice,
+});

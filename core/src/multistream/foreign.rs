@@ -19,13 +19,23 @@ pub enum Foreign {
 impl fmt::Display for Foreign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Http => "not libp2p: the other end speaks HTTP; check the port, or use /ws for a WebSocket",
-            Self::Tls => "not libp2p: the other end speaks TLS; check the port, or use /tls/ws for a WebSocket",
-            Self::Ssh => "not libp2p: the other end speaks SSH; check the port",
+            Self::Http => "not libp2p: the other end speaks HTTP",
+            Self::Tls => "not libp2p: the other end speaks TLS",
+            Self::Ssh => "not libp2p: the other end speaks SSH",
             Self::Unknown => "not libp2p, or a private network (swarm.key), which this node cannot join",
-        })
+        })?;
+        if let Some(hint) = self.hint() {
+            write!(f, "; {hint}")?;
+        }
+        Ok(())
     }
 }
+
+crate::error_hints!(Foreign {
+    Self::Http => "check the port, or use /ws for a WebSocket",
+    Self::Tls => "check the port, or use /tls/ws for a WebSocket",
+    Self::Ssh => "check the port",
+});
 
 /// The start of multistream-select, and therefore of everything that libp2p sends over TCP.
 const LIBP2P: [u8; 4] = *b"\x13/mu";

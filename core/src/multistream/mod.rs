@@ -113,3 +113,7 @@ pub enum Error {
     #[error("{0}")]
     NotLibp2p(Foreign),
 }
+
+crate::error_hints!(Error {
+    Self::NotLibp2p(foreign) => foreign.hint()?,
+});

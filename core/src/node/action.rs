@@ -285,15 +285,20 @@ pub enum DialFailure {
     OnlyLimitedRelay,
 }
 
+crate::error_hints!(DialFailure {
+    Self::Closed(reason) => reason.hint()?,
+    Self::Denied(reason) => reason.hint()?,
+});
+
 /// Why a dial was not started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DialError {
     /// The peer is banned or not on the allow-list.
-    #[error("the peer is banned; lift the ban first")]
+    #[error("the peer is banned; {}", self.advice())]
     Banned,
     /// The peer is neither connected nor being dialed, and no address of it is known outside banned networks.
-    #[error("the peer has no known address that can be dialed; add one")]
+    #[error("the peer has no known address that can be dialed; {}", self.advice())]
     NoAddresses,
     /// The peer is already connected.
     #[error("the peer is already connected")]
@@ -308,18 +313,25 @@ pub enum DialError {
         other: PeerId,
     },
     /// The application handshake has just failed with this peer.
-    #[error("the application handshake failed recently; try again in {left:?}")]
+    #[error("the application handshake failed recently; {}", self.advice())]
     Cooldown {
         /// Time until the peer can be dialed again.
         left: Duration,
     },
     /// The address book is full, and none of its peers can be evicted.
-    #[error("the address book is full; remove a peer or raise the limit")]
+    #[error("the address book is full; {}", self.advice())]
     Full,
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
 }
+
+crate::error_hints!(DialError {
+    Self::Banned => "lift the ban first",
+    Self::NoAddresses => "add one",
+    Self::Cooldown { left } => format_args!("try again in {left:?}"),
+    Self::Full => "remove a peer or raise the limit",
+});
 
 crate::error_codes!(DialFailure {
     Self::Refused => ("connection_refused", true),

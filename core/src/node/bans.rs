@@ -53,8 +53,12 @@ impl BanConfig {
 ///
 /// Remembered offences that are being restored cannot replace a ban, so for them any full list of bans counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the ban list is full; lift one or raise the limit")]
+#[error("the ban list is full; {}", self.advice())]
 pub struct BansFull;
+
+crate::error_hints!(BansFull {
+    _ => "lift one or raise the limit",
+});
 
 /// A new ban.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -58,7 +58,7 @@ pub struct Book {
 #[non_exhaustive]
 pub enum BookError {
     /// The book is full, and all other peers are protected, persistent, connected or being dialed.
-    #[error("the address book is full, and none of its {peers} peers can be evicted; remove one or raise the limit")]
+    #[error("the address book is full, and none of its {peers} peers can be evicted; {}", self.advice())]
     Full {
         /// Number of peers in the book.
         peers: usize,
@@ -78,7 +78,7 @@ pub enum BookError {
         other: PeerId,
     },
     /// The address consists only of a peer id.
-    #[error("{addr} only names a peer: put a host and a port before it")]
+    #[error("{addr} only names a peer: {}", self.advice())]
     NoAddr {
         /// The address.
         addr: Multiaddr,
@@ -107,6 +107,11 @@ pub enum BookError {
     #[error("the peer is not in the address book")]
     UnknownPeer,
 }
+
+crate::error_hints!(BookError {
+    Self::Full { .. } => "remove one or raise the limit",
+    Self::NoAddr { .. } => "put a host and a port before it",
+});
 
 /// The result of adding an address.
 #[derive(Clone, PartialEq, Eq, Debug)]

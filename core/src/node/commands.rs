@@ -22,6 +22,10 @@ pub enum SetBackoffError {
     Book(#[from] BookError),
 }
 
+crate::error_hints!(SetBackoffError {
+    Self::Book(error) => error.hint()?,
+});
+
 /// Why a peer is not kept. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -36,6 +40,12 @@ pub enum KeepError {
     #[error(transparent)]
     Book(#[from] BookError),
 }
+
+crate::error_hints!(KeepError {
+    Self::Address(error) => error.hint()?,
+    Self::Dial(error) => error.hint()?,
+    Self::Book(error) => error.hint()?,
+});
 
 crate::error_codes!(KeepError {
     Self::Address(error) => error.classify(),

@@ -25,7 +25,7 @@ pub struct Undelivered {
 #[non_exhaustive]
 pub enum UndeliveredCause {
     /// The peer does not serve the protocol.
-    #[error("the peer has no such channel open; check its name, and that both ends or neither compress")]
+    #[error("the peer has no such channel open; {}", self.advice())]
     Refused,
     /// The peer accepts no further stream of the channel now.
     #[error("the peer's channel has too many senders or untaken messages")]
@@ -37,7 +37,7 @@ pub enum UndeliveredCause {
     #[error("the peer has restarted or forgotten this sender")]
     Forgotten,
     /// The peer has reset the stream because of a message.
-    #[error("the peer has rejected a message; check that both ends have the same type, format and length limit")]
+    #[error("the peer has rejected a message; {}", self.advice())]
     Rejected,
     /// The peer's application has stopped reading.
     #[error("the peer has stopped reading or responding")]
@@ -52,7 +52,7 @@ pub enum UndeliveredCause {
     #[error("the peer's protocol has no acknowledgements")]
     Unconfirmed,
     /// The deadline of a shutdown has passed, or the machine was stopped.
-    #[error("this end has stopped first; give its shutdown more time")]
+    #[error("this end has stopped first; {}", self.advice())]
     Stopped,
     /// The messages of a topic were still waiting for a first subscriber.
     #[error("no connected peer has subscribed to the topic")]
@@ -61,6 +61,12 @@ pub enum UndeliveredCause {
     #[error("the response is too long or cannot be encoded")]
     Unsendable,
 }
+
+crate::error_hints!(UndeliveredCause {
+    Self::Refused => "check its name, and that both ends or neither compress",
+    Self::Rejected => "check that both ends have the same type, format and length limit",
+    Self::Stopped => "give its shutdown more time",
+});
 
 impl Undelivered {
     /// Creates the report of messages that are no longer queued.
@@ -88,3 +94,7 @@ impl fmt::Display for Undelivered {
 }
 
 impl core::error::Error for Undelivered {}
+
+crate::error_hints!(Undelivered {
+    Self { cause, .. } => cause.hint()?,
+});

@@ -60,7 +60,7 @@ pub enum RequestError {
         max: usize,
     },
     /// The request is for this node itself, and a node is never connected to itself. Nothing was sent.
-    #[error("a node cannot ask itself over {protocol}: answer within the program")]
+    #[error("a node cannot ask itself over {protocol}: {}", self.advice())]
     ToSelf {
         /// The protocol.
         protocol: ProtocolId,
@@ -114,7 +114,7 @@ pub enum RequestError {
     },
     /// The latest requests to the peer have timed out, and its [`CircuitBreaker`](super::CircuitBreaker) is open.
     /// Nothing was sent.
-    #[error("{peer} has not answered the latest requests; try again in {retry_in:?}")]
+    #[error("{peer} has not answered the latest requests; {}", self.advice())]
     CircuitOpen {
         /// The peer.
         peer: PeerId,
@@ -133,6 +133,11 @@ pub enum RequestError {
         error: FormatError,
     },
 }
+
+crate::error_hints!(RequestError {
+    Self::ToSelf { .. } => "answer within the program",
+    Self::CircuitOpen { retry_in, .. } => format_args!("try again in {retry_in:?}"),
+});
 
 crate::error_codes!(RequestError {
     Self::TooLong { .. } => ("too_long", false),

@@ -21,7 +21,7 @@ pub enum Error {
         found: PeerId,
     },
     /// The peer refused this end's certificate. A dialer learns this only after its own handshake is complete.
-    #[error("the peer refused this node's certificate ({0}); check that it allows this peer id, and its clock")]
+    #[error("the peer refused this node's certificate ({0}); {advice}", advice = self.advice())]
     CertificateRefused(Alert),
     /// The peer sent another fatal alert.
     #[error("the peer ended TLS with the alert {0}")]
@@ -45,6 +45,11 @@ pub enum Error {
     #[error("too many records in a row carry no data")]
     Flood,
 }
+
+crate::error_hints!(Error {
+    Self::Certificate(error) => error.hint()?,
+    Self::CertificateRefused(_) => "check that it allows this peer id, and its clock",
+});
 
 impl From<Alert> for Error {
     fn from(alert: Alert) -> Self {
@@ -78,12 +83,17 @@ pub enum CertificateError {
     #[error("has a signature that is not valid")]
     BadSignature,
     /// Its validity starts in the future. go-libp2p and js-libp2p start it an hour before their own time.
-    #[error("is not valid yet; check the clocks of both machines")]
+    #[error("is not valid yet; {}", self.advice())]
     NotValidYet,
     /// Its validity has ended.
-    #[error("has expired; check the clocks of both machines")]
+    #[error("has expired; {}", self.advice())]
     Expired,
 }
+
+crate::error_hints!(CertificateError {
+    Self::NotValidYet => "check the clocks of both machines",
+    Self::Expired => "check the clocks of both machines",
+});
 
 /// The description in an alert (RFC 8446, section 6).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,7 +10,7 @@ pub enum Error {
     #[error("the server refused the WebSocket with HTTP status {}; {}", .0, advice(*.0))]
     Status(u16),
     /// The server closed the socket before it responded.
-    #[error("the server closed the socket without a response; that port lacks this transport, or turns this node away")]
+    #[error("the server closed the socket without a response; {}", self.advice())]
     NoResponse,
     /// The other end sent something else than HTTP.
     #[error("the other end does not speak WebSocket: {0}")]
@@ -28,6 +28,11 @@ pub enum Error {
     #[error("the TLS of the WebSocket failed: {0}")]
     Tls(String),
 }
+
+crate::error_hints!(Error {
+    Self::NoResponse => "that port lacks this transport, or turns this node away",
+    Self::Status(status) => advice(*status),
+});
 
 fn advice(status: u16) -> &'static str {
     match status {

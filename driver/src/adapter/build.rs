@@ -60,6 +60,10 @@ pub enum BuildError {
     Node(node::BuildError),
 }
 
+septa_core::error_hints!(BuildError {
+    Self::Node(error) => error.hint()?,
+});
+
 impl From<node::BuildError> for BuildError {
     fn from(error: node::BuildError) -> Self {
         match error {

@@ -19,3 +19,7 @@ pub enum JoinError {
     #[error("cannot join the cluster: {}", .0.iter().map(Problem::to_string).collect::<Vec<_>>().join(". Also, "))]
     NotAdmitted(Vec<Problem>),
 }
+
+septa_core::error_hints!(JoinError {
+    Self::NotAdmitted(problems) => problems.last()?.hint()?,
+});

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use septa_core::InvalidProtocolId;
+use septa_core::{InvalidProtocolId, hints::hint_in};
 use septa_mesh::{content::FetchError, folder::ListingError, hash::ContentId};
 
 use crate::node::AcceptError;
@@ -21,10 +21,10 @@ pub enum ContentError {
     #[error(transparent)]
     Fetch(#[from] FetchError),
     /// The destination exists. It is unchanged.
-    #[error("{0:?} exists already; move it, or choose another name")]
+    #[error("{0:?} exists already; {advice}", advice = self.advice())]
     Exists(PathBuf),
     /// The disk or the user's quota is full.
-    #[error("the disk is full at {0:?}; free some space and try again")]
+    #[error("the disk is full at {0:?}; {advice}", advice = self.advice())]
     DiskFull(PathBuf),
     /// Another file operation has failed.
     #[error("cannot use {path:?}: {error}")]
@@ -35,10 +35,10 @@ pub enum ContentError {
         error: Arc<io::Error>,
     },
     /// The store or a partial download is locked.
-    #[error("{0:?} is in use by another process; wait for it to end, or use another folder")]
+    #[error("{0:?} is in use by another process; {advice}", advice = self.advice())]
     InUse(PathBuf),
     /// A file no longer has the bytes that it had.
-    #[error("{0:?} has changed; add it again when no program writes to it")]
+    #[error("{0:?} has changed; {advice}", advice = self.advice())]
     Changed(PathBuf),
     /// A file cannot be part of content.
     #[error("cannot add {path:?}: {reason}")]
@@ -52,19 +52,19 @@ pub enum ContentError {
     #[error("the folder cannot be transferred: {0}")]
     Listing(ListingError),
     /// The content does not fit under [`keep`](super::ContentBuilder::keep). Nothing was evicted.
-    #[error("the store has no room for {0} bytes; raise the amount to keep")]
+    #[error("the store has no room for {0} bytes; {advice}", advice = self.advice())]
     NoRoom(u64),
     /// The store was written by a later version, or the file is not Septa's.
-    #[error("{0:?} does not mark a store of this version; update Septa, or use another folder")]
+    #[error("{0:?} does not mark a store of this version; {advice}", advice = self.advice())]
     UnknownStore(PathBuf),
     /// The call needs a [store](super::ContentBuilder::store).
     #[error("there is no store to keep the content in")]
     NoStore,
     /// This node does not have the content.
-    #[error("this node does not have {0}; add or fetch it first")]
+    #[error("this node does not have {0}; {advice}", advice = self.advice())]
     NotHeld(ContentId),
     /// A folder cannot be fetched into memory.
-    #[error("{0} is a folder; save it instead")]
+    #[error("{0} is a folder; {advice}", advice = self.advice())]
     IsFolder(ContentId),
     /// The node already serves content, or was shut down.
     #[error(transparent)]
@@ -76,6 +76,21 @@ pub enum ContentError {
     #[error("the content service or its node was shut down")]
     Closed,
 }
+
+septa_core::error_hints!(ContentError {
+    Self::Fetch(error) => error.hint()?,
+    Self::Exists(_) => "move it, or choose another name",
+    Self::DiskFull(_) => "free some space and try again",
+    Self::InUse(_) => "wait for it to end, or use another folder",
+    Self::Changed(_) => "add it again when no program writes to it",
+    Self::Listing(error) => error.hint()?,
+    Self::NoRoom(_) => "raise the amount to keep",
+    Self::UnknownStore(_) => "update Septa, or use another folder",
+    Self::NotHeld(_) => "add or fetch it first",
+    Self::IsFolder(_) => "save it instead",
+    Self::Unsupported { reason, .. } => hint_in(reason)?,
+    Self::Io { error, .. } => hint_in(&error.to_string())?,
+});
 
 /// Adds the path to the error of a file operation.
 pub(super) trait At<T> {

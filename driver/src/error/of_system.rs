@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use super::{AcceptError, ConnectError, ListenError};
-use crate::system_error::{classify, classify_resolver, describe, explain, with_hint, words};
+use crate::system_error::{classify, classify_resolver, describe, explain, hint, with_hint, words};
 
 impl ListenError {
     pub(crate) fn of_system(addr: SocketAddr, error: &io::Error) -> Self {
@@ -59,6 +59,11 @@ pub(super) fn describe_with(kind: io::ErrorKind, hints: Hints) -> String {
         None => describe(kind),
         hint => with_hint(kind.to_string(), hint),
     }
+}
+
+/// Returns the hint that [`describe_with`] shows.
+pub(super) fn hint_with(kind: io::ErrorKind, hints: Hints) -> Option<&'static str> {
+    find_hint(kind, hints).or(hint(kind))
 }
 
 fn find_hint(kind: io::ErrorKind, hints: Hints) -> Option<&'static str> {

@@ -30,18 +30,30 @@ impl Drop for Claim {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}; {hint}")]
+struct Unusable {
+    cause: String,
+    hint: &'static str,
+}
+
+/// Returns what to try after an error of [`check`] or [`claim`].
+pub fn hint(error: &io::Error) -> Option<String> {
+    Some(error.get_ref()?.downcast_ref::<Unusable>()?.hint.to_owned())
+}
+
 /// Fails if no socket can be at `path`. Changes nothing.
 pub fn check(path: &Path) -> io::Result<()> {
-    let why = if SocketAddr::from_pathname(path).is_err() {
-        "is too long for a socket; choose a path of at most 100 bytes"
+    let (why, hint) = if SocketAddr::from_pathname(path).is_err() {
+        ("is too long for a socket", "choose a path of at most 100 bytes")
     } else if fs::symlink_metadata(path).is_ok_and(|found| !found.file_type().is_socket()) {
-        "exists and is not a socket; choose another path"
+        ("exists and is not a socket", "choose another path")
     } else if path.parent().is_some_and(|folder| !Path::new(".").join(folder).is_dir()) {
-        "is in a folder that does not exist; create the folder"
+        ("is in a folder that does not exist", "create the folder")
     } else {
         return Ok(());
     };
-    Err(io::Error::new(ErrorKind::InvalidInput, format!("{} {why}", path.display())))
+    Err(io::Error::new(ErrorKind::InvalidInput, Unusable { cause: format!("{} {why}", path.display()), hint }))
 }
 
 /// Listens at `path` without blocking, for this user only. Replaces the socket of a killed node, and nothing else.
@@ -49,13 +61,13 @@ pub fn claim(path: &Path) -> io::Result<(UnixListener, Claim)> {
     check(path)?;
     bind(path).map_err(|error| {
         let path = path.display();
-        let text = match error.kind() {
+        let (cause, hint) = match error.kind() {
             ErrorKind::AddrInUse => {
-                format!("a running program uses the socket {path}; stop it, or choose another path")
+                (format!("a running program uses the socket {path}"), "stop it, or choose another path")
             }
-            _ => format!("cannot create the socket {path}: {error}; check that this user can write to its folder"),
+            _ => (format!("cannot create the socket {path}: {error}"), "check that this user can write to its folder"),
         };
-        io::Error::new(error.kind(), text)
+        io::Error::new(error.kind(), Unusable { cause, hint })
     })
 }
 

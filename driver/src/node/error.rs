@@ -53,6 +53,10 @@ pub enum BuildError {
     Storage(#[from] StorageError),
 }
 
+septa_core::error_hints!(BuildError {
+    Self::Storage(error) => error.hint()?,
+});
+
 /// The peer was not reached. Its intent is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -95,7 +99,7 @@ pub enum ReachError {
     ///
     /// The circuit stays open for pings. [`allow_limited_relays`](super::NodeBuilder::allow_limited_relays) lets the
     /// application use it.
-    #[error("only the limited relay {relay} leads to {peer}, and hole punching has failed; use a relay without limits")]
+    #[error("only the limited relay {relay} leads to {peer}, and hole punching has failed; {}", self.advice())]
     OnlyLimitedRelay {
         /// The peer.
         peer: PeerId,
@@ -103,13 +107,13 @@ pub enum ReachError {
         relay: PeerId,
     },
     /// The address has no peer ID.
-    #[error("{addr} does not name a peer: add /p2p/<peer id>")]
+    #[error("{addr} does not name a peer: {}", self.advice())]
     NoPeer {
         /// The address.
         addr: Multiaddr,
     },
     /// The address has no TCP host and port, or uses an unsupported transport.
-    #[error("cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>")]
+    #[error("cannot connect to {addr}: {}", self.advice())]
     Unsupported {
         /// The address.
         addr: Multiaddr,
@@ -119,12 +123,26 @@ pub enum ReachError {
     ShutDown(#[from] ShutDown),
 }
 
+const COOLDOWN_HINT: &str = "wait before the next attempt";
+const NO_ADDRESS_HINT: &str = "add one";
+
+septa_core::error_hints!(ReachError {
+    Self::Ended { state: PeerState::Cooldown, .. } => COOLDOWN_HINT,
+    Self::Failed { attempts, .. } if attempts.is_empty() => NO_ADDRESS_HINT,
+    Self::Refused { error, .. } => error.hint()?,
+    Self::Lost { reason, .. } => reason.hint()?,
+    Self::OnlyLimitedRelay { .. } => "use a relay without limits",
+    Self::NoPeer { .. } => "add /p2p/<peer id>",
+    Self::Unsupported { .. } => "use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>",
+    Self::Failed { attempts, .. } => attempts.iter().find_map(|attempt| attempt.why.hint())?,
+});
+
 /// The stream was not opened.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
     /// The peer is not connected; connect first.
-    #[error("there is no connection to {peer}; connect first")]
+    #[error("there is no connection to {peer}; {}", self.advice())]
     NotConnected {
         /// The peer.
         peer: PeerId,
@@ -151,6 +169,13 @@ pub enum OpenError {
     Unreachable(Box<ReachError>),
 }
 
+septa_core::error_hints!(OpenError {
+    Self::NotConnected { .. } => "connect first",
+    Self::Stream { error, .. } => error.hint()?,
+    Self::InvalidAddress(error) => error.hint()?,
+    Self::Unreachable(error) => error.hint()?,
+});
+
 /// The ban was not added.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -162,6 +187,10 @@ pub enum BanError {
     #[error(transparent)]
     ShutDown(#[from] ShutDown),
 }
+
+septa_core::error_hints!(BanError {
+    Self::Full(error) => error.hint()?,
+});
 
 /// The address book was not changed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -177,6 +206,11 @@ pub enum PeerError {
     #[error(transparent)]
     ShutDown(#[from] ShutDown),
 }
+
+septa_core::error_hints!(PeerError {
+    Self::Book(error) => error.hint()?,
+    Self::Backoff(error) => error.hint()?,
+});
 
 septa_core::error_codes!(ReachError {
     Self::Refused { error, .. } => error.classify(),
@@ -203,18 +237,18 @@ septa_core::error_codes!(OpenError {
 });
 
 /// Describes why a dial ended, given the peer's state.
-fn because(state: PeerState) -> &'static str {
+fn because(state: PeerState) -> String {
     match state {
-        PeerState::Cooldown => ": the handshake of the applications has failed; wait before the next attempt",
-        PeerState::Backoff => ": it was lost again; the node will retry",
-        PeerState::Draining => ": the connection was closed before it was ready",
-        _ => "",
+        PeerState::Cooldown => format!(": the handshake of the applications has failed; {COOLDOWN_HINT}"),
+        PeerState::Backoff => ": it was lost again; the node will retry".to_owned(),
+        PeerState::Draining => ": the connection was closed before it was ready".to_owned(),
+        _ => String::new(),
     }
 }
 
 fn list(attempts: &[FailedAttempt]) -> String {
     if attempts.is_empty() {
-        return "no address is known; add one".to_owned();
+        return format!("no address is known; {NO_ADDRESS_HINT}");
     }
     let each = attempts.iter().map(|attempt| format!("{}: {}", attempt.addr, attempt.why));
     each.collect::<Vec<_>>().join("; ")

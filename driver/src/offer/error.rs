@@ -22,6 +22,11 @@ pub enum OfferError {
     Content(#[from] ContentError),
 }
 
+septa_core::error_hints!(OfferError {
+    Self::Sender(error) => error.hint()?,
+    Self::Content(error) => error.hint()?,
+});
+
 impl OfferError {
     /// Returns what a receiver that has this error tells the sender.
     pub fn reason(&self) -> Reason {

@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use septa_core::hints::hint_in;
 use septa_mesh::registry::{InvalidKey, PublishError, RestoreError};
 
 use crate::{
@@ -42,7 +43,7 @@ pub enum RegistryError {
         reason: RestoreError,
     },
     /// The node follows this registry.
-    #[error("this node already follows the registry; clone its handle, or shut it down first")]
+    #[error("this node already follows the registry; {}", self.advice())]
     AlreadyFollowed,
     /// The node follows [`MAX_REGISTRIES`].
     #[error("a node can follow at most {MAX_REGISTRIES} registries")]
@@ -60,3 +61,13 @@ pub enum RegistryError {
     #[error("the registry or its node was shut down")]
     Closed,
 }
+
+septa_core::error_hints!(RegistryError {
+    Self::Refused(error) => error.hint()?,
+    Self::Content(error) => error.hint()?,
+    Self::InvalidKey(error) => error.hint()?,
+    Self::Unreadable { reason, .. } => reason.hint()?,
+    Self::AlreadyFollowed => "clone its handle, or shut it down first",
+    Self::Topic(error) => error.hint()?,
+    Self::Io { error, .. } => hint_in(&error.to_string())?,
+});

@@ -10,7 +10,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use septa_core::node::{Changes, Snapshot};
+use septa_core::{
+    hints::hint_in,
+    node::{Changes, Snapshot},
+};
 
 use crate::system_error::{classify, describe};
 
@@ -95,43 +98,43 @@ pub enum Loaded {
 #[non_exhaustive]
 pub enum StorageError {
     /// Another process, or another part of this one, has the file open. Nothing was changed.
-    #[error("{} is in use by another node: stop that one, or choose another file", path.display())]
+    #[error("{} is in use by another node: {}", path.display(), self.advice())]
     Locked {
         /// The file.
         path: PathBuf,
     },
     /// The operating system denied access.
-    #[error("cannot use {}: Permission denied, or the file system is read-only; give this user write permission to the file and its directory", path.display())]
+    #[error("cannot use {}: Permission denied, or the file system is read-only; {}", path.display(), self.advice())]
     PermissionDenied {
         /// The file or directory.
         path: PathBuf,
     },
     /// The disk is full.
-    #[error("cannot write {}: No space left on device, or the quota is used up; free disk space or raise the quota", path.display())]
+    #[error("cannot write {}: No space left on device, or the quota is used up; {}", path.display(), self.advice())]
     DiskFull {
         /// The file that could not be written.
         path: PathBuf,
     },
     /// The directory of the file does not exist.
-    #[error("the directory of {} does not exist: create it first", path.display())]
+    #[error("the directory of {} does not exist: {}", path.display(), self.advice())]
     NoDirectory {
         /// The file.
         path: PathBuf,
     },
     /// The path has no file name, or does not refer to a regular file.
-    #[error("{} is not a file: choose another path", path.display())]
+    #[error("{} is not a file: {}", path.display(), self.advice())]
     NotAFile {
         /// The path.
         path: PathBuf,
     },
     /// The file is not an address book but, for example, a private key. Nothing was changed.
-    #[error("{} is not an address book: it was left as it is; choose another file", path.display())]
+    #[error("{} is not an address book: it was left as it is; {}", path.display(), self.advice())]
     NotABook {
         /// The file.
         path: PathBuf,
     },
     /// The snapshot exceeds the maximum length. Nothing was read or written.
-    #[error("{} would take more than {limit} bytes: move it away, or lower the limits of the address book", path.display())]
+    #[error("{} would take more than {limit} bytes: {}", path.display(), self.advice())]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -142,7 +145,7 @@ pub enum StorageError {
     #[error("the address book was not read or stored: the runtime has ended, or the storage panicked")]
     Interrupted,
     /// The node shut down before everything was stored.
-    #[error("not everything was stored in time: allow more time for the shutdown, or check the disk")]
+    #[error("not everything was stored in time: {}", self.advice())]
     Unfinished,
     /// Another error occurred.
     #[error("cannot use {}: {}", path.display(), describe(*kind))]
@@ -161,6 +164,18 @@ pub enum StorageError {
         cause: String,
     },
 }
+
+septa_core::error_hints!(StorageError {
+    Self::Locked { .. } => "stop that one, or choose another file",
+    Self::PermissionDenied { .. } => "give this user write permission to the file and its directory",
+    Self::DiskFull { .. } => "free disk space or raise the quota",
+    Self::NoDirectory { .. } => "create it first",
+    Self::NotAFile { .. } => "choose another path",
+    Self::NotABook { .. } => "choose another file",
+    Self::TooLarge { .. } => "move it away, or lower the limits of the address book",
+    Self::Unfinished => "allow more time for the shutdown, or check the disk",
+    Self::System { cause, .. } => hint_in(cause)?,
+});
 
 impl StorageError {
     /// Converts the error of an operation on `path`.

@@ -2,7 +2,11 @@
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
-use septa_driver::prelude::*;
+use septa_core::{
+    connection::{CloseReason, RefuseReason, codes::stream::RESOURCE_LIMIT},
+    hints::without_hint,
+};
+use septa_driver::{OpenStreamError, content::ContentError, prelude::*};
 
 use crate::{
     node::Nodes,
@@ -63,4 +67,18 @@ fn the_manual_lists_exactly_the_codes_that_exist() {
     let manual = fs::read_to_string(root.join("docs/reference/errors.md")).unwrap();
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| `"));
     assert_eq!(rows.map(|row| row.split('`').next().unwrap().to_owned()).collect::<BTreeSet<_>>(), codes);
+}
+
+#[test]
+fn the_hint_of_a_nested_error_is_separate_from_its_cause() {
+    let error = OpenStreamError::Refused(RefuseReason::Reset(RESOURCE_LIMIT));
+    let cause = without_hint(&error, error.hint().as_deref());
+    assert_eq!(error.hint().unwrap(), "open fewer at once");
+    assert_eq!(format!("{cause}; open fewer at once"), error.to_string());
+
+    let error = ContentError::Exists("a; b".into());
+    assert_eq!(without_hint(&error, error.hint().as_deref()), r#""a; b" exists already"#);
+
+    // Its text has a semicolon, but no advice.
+    assert_eq!(CloseReason::Io.hint(), None);
 }

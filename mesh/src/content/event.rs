@@ -39,26 +39,26 @@ pub struct Progress {
 #[non_exhaustive]
 pub enum FetchError {
     /// There was no peer to ask.
-    #[error("no peer is connected; give the address of one that has the content")]
+    #[error("no peer is connected; {}", self.advice())]
     NoPeers,
     /// The peers that were asked do not have the content.
-    #[error("no reachable peer has the content; check the id, and that a holder is running")]
+    #[error("no reachable peer has the content; {}", self.advice())]
     NotFound,
     /// A peer that was named as a provider has never answered.
     #[error("cannot ask {0} for the content: {1}")]
     Unanswered(PeerId, Failure),
     /// The connection to the last provider has ended, and no new one could be made.
-    #[error("the only holder, {0}, has left; fetch again when it is back")]
+    #[error("the only holder, {0}, has left; {advice}", advice = self.advice())]
     #[doc(alias = "ProviderLeft")]
     HolderLeft(PeerId),
     /// The last provider has stopped serving the content.
-    #[error("the only holder, {0}, no longer has the content; its file was changed or removed")]
+    #[error("the only holder, {0}, no longer has the content; {advice}", advice = self.advice())]
     Withdrawn(PeerId),
     /// The last provider has sent hashes or bytes that do not fit the id.
     #[error("the only holder, {0}, has sent data that does not fit the id")]
     Corrupt(PeerId),
     /// Providers are connected, but are busy, silent or have only a part.
-    #[error("no peer delivers the missing pieces; try again later")]
+    #[error("no peer delivers the missing pieces; {}", self.advice())]
     Stalled,
     /// The providers state a size above [`Request::max_size`](super::Request::max_size).
     #[error("the content is said to have {size} bytes, and at most {max} are allowed")]
@@ -72,9 +72,18 @@ pub enum FetchError {
     #[error("the fetched pieces cannot be written or read back")]
     Disk,
     /// [`Config::max_fetches`](super::Config::max_fetches) are running.
-    #[error("too many fetches are running; wait for one, or raise max_fetches")]
+    #[error("too many fetches are running; {}", self.advice())]
     TooManyFetches,
     /// The content is already held or being fetched.
     #[error("the content is already held or being fetched")]
     Duplicate,
 }
+
+septa_core::error_hints!(FetchError {
+    Self::NoPeers => "give the address of one that has the content",
+    Self::NotFound => "check the id, and that a holder is running",
+    Self::HolderLeft(_) => "fetch again when it is back",
+    Self::Withdrawn(_) => "its file was changed or removed",
+    Self::Stalled => "try again later",
+    Self::TooManyFetches => "wait for one, or raise max_fetches",
+});

@@ -71,12 +71,16 @@ pub enum ListingError {
     #[error("a folder can have at most 4 TiB")]
     TooLarge,
     /// A later version of Septa wrote it.
-    #[error("the listing has the unknown version {0}; update Septa")]
+    #[error("the listing has the unknown version {0}; {advice}", advice = self.advice())]
     Version(u8),
     /// The bytes are not the one encoding of a listing.
     #[error("the listing is malformed")]
     Malformed,
 }
+
+septa_core::error_hints!(ListingError {
+    Self::Version(_) => "update Septa",
+});
 
 /// The entries of a folder, checked and sorted by path.
 #[derive(Clone, Debug, PartialEq, Eq)]

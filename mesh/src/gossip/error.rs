@@ -15,12 +15,16 @@ pub enum SubscribeError {
     #[error("a topic's name must have 1 to {MAX_TOPIC_LEN} bytes")]
     InvalidTopic,
     /// The node has joined [`Config::max_topics`](super::Config::max_topics) topics.
-    #[error("the limit of {limit} topics is reached (`max_topics`); leave a topic first")]
+    #[error("the limit of {limit} topics is reached (`max_topics`); {}", self.advice())]
     TooManyTopics {
         /// The configured maximum.
         limit: usize,
     },
 }
+
+septa_core::error_hints!(SubscribeError {
+    Self::TooManyTopics { .. } => "leave a topic first",
+});
 
 /// Why a message was not published.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -38,13 +42,19 @@ pub enum PublishError {
         limit: usize,
     },
     /// A recent message has the same id, so peers would drop this one. Only happens with ids made from the content.
-    #[error("a message with the same id was seen within `seen_time`; make the data differ, for example by a counter")]
+    #[error("a message with the same id was seen within `seen_time`; {}", self.advice())]
     Duplicate,
     /// No subscriber's queue has room, or the topic's rate for authors is used up; see
     /// [`Gossip::can_publish`](super::Gossip::can_publish).
     #[error(
         "every subscriber's queue is full (`max_queue_messages`, `max_queue_bytes`), or the `author_rate` is used up; \
-         try again later"
+         {}",
+        self.advice()
     )]
     QueuesFull,
 }
+
+septa_core::error_hints!(PublishError {
+    Self::Duplicate => "make the data differ, for example by a counter",
+    Self::QueuesFull => "try again later",
+});

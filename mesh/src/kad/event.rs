@@ -57,12 +57,17 @@ impl Event {
 #[non_exhaustive]
 pub enum Error {
     /// [`max_queries`](super::Config::max_queries) are running.
-    #[error("max_queries is reached; wait for a query to finish")]
+    #[error("max_queries is reached; {}", self.advice())]
     TooManyQueries,
     /// [`max_own_keys`](super::Config::max_own_keys) are provided.
-    #[error("max_own_keys is reached; withdraw a key or raise the limit")]
+    #[error("max_own_keys is reached; {}", self.advice())]
     TooManyKeys,
 }
+
+septa_core::error_hints!(Error {
+    Self::TooManyQueries => "wait for a query to finish",
+    Self::TooManyKeys => "withdraw a key or raise the limit",
+});
 
 /// Why no server has stored an announcement; see [`Kademlia::not_stored`](super::Kademlia::not_stored).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -83,11 +83,16 @@ pub enum QueryError {
     Closed,
     /// No server has stored an announcement, because the node has no address that they could pass on.
     #[error(
-        "no DHT server has stored the key, because this node has no address at which peers could reach it; it has to \
-         listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays"
+        "no DHT server has stored the key, because this node has no address at which peers could reach it; {}",
+        self.advice()
     )]
     NoAddress,
     /// The servers have reset an announcement, and do not name this node as a provider.
     #[error("{}", NotStored::Refused)]
     Refused,
 }
+
+septa_core::error_hints!(QueryError {
+    Self::Limit(error) => error.hint()?,
+    Self::NoAddress => "it has to listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays",
+});

@@ -29,10 +29,10 @@ const MAX_UNHEARD: u8 = 4;
 #[non_exhaustive]
 pub enum Problem {
     /// No interface has a usable address.
-    #[error("no network has multicast (loopback and tunnels have none); join a network, or give a peer's address")]
+    #[error("no network has multicast (loopback and tunnels have none); {}", self.advice())]
     NoInterface,
     /// A socket could not be opened or used.
-    #[error("multicast fails on {ip}: {cause}; allow UDP port 5353, or give a peer's address")]
+    #[error("multicast fails on {ip}: {cause}; {}", self.advice())]
     Socket {
         /// The address of the interface.
         ip: IpAddr,
@@ -40,12 +40,18 @@ pub enum Problem {
         cause: String,
     },
     /// Not even the node's own packets come back.
-    #[error("no multicast arrives on {ip}; allow UDP port 5353 in the firewall, or give a peer's address")]
+    #[error("no multicast arrives on {ip}; {}", self.advice())]
     Blocked {
         /// The address of the interface.
         ip: IpAddr,
     },
 }
+
+septa_core::error_hints!(Problem {
+    Self::NoInterface => "join a network, or give a peer's address",
+    Self::Socket { .. } => "allow UDP port 5353, or give a peer's address",
+    Self::Blocked { .. } => "allow UDP port 5353 in the firewall, or give a peer's address",
+});
 
 /// The state of one socket.
 #[derive(Debug)]

@@ -33,9 +33,13 @@ pub enum InvalidCode {
     #[error("a code has {LEN} letters and digits, such as k7f3q-9qmx2, and this has {0}")]
     Length(usize),
     /// It has a character of another script, or of a path or an address.
-    #[error("a code has no {0:?}; it looks like k7f3q-9qmx2")]
+    #[error("a code has no {0:?}; {advice}", advice = self.advice())]
     Character(char),
 }
+
+septa_core::error_hints!(InvalidCode {
+    Self::Character(_) => "it looks like k7f3q-9qmx2",
+});
 
 impl Code {
     /// Creates a new code.

@@ -74,6 +74,10 @@ pub enum SenderError {
     Invalid,
 }
 
+septa_core::error_hints!(SenderError {
+    Self::Unreachable(error) => error.hint()?,
+});
+
 /// Finds the sender among the connected peers, learns its [`Offer`], and tells it the progress.
 #[derive(Debug)]
 pub struct Receiver {

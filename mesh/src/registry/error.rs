@@ -11,8 +11,12 @@ use super::{FullName, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name, record
 
 /// A peer id contains no key that can sign heads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0} is not an Ed25519 key; those begin with 12D3KooW")]
+#[error("{0} is not an Ed25519 key; {advice}", advice = self.advice())]
 pub struct InvalidKey(pub PeerId);
+
+septa_core::error_hints!(InvalidKey {
+    _ => "those begin with 12D3KooW",
+});
 
 /// A text is not a [`Name`], a [`FullName`] or a [`Spec`](super::Spec).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -40,7 +44,7 @@ pub enum PublishError {
     #[error("the owner of the registry has not admitted the key {0}")]
     NotAdmitted(PeerId),
     /// The key was removed, which is final.
-    #[error("the key {0} was removed from the registry; the owner can admit a new key")]
+    #[error("the key {0} was removed from the registry; {advice}", advice = self.advice())]
     Removed(PeerId),
     /// This node does not have the owner's key.
     #[error("only the owner of the registry can admit and remove keys")]
@@ -58,13 +62,13 @@ pub enum PublishError {
     #[error("the registry has reached its limit of {MAX_PUBLISHERS} keys")]
     TooManyPublishers,
     /// The version exists with other content or other dependencies.
-    #[error("{0} is already published with other content or dependencies; choose a new version")]
+    #[error("{0} is already published with other content or dependencies; {advice}", advice = self.advice())]
     VersionTaken(String),
     /// The version to yank does not exist.
     #[error("{0} is not published")]
     NotPublished(String),
     /// A version ends in `+build`, so two contents could pass for one version.
-    #[error("a version cannot have build metadata; leave out the '+' and what follows")]
+    #[error("a version cannot have build metadata; {}", self.advice())]
     BuildMetadata,
     /// A text could drive a terminal.
     #[error("the description and the words must be one line without control characters")]
@@ -76,27 +80,38 @@ pub enum PublishError {
     #[error("a package is limited to 4 TiB")]
     TooLarge,
     /// The key has reached [`max_kept_len`](super::Config::max_kept_len), or a thief has used up its head numbers.
-    #[error("this key cannot publish any more; the owner can admit a new key under the same name")]
+    #[error("this key cannot publish any more; {}", self.advice())]
     Exhausted,
     /// The name of the package has these owners, and the publisher is not among them.
     #[error("the name {0} belongs to {owners}", owners = list(.1))]
     NameTaken(Name, Vec<Name>),
     /// Another owner of the name has published the version.
-    #[error("{0} is already published; choose a new version")]
+    #[error("{0} is already published; {advice}", advice = self.advice())]
     PublishedByOther(String),
     /// No key that can publish has this name.
     #[error("the registry has no publisher {0}")]
     UnknownPublisher(Name),
     /// The owner to remove is the only one.
-    #[error("{0} is the only owner; add another one first")]
+    #[error("{0} is the only owner; {advice}", advice = self.advice())]
     LastOwner(Name),
     /// `NAME@VERSION` could not be the name of a folder.
-    #[error("the name and the version are limited to 254 bytes together; choose a shorter version")]
+    #[error("the name and the version are limited to 254 bytes together; {}", self.advice())]
     VersionTooLong,
     /// The [details](super::Record::details) are too long.
     #[error("the details of a release are limited to {MAX_DETAILS_LEN} bytes")]
     DetailsTooLong,
 }
+
+septa_core::error_hints!(PublishError {
+    Self::Removed(_) => "the owner can admit a new key",
+    Self::InvalidKey(error) => error.hint()?,
+    Self::VersionTaken(_) => "choose a new version",
+    Self::BuildMetadata => "leave out the '+' and what follows",
+    Self::Exhausted => "the owner can admit a new key under the same name",
+    Self::PublishedByOther(_) => "choose a new version",
+    Self::LastOwner(_) => "add another one first",
+    Self::VersionTooLong => "choose a shorter version",
+});
 
 /// Why no release was chosen.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -106,7 +121,7 @@ pub enum ResolveError {
     #[error("the registry has no package {0}")]
     Unknown(String),
     /// Several publishers have a package of this name.
-    #[error("several publishers have this package; choose one of {}", list(.0))]
+    #[error("several publishers have this package; {}", self.advice())]
     Ambiguous(Vec<FullName>),
     /// The package exists, but no fitting release that is not yanked.
     #[error("no release fits {spec}; {}", newest.as_ref().map_or("all are yanked".into(), |v| ["the newest is ", v].concat()))]
@@ -128,9 +143,14 @@ pub enum ResolveError {
     #[error("both {0} and {1} are needed, but only one release of a major can be used")]
     Clash(String, String),
     /// A dependency names an exact version.
-    #[error("a dependency cannot name an exact version; leave out the '='")]
+    #[error("a dependency cannot name an exact version; {}", self.advice())]
     Pinned,
 }
+
+septa_core::error_hints!(ResolveError {
+    Self::Ambiguous(names) => format_args!("choose one of {}", list(names)),
+    Self::Pinned => "leave out the '='",
+});
 
 /// Why a [`Saved`](super::Saved) cannot be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -140,9 +160,13 @@ pub enum RestoreError {
     #[error("it was written by a newer version of Septa")]
     Newer,
     /// The bytes have changed, or belong to another registry.
-    #[error("it is damaged; move it away, and other followers will send the index again")]
+    #[error("it is damaged; {}", self.advice())]
     Damaged,
 }
+
+septa_core::error_hints!(RestoreError {
+    Self::Damaged => "move it away, and other followers will send the index again",
+});
 
 fn list(names: &[impl ToString]) -> String {
     Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")

@@ -3,7 +3,7 @@
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt;
 
-use septa_core::{PeerId, group::Refusal};
+use septa_core::{PeerId, group::Refusal, hints::hint_in};
 
 use super::error::{Closed, RecvError};
 use crate::gossip::{Loss, Reason};
@@ -44,7 +44,7 @@ pub enum Problem {
     #[error("{0} is not a member of the group: {1}")]
     NotAMember(PeerId, Refusal),
     /// This many messages were dropped from the topic's full queue since it was joined.
-    #[error("{}; read faster, or raise the topic's `capacity`", RecvError::Lagged(*.0))]
+    #[error("{}; {}", RecvError::Lagged(*.0), self.advice())]
     Lagged(u64),
     /// The validator was too slow for this many messages since the topic was joined.
     #[error("messages ignored because the validator was too slow: {0}")]
@@ -53,6 +53,12 @@ pub enum Problem {
     #[error("messages ignored because the validator panicked: {0}")]
     ValidatorPanicked(u64),
 }
+
+septa_core::error_hints!(Problem {
+    Self::Lagged(_) => "read faster, or raise the topic's `capacity`",
+    Self::NotAMember(_, refusal) => refusal.hint()?,
+    Self::Discovery(text) => hint_in(text)?,
+});
 
 /// The beginning or end of a problem. Displays as a line for a log.
 #[derive(Clone, PartialEq, Eq, Debug)]

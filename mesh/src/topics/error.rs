@@ -29,7 +29,7 @@ pub enum StartError {
 #[non_exhaustive]
 pub enum SubscribeError {
     /// The topic is already joined.
-    #[error("already subscribed to this topic; clone its handle, or drop it first")]
+    #[error("already subscribed to this topic; {}", self.advice())]
     AlreadySubscribed,
     /// The name is invalid, or the limit of topics is reached.
     #[error(transparent)]
@@ -38,6 +38,11 @@ pub enum SubscribeError {
     #[error("{}", Closed)]
     Closed,
 }
+
+septa_core::error_hints!(SubscribeError {
+    Self::AlreadySubscribed => "clone its handle, or drop it first",
+    Self::Refused(error) => error.hint()?,
+});
 
 /// Why a message was not published.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -50,6 +55,10 @@ pub enum PublishError {
     #[error("{}", Closed)]
     Closed,
 }
+
+septa_core::error_hints!(PublishError {
+    Self::Refused(error) => error.hint()?,
+});
 
 /// Why no message was returned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

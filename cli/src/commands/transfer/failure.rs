@@ -1,5 +1,6 @@
 //! What to try after a transfer has failed.
 
+use septa_core::hints::without_hint;
 use septa_driver::{
     content::{ContentError, ListingError},
     node::DialFailure,
@@ -11,9 +12,8 @@ use crate::{commands::hints, failure::Failure};
 pub(super) const RESUME: &str = "run the same command again to resume";
 
 /// Returns the text of an error without the advice at its end.
-pub(super) fn cause(text: &str) -> &str {
-    // A quoted path can have a semicolon, too.
-    text.rsplit_once("; ").filter(|(_, advice)| !advice.contains('"')).map_or(text, |(cause, _)| cause)
+fn cause(error: &OfferError) -> String {
+    without_hint(error, error.hint().as_deref())
 }
 
 pub(super) fn of_sender(error: OfferError) -> Failure {
@@ -22,12 +22,8 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
             let what = if path.as_os_str().is_empty() { "one of the files".to_owned() } else { format!("{path:?}") };
             Failure::new(format_args!("{what} has changed"), "send it again when no program writes to it")
         }
-        // Tar believes the size, too.
-        OfferError::Content(ContentError::Unsupported { reason, .. }) if reason.ends_with("use the copy") => {
-            Failure::new(cause(&error.to_string()), "copy it with cp, and send the copy")
-        }
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
-            Failure::new(cause(&error.to_string()), "send it in parts")
+            Failure::explain(&error, error.hint(), "send it in parts")
         }
         OfferError::Content(ContentError::Io { .. }) => {
             Failure::new(error, "check its permissions, or leave it out with --exclude and its path")
@@ -66,7 +62,7 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
         OfferError::Content(ContentError::InUse(_)) => "wait for it to end, or choose another folder with --out",
         _ => RESUME,
     };
-    let failure = Failure::new(cause(&error.to_string()), hint);
+    let failure = Failure::new(cause(&error), hint);
     match &error {
         OfferError::Sender(SenderError::Unreachable(why)) => failure.with_code(why.classify()),
         OfferError::Sender(SenderError::Lost) => failure.with_code(("lost", true)),

@@ -10,8 +10,10 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
+use septa_core::hints::without_hint;
 use septa_driver::{
     content::{ContentError, Kind, Progress},
+    mesh::Problem,
     offer::{Code, Config, Destination, OfferError, Reason, Receiving, Saved, SenderError, Stage},
 };
 use serde_json::json;
@@ -115,9 +117,9 @@ async fn receive(
                 failure::not_found(code, "mDNS is off")
             }
             OfferError::Sender(SenderError::NotFound) => {
-                let problem = receiving.mdns_problem();
-                let cause = problem.as_deref().map(failure::cause);
-                failure::not_found(code, cause.unwrap_or("it has left, or mDNS does not reach it"))
+                let problem = receiving.mdns_problem().map(Problem::Discovery);
+                let cause = problem.map(|problem| without_hint(&problem, problem.hint().as_deref()));
+                failure::not_found(code, cause.as_deref().unwrap_or("it has left, or mDNS does not reach it"))
             }
             _ => failure::of_receiver(error),
         };

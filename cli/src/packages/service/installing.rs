@@ -146,6 +146,6 @@ pub(in crate::packages) fn not_fetched(entry: impl Display, registry: PeerId, er
             format_args!("no reachable node has {entry}"),
             format!("ask its publisher to run septa node, or add a mirror with septa follow {registry} ADDRESS"),
         ),
-        _ => Failure::explain(format_args!("cannot get {entry}: {error}"), "try again"),
+        _ => Failure::explain(format_args!("cannot get {entry}: {error}"), error.hint(), "try again"),
     }
 }

@@ -146,12 +146,12 @@ impl From<RegistryError> for Failure {
             RegistryError::Refused(_) | RegistryError::InvalidKey(_) => "nothing was changed",
             _ => "check the home folder",
         };
-        Self::explain(error, hint)
+        Self::explain(&error, error.hint(), hint)
     }
 }
 
 fn content_failure(error: ContentError) -> Failure {
-    Failure::explain(error, "check the files and try again")
+    Failure::explain(&error, error.hint(), "check the files and try again")
 }
 
 fn book_failure(error: StorageError) -> Failure {
@@ -164,7 +164,7 @@ fn book_failure(error: StorageError) -> Failure {
             let what = format!("{} is in use by another node", path.display());
             return Failure::new(what, "stop that one, or choose another --home");
         }
-        _ => return Failure::explain(error, "check the home folder"),
+        _ => return Failure::explain(&error, error.hint(), "check the home folder"),
     };
     let hint = "restore it from a backup, or move it away, which loses only the learned addresses and the bans";
     Failure::new(format_args!("{} {what}", path.display()), hint)

@@ -169,6 +169,6 @@ pub(super) fn unresolved(error: ResolveError) -> Failure {
             Failure::new(&error, format!("see septa {list} {name}"))
         }
         ResolveError::Clash(..) => Failure::new(error, "ask for other versions, or leave out the '='"),
-        _ => Failure::explain(error, "septa search lists the packages"),
+        _ => Failure::explain(&error, error.hint(), "septa search lists the packages"),
     }
 }

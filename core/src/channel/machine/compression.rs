@@ -31,8 +31,12 @@ pub struct CompressionLevel(u8);
 
 /// The level is outside the range that channels use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("there is no compression level {0}: use 1 to 9")]
+#[error("there is no compression level {0}: {advice}", advice = self.advice())]
 pub struct InvalidCompressionLevel(pub u8);
+
+crate::error_hints!(InvalidCompressionLevel {
+    _ => "use 1 to 9",
+});
 
 impl CompressionLevel {
     /// The fastest level, 1.

@@ -76,7 +76,7 @@ pub enum SendError {
         kept: Duration,
     },
     /// The message is for this node itself, and a node is never connected to itself.
-    #[error("a node cannot send to itself on the channel {channel}: pass the message on within the program")]
+    #[error("a node cannot send to itself on the channel {channel}: {}", self.advice())]
     ToSelf {
         /// The channel.
         channel: ProtocolId,
@@ -92,12 +92,16 @@ pub enum SendError {
     Unencodable(FormatError),
 }
 
+crate::error_hints!(SendError {
+    Self::ToSelf { .. } => "pass the message on within the program",
+});
+
 /// The message was not queued.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrySendError {
     /// The queue is full: wait until the peer has read some of it.
-    #[error("the queue for {peer} on the channel {channel} is full; wait, or raise the high watermark")]
+    #[error("the queue for {peer} on the channel {channel} is full; {}", self.advice())]
     Full {
         /// The intended receiver.
         peer: PeerId,
@@ -108,6 +112,11 @@ pub enum TrySendError {
     #[error(transparent)]
     Failed(#[from] SendError),
 }
+
+crate::error_hints!(TrySendError {
+    Self::Full { .. } => "wait, or raise the high watermark",
+    Self::Failed(error) => error.hint()?,
+});
 
 crate::error_codes!(SendError {
     Self::TooLong { .. } => ("too_long", false),

@@ -26,7 +26,7 @@ pub enum RequestError {
     #[error(transparent)]
     TooLong(#[from] TooLong),
     /// There is no room now, or other callers are waiting.
-    #[error("the limit of requests in flight is reached; wait for an answer")]
+    #[error("the limit of requests in flight is reached; {}", self.advice())]
     Full,
     /// There is no room, and [`Config::max_waiting`] callers are waiting already.
     #[error("too many callers are waiting for their turn to send a request")]
@@ -35,6 +35,10 @@ pub enum RequestError {
     #[error("no more requests can be sent on this stream")]
     Closed,
 }
+
+crate::error_hints!(RequestError {
+    Self::Full => "wait for an answer",
+});
 
 /// The result of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -84,6 +84,14 @@ pub enum CloseReason {
     Protocol(ProtocolError),
 }
 
+crate::error_hints!(CloseReason {
+    Self::Denied(reason) => reason.hint()?,
+    Self::HandshakeRefused(error) => error.hint()?,
+    Self::Protocol(error) => error.hint()?,
+    Self::Remote { code } => crate::connection::codes::connection::hint(*code)?,
+    Self::NothingInCommon(layer) => layer.hint(),
+});
+
 impl CloseReason {
     /// Whether the peer turned this node away: [`DeniedByRemote`](Self::DeniedByRemote), or a refused TLS certificate.
     /// A dialer can learn this after the connection has opened at its end.
@@ -105,6 +113,10 @@ pub enum HandshakeRefusal {
     #[error(transparent)]
     Protocol(handshake::Error),
 }
+
+crate::error_hints!(HandshakeRefusal {
+    Self::Stream(reason) => reason.hint()?,
+});
 
 /// A layer whose protocol is chosen by multistream-select.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -162,6 +174,12 @@ pub enum ProtocolError {
     WebSocket(#[from] websocket::Error),
 }
 
+crate::error_hints!(ProtocolError {
+    Self::Multistream(error) => error.hint()?,
+    Self::Tls(error) => error.hint()?,
+    Self::WebSocket(error) => error.hint()?,
+});
+
 /// Displays the error, and blames the peer only if it broke the protocol.
 struct InWords<'e>(&'e ProtocolError);
 
@@ -206,6 +224,8 @@ pub enum DenyReason {
     #[error("the node is shutting down")]
     ShuttingDown,
 }
+
+crate::error_hints!(DenyReason {});
 
 impl DenyReason {
     /// Returns the GoAway code that tells the peer the reason.

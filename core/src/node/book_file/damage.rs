@@ -33,9 +33,14 @@ pub enum Error {
     #[error("the address book cannot be used: {0}")]
     Damaged(String),
     /// The allocator has too little memory for its entries.
-    #[error("the entries of the address book exceed the memory limit of this process; raise that limit")]
+    #[error("the entries of the address book exceed the memory limit of this process; {}", self.advice())]
     OutOfMemory,
     /// The file would exceed its maximum length.
-    #[error("the address book is too long for a file; lower its limits")]
+    #[error("the address book is too long for a file; {}", self.advice())]
     TooLong,
 }
+
+crate::error_hints!(Error {
+    Self::OutOfMemory => "raise that limit",
+    Self::TooLong => "lower its limits",
+});
