@@ -134,10 +134,11 @@ impl Error {
 
     pub(crate) fn undelivered(report: &Undelivered) -> Self {
         let Undelivered { protocol, messages, cause, is_queued, .. } = report;
-        let (kind, outcome) = match (is_queued, cause) {
-            (false, _) => (ErrorKind::Lost, "may not have arrived"),
-            (true, UndeliveredCause::NotConnected) => (ErrorKind::NotConnected, "must wait"),
-            (true, _) => (ErrorKind::Refused, "must wait"),
+        let outcome = report.outcome();
+        let kind = match (is_queued, cause) {
+            (false, _) => ErrorKind::Lost,
+            (true, UndeliveredCause::NotConnected) => ErrorKind::NotConnected,
+            (true, _) => ErrorKind::Refused,
         };
         let error = match protocol {
             // Released programs take the count from the end of the text.

@@ -18,6 +18,8 @@ pub struct Undelivered {
     pub cause: UndeliveredCause,
     /// Whether the messages are still queued, and are sent once the cause has ended.
     pub is_queued: bool,
+    /// Whether the peer may have taken some of the data. If not, sending it again cannot double it.
+    pub is_in_doubt: bool,
 }
 
 /// Why data may not have arrived.
@@ -71,7 +73,21 @@ crate::error_hints!(UndeliveredCause {
 impl Undelivered {
     /// Creates the report of messages that are no longer queued.
     pub fn new(peer: Option<PeerId>, protocol: Option<ProtocolId>, messages: u64, cause: UndeliveredCause) -> Self {
-        Self { peer, protocol, messages, cause, is_queued: false }
+        let is_in_doubt = !matches!(cause, UndeliveredCause::NoSubscriber | UndeliveredCause::Unsendable);
+        Self { peer, protocol, messages, cause, is_queued: false, is_in_doubt }
+    }
+
+    /// Describes what has become of the data, as in "3 messages must wait".
+    #[doc(hidden)]
+    pub fn outcome(&self) -> &'static str {
+        match (self.is_queued, self.is_in_doubt) {
+            (true, _) if self.cause == UndeliveredCause::NotConnected => {
+                "remained unconfirmed at the disconnect, and will stay queued for a new connection"
+            }
+            (true, _) => "must wait",
+            (false, true) => "may not have arrived",
+            (false, false) => "could not be sent",
+        }
     }
 }
 
@@ -88,8 +104,7 @@ impl fmt::Display for Undelivered {
         if let Some(protocol) = &self.protocol {
             write!(f, " on {protocol}")?;
         }
-        let outcome = if self.is_queued { "must wait" } else { "may not have arrived" };
-        write!(f, " {outcome}: {}", self.cause)
+        write!(f, " {}: {}", self.outcome(), self.cause)
     }
 }
 

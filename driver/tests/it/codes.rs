@@ -82,3 +82,29 @@ fn the_hint_of_a_nested_error_is_separate_from_its_cause() {
     // Its text has a semicolon, but no advice.
     assert_eq!(CloseReason::Io.hint(), None);
 }
+
+#[test]
+fn a_failed_flush_tells_what_has_become_of_the_messages() {
+    let nodes = Nodes::new(calm(), 3);
+    let alice = &nodes.nodes[0];
+    let bob = &nodes.nodes[1];
+    nodes.run(async {
+        let channel = alice.channel("a").unwrap();
+        channel.send(nodes.peer(2), "never connected").await.unwrap();
+        let report = channel.flush(nodes.peer(2)).await.unwrap_err().to_string();
+        assert!(report.contains("could not be sent"), "{report}");
+
+        let _unread = bob.channel("a").unwrap();
+        alice.connect_to(&bob.listen(&nodes.addr(1)).await.unwrap()).await.unwrap();
+        channel.send(bob.peer_id(), "never taken").await.unwrap();
+        nodes.sleep(Duration::from_secs(1)).await;
+        alice.disconnect(bob.peer_id()).unwrap();
+        let report = channel.flush(bob.peer_id()).await.unwrap_err().to_string();
+        assert!(report.contains("remained unconfirmed at the disconnect"), "{report}");
+
+        nodes.sleep(Duration::from_secs(600)).await;
+        let report = channel.flush(bob.peer_id()).await.unwrap_err().to_string();
+        assert!(report.contains("may not have arrived"), "{report}");
+    });
+    nodes.end();
+}

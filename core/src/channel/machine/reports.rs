@@ -61,6 +61,7 @@ impl Reports {
             self.loss_order.remove(&earlier.serial);
             if !earlier.is_told {
                 report.messages = report.messages.saturating_add(earlier.report.messages);
+                report.is_in_doubt |= earlier.report.is_in_doubt;
             }
         }
         if self.losses.len() >= MAX_LOSSES

@@ -51,18 +51,27 @@ impl Sender {
         cause: UndeliveredCause,
     ) {
         if self.backlog() > 0 {
-            reports.lose(self.peer, self.report(setup, self.backlog(), cause));
+            let report = self.report(setup, self.backlog(), cause);
             let in_doubt = self.outbox.end_session();
             let unsent = self.outbox.take_queued(u64::MAX, reason);
-            self.hand_back(reports, in_doubt, unsent);
+            self.hand_back(reports, report, in_doubt, unsent);
         }
         self.outbox.close(reason);
     }
 
-    /// Hands back the messages of a session that has ended, and those that were taken from the front of the queue.
-    pub(super) fn hand_back(&self, reports: &mut Reports, mut in_doubt: Vec<Bytes>, mut queued: Vec<Bytes>) {
+    /// Reports and hands back the messages of a session that has ended, and those taken from the front of the queue.
+    pub(super) fn hand_back(
+        &self,
+        reports: &mut Reports,
+        report: Undelivered,
+        mut in_doubt: Vec<Bytes>,
+        mut queued: Vec<Bytes>,
+    ) {
         let repeats = self.repeats_until.saturating_sub(self.outbox.stats().sent_messages);
         in_doubt.extend(queued.drain(..usize::try_from(repeats).unwrap_or(usize::MAX).min(queued.len())));
+
+        let is_in_doubt = !in_doubt.is_empty();
+        reports.lose(self.peer, Undelivered { is_in_doubt, ..report });
         reports.hand_back(self.peer, in_doubt, queued);
     }
 

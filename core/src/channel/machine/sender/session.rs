@@ -225,8 +225,7 @@ impl Sender {
             return;
         }
 
-        turn.reports.lose(self.peer, self.report(turn.setup, count as u64, cause));
-        self.hand_back(turn.reports, in_doubt, unsent);
+        self.hand_back(turn.reports, self.report(turn.setup, count as u64, cause), in_doubt, unsent);
         if cause != UndeliveredCause::PeerClosed {
             turn.streams.inboxes.report_lost(self.peer, epoch, &mut turn.streams.readers);
         }
