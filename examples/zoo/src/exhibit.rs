@@ -1,21 +1,19 @@
-//! Turns an application into a scenario.
+//! Turns an application into a simulated test.
 
-use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::time::Duration;
 
-use septa_sim::{Failed, Run, Scenario};
+use septa::sim::{Context, Test};
 
-use crate::host::{Host, Shared};
+use crate::host::{Host, Workload, name_of};
 
 /// How long recovery can take. After a minute of failed dials, a node waits about as long again before the next one.
 const RECOVERY: Duration = Duration::from_secs(120);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An application.
 ///
-/// All hosts share the value, and it survives their crashes. So it holds only `is_fixed` and the records that the check
-/// of the promise needs. The state of a host is in the variables of [`run`](Self::run), and on its disk.
+/// The state of a host is in the variables of [`run`](Self::run), and on its disk. The records with which the promise is
+/// checked are in [`Context::shared`], where they survive crashes.
 pub(crate) trait App: Send + Sync + 'static {
     const NAME: &str;
     const HOSTS: u32;
@@ -28,70 +26,71 @@ pub(crate) trait App: Send + Sync + 'static {
     fn run(&self, host: &Host) -> impl Future<Output = ()> + Send;
 
     /// Checks a promise that only has to hold some time after the faults and the workload have ended.
-    fn settled(&self) -> Result<(), String> {
+    fn settled(_cx: &Context) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// An application with its bug, or its fixed twin. It has no menu of its own, so it gets the standard faults.
+/// An application with its bug, and its fixed twin. Both get the standard faults.
 #[derive(Debug)]
 pub struct Exhibit {
-    /// The promise that the bug breaks, as [`Failed::cause`] reports it.
+    /// The promise that the bug breaks, as [`Failed::cause`](septa::sim::Failed::cause) reports it.
     pub promise: &'static str,
-    name: String,
-    hosts: u32,
-    is_fixed: bool,
-    play: fn(bool, &Run<'_>) -> Result<(), Failed>,
+    /// The test of the application with the bug.
+    pub buggy: Test,
+    /// The test of the fixed twin.
+    pub fixed: Test,
 }
 
 impl Exhibit {
-    pub(crate) fn twins<A: App>() -> [Self; 2] {
-        [(false, ""), (true, "-fixed")].map(|(is_fixed, suffix)| Self {
+    pub(crate) fn of<A: App>() -> Self {
+        Self {
             promise: A::PROMISE,
-            name: format!("{}{suffix}", A::NAME),
-            hosts: A::HOSTS,
-            is_fixed,
-            play: play::<A>,
-        })
+            buggy: test::<A>(A::NAME, false),
+            fixed: test::<A>(&format!("{}-fixed", A::NAME), true),
+        }
     }
 }
 
-impl Scenario for Exhibit {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
-    fn nodes(&self) -> u32 {
-        self.hosts
-    }
-
-    fn max_nodes(&self) -> u32 {
-        self.hosts
-    }
-
-    fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        (self.play)(self.is_fixed, run)
-    }
-}
-
-fn play<A: App>(is_fixed: bool, run: &Run<'_>) -> Result<(), Failed> {
-    let app = Arc::new(A::new(is_fixed));
-    let shared = Arc::new(Shared::new(&run.simulation, A::HOSTS, A::PROMISE));
+fn test<A: App>(name: &str, is_fixed: bool) -> Test {
+    let mut test = Test::named(name).observer("judge", judge::<A>);
     for number in 1..=A::HOSTS {
-        let (app, shared) = (app.clone(), shared.clone());
-        run.simulation.boot(&format!("host {number}"), move |boot| {
-            let (app, shared) = (app.clone(), shared.clone());
-            async move { app.run(&Host::start(number, boot, shared).await).await }
+        test = test.host(&name_of(number), move |cx| async move {
+            let host = Host::start(cx, number, A::HOSTS, A::PROMISE)?;
+            A::new(is_fixed).run(&host).await;
+            Ok(())
         });
     }
+    test
+}
 
-    run.chaos()?;
-    shared.has_users.store(false, Relaxed);
+/// Lets the faults strike, and then checks that the application recovers.
+async fn judge<A: App>(cx: Context) -> septa::Result<()> {
+    cx.chaos().await;
+    cx.shared(|workload: &mut Workload| {
+        workload.has_ended = true;
+        workload.steps = 0;
+    });
+
     // An application that does nothing breaks no promise, so it must also prove that it works.
-    shared.progress.store(0, Relaxed);
-    run.eventually("the application works again", RECOVERY, || match shared.progress.load(Relaxed) {
+    eventually(&cx, "the application works again", has_made_progress).await?;
+    eventually(&cx, A::PROMISE, A::settled).await
+}
+
+fn has_made_progress(cx: &Context) -> Result<(), String> {
+    match cx.shared(|workload: &mut Workload| workload.steps) {
         3.. => Ok(()),
         steps => Err(format!("it made {steps} of 3 steps")),
-    })?;
-    run.eventually(A::PROMISE, RECOVERY, || app.settled())
+    }
+}
+
+async fn eventually(cx: &Context, promise: &str, check: fn(&Context) -> Result<(), String>) -> septa::Result<()> {
+    let deadline = cx.now().saturating_add(RECOVERY);
+    while let Err(why) = check(cx) {
+        if cx.now() >= deadline {
+            return Err(format!("{promise}: {why}").into());
+        }
+        cx.sleep(CHECK_INTERVAL).await;
+    }
+    Ok(())
 }

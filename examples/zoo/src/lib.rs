@@ -2,6 +2,7 @@
 
 mod apps;
 mod exhibit;
+mod files;
 mod host;
 
 pub use apps::exhibits;

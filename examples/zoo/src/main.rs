@@ -2,10 +2,14 @@
 
 use std::process::ExitCode;
 
-use septa_sim::Scenario;
+use septa::sim::Scenario;
 
 fn main() -> ExitCode {
     let exhibits = zoo::exhibits();
-    let scenarios: Vec<_> = exhibits.iter().map(|exhibit| exhibit as &dyn Scenario).collect();
-    septa_sim::main(&scenarios)
+    let mut tests: Vec<&dyn Scenario> = Vec::new();
+    for exhibit in &exhibits {
+        tests.push(&exhibit.buggy);
+        tests.push(&exhibit.fixed);
+    }
+    septa::sim::main(&tests)
 }

@@ -2,34 +2,34 @@
 
 use std::env;
 
-use septa_sim::{Failure, Scenario, check, plan::Plan, plan_of, play};
+use septa::sim::{Failure, Plan, Scenario, plan_of, play};
 use zoo::Exhibit;
 
 /// Shrinking these takes longer than all other tests here together, so it needs `SEPTA_SWARM=full`.
 const SLOW_TO_SHRINK: [&str; 3] = ["election", "last-writer", "two-phase"];
 
-fn exhibit(name: &str) -> Exhibit {
-    zoo::exhibits().into_iter().find(|exhibit| exhibit.name() == name).expect("the zoo has it")
+fn exhibit(module: &str) -> Exhibit {
+    let name = module.replace('_', "-");
+    zoo::exhibits().into_iter().find(|exhibit| exhibit.buggy.name() == name).expect("the zoo has it")
 }
 
-fn needs_a_fault(buggy: &Exhibit, seeds: u64) {
-    for seed in 1..=seeds {
-        let plan = Plan { faults: Vec::new(), ..plan_of(buggy, seed, None) };
-        assert_eq!(play(buggy, &plan).result, Ok(()), "{plan}");
-    }
+fn needs_a_fault(Exhibit { buggy, .. }: &Exhibit) {
+    let plan = Plan { faults: Vec::new(), ..plan_of(buggy, 1, None) };
+    let outcome = play(buggy, &plan);
+    assert_eq!(outcome.result, Ok(()), "{plan}");
 }
 
-fn is_found(buggy: &Exhibit) {
+fn is_found(Exhibit { buggy, promise, .. }: &Exhibit) {
     let mut outcomes = (0..20).map(|seed| play(buggy, &plan_of(buggy, seed, None)));
     let outcome = outcomes.find(|outcome| outcome.result.is_err()).expect("one of 20 seeds fails");
-    assert_eq!(outcome.result.as_ref().unwrap_err().cause(), buggy.promise);
+    assert_eq!(outcome.result.as_ref().unwrap_err().cause(), *promise);
     if SLOW_TO_SHRINK.contains(&buggy.name()) && env::var("SEPTA_SWARM").as_deref() != Ok("full") {
         return;
     }
 
     let failure = Failure::shrink(buggy, outcome);
     println!("{failure}");
-    assert_eq!(failure.smallest.result.unwrap_err().cause(), buggy.promise);
+    assert_eq!(failure.smallest.result.unwrap_err().cause(), *promise);
     assert!(matches!(failure.smallest.plan.faults.len(), 1..=3));
 }
 
@@ -38,35 +38,31 @@ macro_rules! test_each {
         $(mod $app {
             use super::*;
 
-            fn twin(suffix: &str) -> Exhibit {
-                exhibit(&(stringify!($app).replace('_', "-") + suffix))
-            }
-
             #[test]
             fn passes_without_faults() {
-                needs_a_fault(&twin(""), 1);
+                needs_a_fault(&exhibit(stringify!($app)));
             }
 
             #[test]
             fn the_bug_is_found_and_shrunk() {
-                is_found(&twin(""));
+                is_found(&exhibit(stringify!($app)));
             }
 
             #[test]
             fn the_twin_passes() {
-                check(0..5, &twin("-fixed"));
+                exhibit(stringify!($app)).fixed.check(0..5);
             }
 
             #[test]
             #[ignore = "slow; the stage `simulate` of .ci/run runs it"]
             fn the_twin_passes_200_seeds() {
-                check(0..200, &twin("-fixed"));
+                exhibit(stringify!($app)).fixed.check(0..200);
             }
         })*
 
         #[test]
         fn every_application_is_tested() {
-            assert_eq!(zoo::exhibits().len(), 2 * [$(stringify!($app)),*].len());
+            assert_eq!(zoo::exhibits().len(), [$(stringify!($app)),*].len());
         }
     };
 }

@@ -7,15 +7,14 @@
 //! * Exposed by: a reset, a long partition or a crash while an event is on its way.
 //! * Fix: the publisher sends the events again, from the first one that a subscriber lacks.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
+use septa::sim::Context;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -27,10 +26,15 @@ struct Status {
     lacks: u64,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The number of events that each host has stored.
+    counts: BTreeMap<u32, u64>,
+}
+
 pub(crate) struct Broadcast {
     is_fixed: bool,
-    /// The number of events that each host has stored.
-    counts: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl App for Broadcast {
@@ -39,17 +43,19 @@ impl App for Broadcast {
     const PROMISE: &str = "every subscriber gets every event";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, counts: Mutex::new((1..=Self::HOSTS).map(|host| (host, 0)).collect()) }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
         if host.number == PUBLISHER { self.publish(host).await } else { self.subscribe(host).await }
     }
 
-    fn settled(&self) -> Result<(), String> {
-        let counts = self.counts.lock().unwrap();
-        match counts.iter().find(|(_, count)| **count != counts[&PUBLISHER]) {
-            Some((host, count)) => Err(format!("host {host} has {count} of {}", counts[&PUBLISHER])),
+    fn settled(cx: &Context) -> Result<(), String> {
+        let counts = cx.shared(|records: &mut Records| records.counts.clone());
+        let count_of = |host| counts.get(&host).copied().unwrap_or(0);
+        let published = count_of(PUBLISHER);
+        match (1..=Self::HOSTS).find(|host| count_of(*host) != published) {
+            Some(host) => Err(format!("host {host} has {} of {published}", count_of(host))),
             None => Ok(()),
         }
     }
@@ -57,9 +63,9 @@ impl App for Broadcast {
 
 impl Broadcast {
     async fn publish(&self, host: &Host) {
-        let mut count: u64 = host.load("count").await;
+        let mut count: u64 = files::load(&host.cx, "count").await;
         loop {
-            self.counts.lock().unwrap().insert(host.number, count);
+            host.cx.shared(|records: &mut Records| records.counts.insert(host.number, count));
             let tick = host.after(SECOND);
             while let Some(Status { subscriber, lacks }) = host.receive(tick).await {
                 if self.is_fixed && lacks < count {
@@ -67,25 +73,27 @@ impl Broadcast {
                 }
                 host.progress();
             }
+
             if host.has_users() {
-                host.save("count", &(count + 1)).await;
-                host.send(&host.others(), &[count]);
+                files::save(&host.cx, "count", &(count + 1)).await;
+                host.send(&host.others, &[count]);
                 count += 1;
             }
         }
     }
 
     async fn subscribe(&self, host: &Host) {
-        let mut events: BTreeSet<u64> = host.load("events").await;
+        let mut events: BTreeSet<u64> = files::load(&host.cx, "events").await;
         loop {
             let tick = host.after(2 * SECOND);
             while let Some(mut new) = host.receive::<BTreeSet<u64>>(tick).await {
                 if !new.is_subset(&events) {
                     events.append(&mut new);
-                    host.save("events", &events).await;
+                    files::save(&host.cx, "events", &events).await;
                 }
             }
-            self.counts.lock().unwrap().insert(host.number, events.len() as u64);
+            host.cx.shared(|records: &mut Records| records.counts.insert(host.number, events.len() as u64));
+
             let lacks = (0..).take_while(|event| events.contains(event)).count() as u64;
             host.send(&[PUBLISHER], &Status { subscriber: host.number, lacks });
         }

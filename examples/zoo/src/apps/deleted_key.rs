@@ -9,12 +9,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
     time::Duration,
 };
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -23,10 +23,15 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Each key, with the time of day of its deletion if it is a tombstone. Keys are never used again.
 type Set = BTreeMap<u64, Option<Duration>>;
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// Each host with each key that it has stored as deleted.
+    deleted: BTreeSet<(u32, u64)>,
+}
+
 pub(crate) struct DeletedKey {
     is_fixed: bool,
-    /// Each host with each key that it has stored as deleted.
-    deleted: Mutex<BTreeSet<(u32, u64)>>,
 }
 
 impl App for DeletedKey {
@@ -35,11 +40,11 @@ impl App for DeletedKey {
     const PROMISE: &str = "a deleted key stays deleted";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, deleted: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
-        let mut set: Set = host.load("set").await;
+        let mut set: Set = files::load(&host.cx, "set").await;
         loop {
             let tick = host.after(2 * SECOND);
             while let Some(theirs) = host.receive::<Set>(tick).await {
@@ -49,32 +54,32 @@ impl App for DeletedKey {
                 }
                 host.progress();
             }
-            let now = host.runtime.unix_time();
+
+            let now = host.cx.unix_time();
             let live: Vec<u64> = set.iter().filter(|(_, deleted)| deleted.is_none()).map(|(key, _)| *key).collect();
             if live.len() < 5 {
-                set.insert(host.random(u64::MAX), None);
+                set.insert(host.cx.random(0..u64::MAX), None);
             } else {
-                set.insert(live[host.random(live.len() as u64) as usize], Some(now));
+                let index = host.cx.random(0..live.len() as u64);
+                set.insert(live[index as usize], Some(now));
             }
             if !self.is_fixed {
                 set.retain(|_, deleted| deleted.is_none_or(|deleted| now < deleted + GRACE));
             }
-            host.save("set", &set).await;
-            host.send(&host.others(), &set);
-            self.check(host, &set);
+
+            files::save(&host.cx, "set", &set).await;
+            host.send(&host.others, &set);
+            check(host, &set);
         }
     }
 }
 
-impl DeletedKey {
-    fn check(&self, host: &Host, set: &Set) {
-        let mut known = self.deleted.lock().unwrap();
-        for (key, deleted) in set {
-            if deleted.is_some() {
-                known.insert((host.number, *key));
-            } else if known.contains(&(host.number, *key)) {
-                host.blame(format!("key {key} is back"));
-            }
+fn check(host: &Host, set: &Set) {
+    for (key, deleted) in set {
+        if deleted.is_some() {
+            host.cx.shared(|records: &mut Records| records.deleted.insert((host.number, *key)));
+        } else if host.cx.shared(|records: &mut Records| records.deleted.contains(&(host.number, *key))) {
+            host.blame(format!("key {key} is back"));
         }
     }
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, Reply, SECOND},
 };
 
@@ -46,15 +47,20 @@ impl EarlyAck {
     async fn serve(&self, host: &Host) {
         loop {
             match host.next_request().await {
-                // An error drops the reply, and the client tries again.
-                (Request::Place(order), reply) => drop(self.place(host, &order, reply).await),
-                (Request::Find(order), reply) => reply.send(&host.read(LOG).await.unwrap_or_default().contains(&order)),
+                (Request::Place(order), reply) => {
+                    // An error drops the reply, and the client tries again.
+                    let _ = self.place(host, &order, reply).await;
+                }
+                (Request::Find(order), reply) => {
+                    let log = files::read(&host.cx, LOG).await.unwrap_or_default();
+                    reply.send(&log.contains(&order));
+                }
             }
         }
     }
 
     async fn place(&self, host: &Host, order: &str, reply: Reply) -> io::Result<()> {
-        host.disk.append(LOG, format!("{order}\n").into_bytes()).await?;
+        host.cx.disk().append(LOG, format!("{order}\n")).await?;
         if self.is_fixed {
             sync(host).await?;
             reply.send(&());
@@ -68,16 +74,18 @@ impl EarlyAck {
 
 /// Syncs the folder too, because the log may be new.
 async fn sync(host: &Host) -> io::Result<()> {
-    host.disk.sync(LOG).await?;
-    host.disk.sync(".").await
+    host.cx.disk().sync(LOG).await?;
+    host.cx.disk().sync(".").await
 }
 
 async fn order(host: &Host) {
     loop {
-        let order = format!("order {:016x}", host.random(u64::MAX));
-        let () = host.insist(SERVER, &Request::Place(order.clone())).await;
-        host.sleep(SECOND).await;
-        if !host.insist::<bool>(SERVER, &Request::Find(order.clone())).await {
+        let order = format!("order {:016x}", host.cx.random(0..u64::MAX));
+        host.insist::<()>(SERVER, &Request::Place(order.clone())).await;
+        host.cx.sleep(SECOND).await;
+
+        let is_found: bool = host.insist(SERVER, &Request::Find(order.clone())).await;
+        if !is_found {
             host.blame(format!("{order} is gone"));
         }
         host.progress();

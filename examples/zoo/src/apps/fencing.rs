@@ -7,12 +7,13 @@
 //! * Exposed by: a pause or a partition that holds up a worker between its read and its write.
 //! * Fix: each lock has a higher token, and the store refuses a token below the highest that it has seen.
 
-use std::{collections::BTreeSet, sync::Mutex, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -33,9 +34,15 @@ struct Access {
     new: Option<u64>,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The numbers of all invoices.
+    issued: BTreeSet<u64>,
+}
+
 pub(crate) struct Fencing {
     is_fixed: bool,
-    issued: Mutex<BTreeSet<u64>>,
 }
 
 impl App for Fencing {
@@ -44,7 +51,7 @@ impl App for Fencing {
     const PROMISE: &str = "no invoice number is issued twice";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, issued: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
@@ -52,7 +59,7 @@ impl App for Fencing {
             LOCKS => grant(host).await,
             STORE => self.store(host).await,
             _ => loop {
-                host.sleep(SECOND).await;
+                host.cx.sleep(SECOND / 2).await;
                 if let Some(token) = host.ask(LOCKS, &Lock::Acquire).await {
                     self.issue(host, token).await;
                     host.ask::<()>(LOCKS, &Lock::Release { token }).await;
@@ -64,23 +71,27 @@ impl App for Fencing {
 
 impl Fencing {
     async fn store(&self, host: &Host) {
-        let (mut number, mut highest): (u64, u64) = host.load("number").await;
+        let (mut number, mut highest): (u64, u64) = files::load(&host.cx, "number").await;
         loop {
             let (Access { token, new }, reply) = host.next_request().await;
             if self.is_fixed && token < highest {
                 continue;
             }
-            (number, highest) = (new.unwrap_or(number), token);
-            host.save("number", &(number, highest)).await;
+
+            number = new.unwrap_or(number);
+            highest = token;
+            files::save(&host.cx, "number", &(number, highest)).await;
             reply.send(&number);
         }
     }
 
     async fn issue(&self, host: &Host, token: u64) -> Option<()> {
         let last: u64 = host.ask(STORE, &Access { token, new: None }).await?;
-        host.sleep(SECOND / 2).await;
+        host.cx.sleep(SECOND).await;
         let number = host.ask(STORE, &Access { token, new: Some(last + 1) }).await?;
-        if !self.issued.lock().unwrap().insert(number) {
+
+        let is_new = host.cx.shared(|records: &mut Records| records.issued.insert(number));
+        if !is_new {
             host.blame(format!("invoice {number} exists already"));
         }
         host.progress();
@@ -89,19 +100,19 @@ impl Fencing {
 }
 
 async fn grant(host: &Host) {
-    let mut current: u64 = host.load("token").await;
+    let mut current: u64 = files::load(&host.cx, "token").await;
     // A lock from before a crash may still be held.
     let mut free_at = host.after(EXPIRY);
     loop {
         match host.next_request().await {
-            (Lock::Acquire, reply) if host.runtime.now() >= free_at => {
+            (Lock::Acquire, reply) if host.cx.now() >= free_at => {
                 current += 1;
-                host.save("token", &current).await;
+                files::save(&host.cx, "token", &current).await;
                 free_at = host.after(EXPIRY);
                 reply.send(&current);
             }
             (Lock::Release { token }, reply) if token == current => {
-                free_at = host.runtime.now();
+                free_at = host.cx.now();
                 reply.send(&());
             }
             _ => {}

@@ -7,12 +7,13 @@
 //! * Exposed by: crashes of two voters, even far apart, or of one if another had missed the vote.
 //! * Fix: a voter stores its vote before it answers.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -26,10 +27,15 @@ struct Register {
     user: u64,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The user to whom each name was given.
+    owners: BTreeMap<String, u64>,
+}
+
 pub(crate) struct ForgottenVote {
     is_fixed: bool,
-    /// The user to whom each name was given.
-    owners: Mutex<BTreeMap<String, u64>>,
 }
 
 impl App for ForgottenVote {
@@ -38,7 +44,7 @@ impl App for ForgottenVote {
     const PROMISE: &str = "a name has one owner";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, owners: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
@@ -48,13 +54,13 @@ impl App for ForgottenVote {
 
 impl ForgottenVote {
     async fn vote(&self, host: &Host) {
-        let mut votes: BTreeMap<String, u64> = host.load("votes").await;
+        let mut votes: BTreeMap<String, u64> = files::load(&host.cx, "votes").await;
         loop {
             let (Register { name, user }, reply) = host.next_request().await;
             if !votes.contains_key(&name) {
                 votes.insert(name.clone(), user);
                 if self.is_fixed {
-                    host.save("votes", &votes).await;
+                    files::save(&host.cx, "votes", &votes).await;
                 }
             }
             reply.send(&(votes[&name] == user));
@@ -63,13 +69,17 @@ impl ForgottenVote {
 
     async fn register(&self, host: &Host) {
         loop {
-            host.sleep(SECOND).await;
-            let (name, user) = (format!("name {}", host.random(NAMES)), host.random(u64::MAX));
+            host.cx.sleep(SECOND).await;
+            let name = format!("name {}", host.cx.random(0..NAMES));
+            let user = host.cx.random(0..u64::MAX);
             let votes: Vec<bool> = host.ask_all(&VOTERS, &Register { name: name.clone(), user }).await;
-            if votes.iter().filter(|vote| **vote).count() >= MAJORITY
-                && let Some(owner) = self.owners.lock().unwrap().insert(name.clone(), user)
-            {
-                host.blame(format!("{name} was given to user {owner} and to user {user}"));
+
+            let in_favour = votes.iter().filter(|vote| **vote).count();
+            if in_favour >= MAJORITY {
+                let earlier = host.cx.shared(|records: &mut Records| records.owners.insert(name.clone(), user));
+                if let Some(owner) = earlier {
+                    host.blame(format!("{name} was given to user {owner} and to user {user}"));
+                }
             }
             if votes.len() >= MAJORITY {
                 host.progress();

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -47,26 +48,28 @@ impl FullDisk {
             match host.next_request().await {
                 (Request::Upload { name, text }, reply) => {
                     let stored = store(host, &name, text).await;
-                    reply.send(&if self.is_fixed { stored.is_ok() } else { true });
+                    let is_confirmed = if self.is_fixed { stored.is_ok() } else { true };
+                    reply.send(&is_confirmed);
                 }
-                (Request::Download { name }, reply) => reply.send(&host.read(&name).await),
+                (Request::Download { name }, reply) => reply.send(&files::read(&host.cx, &name).await),
             }
         }
     }
 }
 
 async fn store(host: &Host, name: &str, text: String) -> io::Result<()> {
-    host.disk.write(name, text.into_bytes()).await?;
-    host.disk.sync(name).await?;
-    host.disk.sync(".").await
+    host.cx.disk().write(name, text).await?;
+    host.cx.disk().sync(name).await?;
+    host.cx.disk().sync(".").await
 }
 
 async fn upload(host: &Host) {
     loop {
-        let name = format!("{:016x}.txt", host.random(u64::MAX));
+        let name = format!("{:016x}.txt", host.cx.random(0..u64::MAX));
         let text = format!("This is the document {name}.");
         let is_confirmed = host.ask(SERVER, &Request::Upload { name: name.clone(), text: text.clone() }).await;
-        host.sleep(SECOND).await;
+        host.cx.sleep(SECOND).await;
+
         if is_confirmed == Some(true) {
             let found: Option<String> = host.insist(SERVER, &Request::Download { name: name.clone() }).await;
             if found != Some(text) {

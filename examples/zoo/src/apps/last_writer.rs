@@ -7,8 +7,9 @@
 //! * Exposed by: a partition or a restart, so that two replicas write a key without knowing of each other.
 //! * Fix: the greater value wins a tie.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::collections::BTreeMap;
 
+use septa::sim::Context;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -26,10 +27,15 @@ struct Entry {
 
 type Map = BTreeMap<u64, Entry>;
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The map of each host.
+    replicas: BTreeMap<u32, Map>,
+}
+
 pub(crate) struct LastWriter {
     is_fixed: bool,
-    /// The map of each host.
-    replicas: Mutex<BTreeMap<u32, Map>>,
 }
 
 impl App for LastWriter {
@@ -38,30 +44,31 @@ impl App for LastWriter {
     const PROMISE: &str = "the replicas converge";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, replicas: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
         let mut map = Map::new();
         let mut turn = host.after(SECOND * (Self::HOSTS + host.number));
         loop {
-            self.replicas.lock().unwrap().insert(host.number, map.clone());
+            host.cx.shared(|records: &mut Records| records.replicas.insert(host.number, map.clone()));
             if let Some(theirs) = host.receive(turn).await {
                 self.merge(&mut map, theirs);
                 host.progress();
                 continue;
             }
+
             if host.has_users() {
-                let entry = map.entry(host.random(KEYS)).or_default();
-                *entry = Entry { version: entry.version + 1, value: host.random(1000) };
+                let entry = map.entry(host.cx.random(0..KEYS)).or_default();
+                *entry = Entry { version: entry.version + 1, value: host.cx.random(0..1000) };
             }
-            host.send(&host.others(), &map);
+            host.send(&host.others, &map);
             turn = host.after(SECOND * Self::HOSTS);
         }
     }
 
-    fn settled(&self) -> Result<(), String> {
-        let replicas = self.replicas.lock().unwrap();
+    fn settled(cx: &Context) -> Result<(), String> {
+        let replicas = cx.shared(|records: &mut Records| records.replicas.clone());
         for key in 0..KEYS {
             let entries: Vec<_> = replicas.values().map(|map| map.get(&key)).collect();
             if entries.iter().any(|entry| *entry != entries[0]) {

@@ -7,15 +7,13 @@
 //! * Exposed by: a clock that drifts or jumps, so that the worker is still printing.
 //! * Fix: the server waits until the lease is returned. To go on without the worker, it needs a fencing token.
 
-use std::{
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-    time::Duration,
-};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -38,10 +36,15 @@ struct Acquire {
     returned: u64,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The newest grant under which a worker has printed.
+    newest: u64,
+}
+
 pub(crate) struct Lease {
     is_fixed: bool,
-    /// The newest grant under which a worker has printed.
-    newest: AtomicU64,
 }
 
 impl App for Lease {
@@ -50,7 +53,7 @@ impl App for Lease {
     const PROMISE: &str = "one worker prints at a time";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, newest: 0.into() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
@@ -60,17 +63,17 @@ impl App for Lease {
 
 impl Lease {
     async fn serve(&self, host: &Host) {
-        let mut grant: Grant = host.load("grant").await;
+        let mut grant: Grant = files::load(&host.cx, "grant").await;
         loop {
             let (Acquire { worker, returned }, reply) = host.next_request().await;
-            let now = host.runtime.unix_time();
+            let now = host.cx.unix_time();
             let has_expired = !self.is_fixed && now > grant.expires;
             if grant.holder.is_none() || has_expired {
                 grant = Grant { number: grant.number + 1, holder: Some(worker), expires: now + TERM };
-                host.save("grant", &grant).await;
+                files::save(&host.cx, "grant", &grant).await;
             } else if returned == grant.number {
                 grant.holder = None;
-                host.save("grant", &grant).await;
+                files::save(&host.cx, "grant", &grant).await;
                 host.progress();
             }
             reply.send(&grant);
@@ -78,26 +81,31 @@ impl Lease {
     }
 
     async fn work(&self, host: &Host) {
-        let mut returned = host.load("returned").await;
+        let mut returned = files::load(&host.cx, "returned").await;
         loop {
             let grant: Grant = host.insist(SERVER, &Acquire { worker: host.number, returned }).await;
             if grant.holder != Some(host.number) {
-                host.sleep(SECOND).await;
+                host.cx.sleep(SECOND).await;
                 continue;
             }
+
             // A job has eight pages.
             for _ in 0..8 {
-                if host.runtime.unix_time() + MARGIN > grant.expires {
+                if host.cx.unix_time() + MARGIN > grant.expires {
                     break;
                 }
-                let newest = self.newest.fetch_max(grant.number, Relaxed);
+                let newest = host.cx.shared(|records: &mut Records| {
+                    records.newest = records.newest.max(grant.number);
+                    records.newest
+                });
                 if newest > grant.number {
                     host.blame(format!("it prints under grant {}, after grant {newest} was used", grant.number));
                 }
-                host.sleep(SECOND / 2).await;
+                host.cx.sleep(SECOND / 2).await;
             }
+
             returned = grant.number;
-            host.save("returned", &returned).await;
+            files::save(&host.cx, "returned", &returned).await;
         }
     }
 }

@@ -7,27 +7,30 @@
 //! * Exposed by: a crash. Visits that it counts before it hears from them vanish in the maximum.
 //! * Fix: a replica stores the slots before it confirms a visit.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+use std::collections::BTreeMap;
+
+use septa::sim::Context;
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
 /// The visits that each replica has counted.
 type Slots = BTreeMap<u32, u64>;
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The number of visits that any replica has confirmed.
+    confirmed: u64,
+    /// The total that each host shows.
+    totals: BTreeMap<u32, u64>,
+}
+
 pub(crate) struct LostUpdate {
     is_fixed: bool,
-    confirmed: AtomicU64,
-    /// The total that each host shows.
-    totals: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl App for LostUpdate {
@@ -36,11 +39,11 @@ impl App for LostUpdate {
     const PROMISE: &str = "every confirmed visit is counted";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, confirmed: 0.into(), totals: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
-        let mut slots: Slots = host.load("slots").await;
+        let mut slots: Slots = files::load(&host.cx, "slots").await;
         loop {
             let tick = host.after(SECOND);
             while let Some(theirs) = host.receive::<Slots>(tick).await {
@@ -50,21 +53,23 @@ impl App for LostUpdate {
                 }
                 host.progress();
             }
+
             if host.has_users() {
                 *slots.entry(host.number).or_default() += 1;
                 if self.is_fixed {
-                    host.save("slots", &slots).await;
+                    files::save(&host.cx, "slots", &slots).await;
                 }
-                self.confirmed.fetch_add(1, Relaxed);
+                host.cx.shared(|records: &mut Records| records.confirmed += 1);
             }
-            host.send(&host.others(), &slots);
-            self.totals.lock().unwrap().insert(host.number, slots.values().sum());
+            host.send(&host.others, &slots);
+            host.cx.shared(|records: &mut Records| records.totals.insert(host.number, slots.values().sum()));
         }
     }
 
-    fn settled(&self) -> Result<(), String> {
-        let confirmed = self.confirmed.load(Relaxed);
-        match self.totals.lock().unwrap().iter().find(|(_, total)| **total < confirmed) {
+    fn settled(cx: &Context) -> Result<(), String> {
+        let confirmed = cx.shared(|records: &mut Records| records.confirmed);
+        let totals = cx.shared(|records: &mut Records| records.totals.clone());
+        match totals.iter().find(|(_, total)| **total < confirmed) {
             Some((host, total)) => Err(format!("host {host} shows {total} of {confirmed}")),
             None => Ok(()),
         }

@@ -19,25 +19,24 @@ mod wall_clock;
 
 use crate::exhibit::Exhibit;
 
-/// Returns every application, each followed by its fixed twin.
+/// Returns every application.
 pub fn exhibits() -> Vec<Exhibit> {
-    let twins = [
-        Exhibit::twins::<election::Election>(),
-        Exhibit::twins::<last_writer::LastWriter>(),
-        Exhibit::twins::<lease::Lease>(),
-        Exhibit::twins::<retry::Retry>(),
-        Exhibit::twins::<early_ack::EarlyAck>(),
-        Exhibit::twins::<lost_update::LostUpdate>(),
-        Exhibit::twins::<deleted_key::DeletedKey>(),
-        Exhibit::twins::<stale_read::StaleRead>(),
-        Exhibit::twins::<forgotten_vote::ForgottenVote>(),
-        Exhibit::twins::<fencing::Fencing>(),
-        Exhibit::twins::<rename::Rename>(),
-        Exhibit::twins::<torn_record::TornRecord>(),
-        Exhibit::twins::<full_disk::FullDisk>(),
-        Exhibit::twins::<broadcast::Broadcast>(),
-        Exhibit::twins::<wall_clock::WallClock>(),
-        Exhibit::twins::<two_phase::TwoPhase>(),
-    ];
-    twins.into_iter().flatten().collect()
+    vec![
+        Exhibit::of::<election::Election>(),
+        Exhibit::of::<last_writer::LastWriter>(),
+        Exhibit::of::<lease::Lease>(),
+        Exhibit::of::<retry::Retry>(),
+        Exhibit::of::<early_ack::EarlyAck>(),
+        Exhibit::of::<lost_update::LostUpdate>(),
+        Exhibit::of::<deleted_key::DeletedKey>(),
+        Exhibit::of::<stale_read::StaleRead>(),
+        Exhibit::of::<forgotten_vote::ForgottenVote>(),
+        Exhibit::of::<fencing::Fencing>(),
+        Exhibit::of::<rename::Rename>(),
+        Exhibit::of::<torn_record::TornRecord>(),
+        Exhibit::of::<full_disk::FullDisk>(),
+        Exhibit::of::<broadcast::Broadcast>(),
+        Exhibit::of::<wall_clock::WallClock>(),
+        Exhibit::of::<two_phase::TwoPhase>(),
+    ]
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -46,11 +47,12 @@ impl App for Rename {
 
 impl Rename {
     async fn follow(&self, host: &Host) {
-        if let Some(text) = host.read(FILE).await
+        if let Some(text) = files::read(&host.cx, FILE).await
             && serde_json::from_str::<Settings>(&text).is_err()
         {
             host.blame(format!("it starts with {text:?}"));
         }
+
         loop {
             let (settings, reply) = host.next_request().await;
             if self.store(host, &settings).await.is_ok() {
@@ -61,19 +63,19 @@ impl Rename {
     }
 
     async fn store(&self, host: &Host, settings: &Settings) -> io::Result<()> {
-        host.disk.write(TEMPORARY, serde_json::to_vec(settings)?).await?;
+        host.cx.disk().write(TEMPORARY, serde_json::to_vec(settings)?).await?;
         if self.is_fixed {
-            host.disk.sync(TEMPORARY).await?;
+            host.cx.disk().sync(TEMPORARY).await?;
         }
-        host.disk.rename(TEMPORARY, FILE).await?;
-        host.disk.sync(".").await
+        host.cx.disk().rename(TEMPORARY, FILE).await?;
+        host.cx.disk().sync(".").await
     }
 }
 
 async fn publish(host: &Host) {
     loop {
-        host.sleep(2 * SECOND).await;
-        let settings = Settings { rate_limit: host.random(1000), motto: "measure twice, cut once".to_owned() };
-        host.ask_all::<()>(&host.others(), &settings).await;
+        host.cx.sleep(2 * SECOND).await;
+        let settings = Settings { rate_limit: host.cx.random(0..1000), motto: "measure twice, cut once".to_owned() };
+        host.ask_all::<()>(&host.others, &settings).await;
     }
 }

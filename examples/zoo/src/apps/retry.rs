@@ -6,12 +6,13 @@
 //! * Exposed by: any fault that loses or delays a response, such as a partition, a reset or a slow disk.
 //! * Fix: the bank stores the ID of the last deposit with the balance, and books only newer ones.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -32,10 +33,15 @@ struct Account {
     last: Id,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The coins that each client has paid.
+    paid: BTreeMap<u32, u64>,
+}
+
 pub(crate) struct Retry {
     is_fixed: bool,
-    /// The coins that each client has paid.
-    paid: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl App for Retry {
@@ -44,7 +50,7 @@ impl App for Retry {
     const PROMISE: &str = "no deposit is booked twice";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, paid: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
@@ -54,14 +60,14 @@ impl App for Retry {
 
 impl Retry {
     async fn book(&self, host: &Host) {
-        let mut accounts: BTreeMap<u32, Account> = host.load("accounts").await;
+        let mut accounts: BTreeMap<u32, Account> = files::load(&host.cx, "accounts").await;
         loop {
             let (Deposit { client, id }, reply) = host.next_request().await;
             let account = accounts.entry(client).or_default();
             let is_repeated = self.is_fixed && id <= account.last;
             if !is_repeated {
                 *account = Account { balance: account.balance + 1, last: id };
-                host.save("accounts", &accounts).await;
+                files::save(&host.cx, "accounts", &accounts).await;
             }
             reply.send(&accounts[&client].balance);
         }
@@ -69,10 +75,12 @@ impl Retry {
 
     async fn pay(&self, host: &Host) {
         for number in 1.. {
-            host.sleep(SECOND).await;
-            *self.paid.lock().unwrap().entry(host.number).or_default() += 1;
-            let balance: u64 = host.insist(BANK, &Deposit { client: host.number, id: (host.restarts, number) }).await;
-            let paid = self.paid.lock().unwrap()[&host.number];
+            host.cx.sleep(SECOND).await;
+            host.cx.shared(|records: &mut Records| *records.paid.entry(host.number).or_default() += 1);
+            let deposit = Deposit { client: host.number, id: (host.cx.restarts(), number) };
+            let balance: u64 = host.insist(BANK, &deposit).await;
+
+            let paid = host.cx.shared(|records: &mut Records| records.paid[&host.number]);
             if balance > paid {
                 host.blame(format!("it has paid {paid} coins, and its balance is {balance}"));
             }

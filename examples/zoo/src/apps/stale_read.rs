@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -43,17 +44,18 @@ impl App for StaleRead {
 
 impl StaleRead {
     async fn use_replicas(&self, host: &Host) {
-        let mut completed: u64 = host.load("completed").await;
+        let mut completed: u64 = files::load(&host.cx, "completed").await;
         loop {
-            host.sleep(2 * SECOND).await;
+            host.cx.sleep(2 * SECOND).await;
             let acks: Vec<u64> = host.ask_all(&REPLICAS, &Request::Write(completed + 1)).await;
             if acks.len() >= MAJORITY {
                 completed += 1;
-                host.save("completed", &completed).await;
+                files::save(&host.cx, "completed", &completed).await;
             }
+
             // Reads are more common than writes.
             for _ in 0..3 {
-                host.sleep(SECOND / 2).await;
+                host.cx.sleep(SECOND / 2).await;
                 match self.read(host).await {
                     Some(value) if value < completed => host.blame(format!("it wrote {completed} and read {value}")),
                     Some(_) => host.progress(),
@@ -66,22 +68,23 @@ impl StaleRead {
     async fn read(&self, host: &Host) -> Option<u64> {
         if self.is_fixed {
             let values: Vec<u64> = host.ask_all(&REPLICAS, &Request::Read).await;
-            values.iter().copied().max().filter(|_| values.len() >= MAJORITY)
+            if values.len() >= MAJORITY { values.into_iter().max() } else { None }
         } else {
-            host.ask(REPLICAS[host.random(3) as usize], &Request::Read).await
+            let replica = REPLICAS[host.cx.random(0..3) as usize];
+            host.ask(replica, &Request::Read).await
         }
     }
 }
 
 async fn replicate(host: &Host) {
-    let mut value: u64 = host.load("value").await;
+    let mut value: u64 = files::load(&host.cx, "value").await;
     loop {
         let (request, reply) = host.next_request().await;
         if let Request::Write(new) = request
             && new > value
         {
             value = new;
-            host.save("value", &value).await;
+            files::save(&host.cx, "value", &value).await;
         }
         reply.send(&value);
     }

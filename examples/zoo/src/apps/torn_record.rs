@@ -6,20 +6,26 @@
 //! * Exposed by: a crash between an append and the end of its sync, or a disk that fills up during an append.
 //! * Fix: each record ends with a checksum, and the replay skips a record that does not match it.
 
-use std::{collections::BTreeSet, io, sync::Mutex};
+use std::{collections::BTreeSet, io};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
 const SERVER: u32 = 1;
 const LOG: &str = "payments";
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The amounts that clients have sent.
+    sent: BTreeSet<u64>,
+}
+
 pub(crate) struct TornRecord {
     is_fixed: bool,
-    /// The amounts that clients have sent.
-    sent: Mutex<BTreeSet<u64>>,
 }
 
 impl App for TornRecord {
@@ -28,7 +34,7 @@ impl App for TornRecord {
     const PROMISE: &str = "only real payments are replayed";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, sent: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
@@ -38,12 +44,13 @@ impl App for TornRecord {
 
 impl TornRecord {
     async fn serve(&self, host: &Host) {
-        let log = host.read(LOG).await.unwrap_or_default();
+        let log = files::read(&host.cx, LOG).await.unwrap_or_default();
         for amount in log.lines().filter_map(|line| self.parse(line)) {
-            if !self.sent.lock().unwrap().contains(&amount) {
+            if !host.cx.shared(|records: &mut Records| records.sent.contains(&amount)) {
                 host.blame(format!("no client has paid {amount}"));
             }
         }
+
         loop {
             let (amount, reply) = host.next_request().await;
             if self.append(host, amount).await.is_ok() {
@@ -55,9 +62,9 @@ impl TornRecord {
     async fn append(&self, host: &Host, amount: u64) -> io::Result<()> {
         let record = if self.is_fixed { format!("{amount} {}", checksum(amount)) } else { amount.to_string() };
         // The line break comes first, so that a failed append cannot spoil the next record.
-        host.disk.append(LOG, format!("\n{record}").into_bytes()).await?;
-        host.disk.sync(LOG).await?;
-        host.disk.sync(".").await
+        host.cx.disk().append(LOG, format!("\n{record}")).await?;
+        host.cx.disk().sync(LOG).await?;
+        host.cx.disk().sync(".").await
     }
 
     fn parse(&self, line: &str) -> Option<u64> {
@@ -68,9 +75,9 @@ impl TornRecord {
 
     async fn pay(&self, host: &Host) {
         loop {
-            host.sleep(SECOND).await;
-            let amount = host.random(1_000_000);
-            self.sent.lock().unwrap().insert(amount);
+            host.cx.sleep(2 * SECOND).await;
+            let amount = host.cx.random(0..1_000_000);
+            host.cx.shared(|records: &mut Records| records.sent.insert(amount));
             if host.ask::<()>(SERVER, &amount).await.is_some() {
                 host.progress();
             }

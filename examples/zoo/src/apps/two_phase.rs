@@ -7,12 +7,13 @@
 //! * Exposed by: a partition, a pause or a crash between the two phases.
 //! * Fix: a prepared participant waits for the decision, however long that takes.
 
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     exhibit::App,
+    files,
     host::{Host, SECOND},
 };
 
@@ -34,10 +35,15 @@ enum Phase {
     Aborted,
 }
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The first outcome that any host has stored for each transaction.
+    outcomes: BTreeMap<u64, Phase>,
+}
+
 pub(crate) struct TwoPhase {
     is_fixed: bool,
-    /// The first outcome that any host has stored for each transaction.
-    outcomes: Mutex<BTreeMap<u64, Phase>>,
 }
 
 impl App for TwoPhase {
@@ -46,11 +52,11 @@ impl App for TwoPhase {
     const PROMISE: &str = "all hosts commit or all abort";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, outcomes: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
-        let last = host.load("transaction").await;
+        let last = files::load(&host.cx, "transaction").await;
         if host.number == COORDINATOR { self.coordinate(host, last).await } else { self.take_part(host, last).await }
     }
 }
@@ -58,13 +64,15 @@ impl App for TwoPhase {
 impl TwoPhase {
     async fn coordinate(&self, host: &Host, mut last: Transaction) {
         loop {
-            for participant in host.others() {
-                host.insist::<bool>(participant, &last).await;
+            for participant in &host.others {
+                host.insist::<bool>(*participant, &last).await;
             }
-            host.sleep(SECOND).await;
+            host.cx.sleep(SECOND).await;
+
             let id = last.id + 1;
-            let votes: Vec<bool> = host.ask_all(&host.others(), &Transaction { id, phase: Phase::Prepared }).await;
-            last = Transaction { id, phase: if votes == [true, true] { Phase::Committed } else { Phase::Aborted } };
+            let votes: Vec<bool> = host.ask_all(&host.others, &Transaction { id, phase: Phase::Prepared }).await;
+            let phase = if votes == [true, true] { Phase::Committed } else { Phase::Aborted };
+            last = Transaction { id, phase };
             self.store(host, last).await;
             if last.phase == Phase::Committed {
                 host.progress();
@@ -74,13 +82,14 @@ impl TwoPhase {
 
     async fn take_part(&self, host: &Host, mut current: Transaction) {
         loop {
-            let Ok((new, reply)) = host.runtime.timeout(TIMEOUT, host.next_request::<Transaction>()).await else {
+            let Ok((new, reply)) = host.cx.timeout(TIMEOUT, host.next_request::<Transaction>()).await else {
                 if !self.is_fixed && current.phase == Phase::Prepared {
                     current.phase = Phase::Aborted;
                     self.store(host, current).await;
                 }
                 continue;
             };
+
             if new.id > current.id || new.id == current.id && current.phase == Phase::Prepared {
                 current = new;
                 self.store(host, current).await;
@@ -90,9 +99,14 @@ impl TwoPhase {
     }
 
     async fn store(&self, host: &Host, transaction: Transaction) {
-        host.save("transaction", &transaction).await;
+        files::save(&host.cx, "transaction", &transaction).await;
         let Transaction { id, phase } = transaction;
-        if phase != Phase::Prepared && *self.outcomes.lock().unwrap().entry(id).or_insert(phase) != phase {
+        if phase == Phase::Prepared {
+            return;
+        }
+
+        let first = host.cx.shared(|records: &mut Records| *records.outcomes.entry(id).or_insert(phase));
+        if first != phase {
             host.blame(format!("transaction {id} is {phase:?} here, but not on another host"));
         }
     }

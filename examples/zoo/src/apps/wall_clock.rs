@@ -6,9 +6,9 @@
 //! * Exposed by: a clock that is set back. The batch then waits until the clock has caught up.
 //! * Fix: measure durations by the monotonic clock.
 
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use septa_core::Instant;
+use septa::{Instant, sim::Context};
 
 use crate::{
     exhibit::App,
@@ -18,10 +18,15 @@ use crate::{
 const COLLECTOR: u32 = 1;
 const LINGER: Duration = Duration::from_secs(2);
 
+/// The records with which the promise is checked.
+#[derive(Default)]
+struct Records {
+    /// The number of readings that each sensor has not delivered.
+    waiting: BTreeMap<u32, usize>,
+}
+
 pub(crate) struct WallClock {
     is_fixed: bool,
-    /// The number of readings that each sensor has not delivered.
-    waiting: Mutex<BTreeMap<u32, usize>>,
 }
 
 impl App for WallClock {
@@ -30,15 +35,16 @@ impl App for WallClock {
     const PROMISE: &str = "every batch is sent";
 
     fn new(is_fixed: bool) -> Self {
-        Self { is_fixed, waiting: Mutex::default() }
+        Self { is_fixed }
     }
 
     async fn run(&self, host: &Host) {
         if host.number == COLLECTOR { collect(host).await } else { self.measure(host).await }
     }
 
-    fn settled(&self) -> Result<(), String> {
-        match self.waiting.lock().unwrap().iter().find(|(_, readings)| **readings > 0) {
+    fn settled(cx: &Context) -> Result<(), String> {
+        let waiting = cx.shared(|records: &mut Records| records.waiting.clone());
+        match waiting.iter().find(|(_, readings)| **readings > 0) {
             Some((host, readings)) => Err(format!("host {host} holds {readings} readings")),
             None => Ok(()),
         }
@@ -47,30 +53,28 @@ impl App for WallClock {
 
 impl WallClock {
     async fn measure(&self, host: &Host) {
-        let (mut batch, mut deadline) = (Vec::new(), Duration::ZERO);
+        let mut batch = Vec::new();
+        let mut deadline = Duration::ZERO;
         loop {
             if host.has_users() {
                 if batch.is_empty() {
                     deadline = self.clock(host) + LINGER;
                 }
-                batch.push(host.random(100));
+                batch.push(host.cx.random(0..100));
             }
             if !batch.is_empty() && self.clock(host) >= deadline {
-                let () = host.insist(COLLECTOR, &batch).await;
+                host.insist::<()>(COLLECTOR, &batch).await;
                 batch.clear();
             }
-            self.waiting.lock().unwrap().insert(host.number, batch.len());
+
+            host.cx.shared(|records: &mut Records| records.waiting.insert(host.number, batch.len()));
             host.progress();
-            host.sleep(SECOND / 2).await;
+            host.cx.sleep(SECOND / 2).await;
         }
     }
 
     fn clock(&self, host: &Host) -> Duration {
-        if self.is_fixed {
-            host.runtime.now().saturating_duration_since(Instant::EPOCH)
-        } else {
-            host.runtime.unix_time()
-        }
+        if self.is_fixed { host.cx.now().saturating_duration_since(Instant::EPOCH) } else { host.cx.unix_time() }
     }
 }
 
