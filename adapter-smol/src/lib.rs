@@ -1,39 +1,9 @@
-//! Septa on smol.
+#![doc = include_str!("../README.md")]
 //!
-//! [`build_node`] creates a [`Node`] whose tasks run on smol's global executor; [`build`] creates an [`Endpoint`], the
-//! layer below. A [`Stream`] implements the I/O traits that smol uses.
+//! ## Where to begin
 //!
-//! ```
-//! use std::{error::Error, time::Duration};
-//!
-//! use septa_smol::Node;
-//!
-//! fn main() -> Result<(), Box<dyn Error>> {
-//!     smol::block_on(async {
-//!         // `load_or_create_identity` keeps it in a file.
-//!         let identity = septa_smol::new_identity()?;
-//!         let node = septa_smol::build_node(Node::builder(identity))?;
-//!         let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
-//!         println!("listening on {addr}");
-//!         node.shutdown(Duration::from_secs(5)).await;
-//!         Ok(())
-//!     })
-//! }
-//! ```
-//!
-//! `examples/smol_echo.rs` is a complete program. The global executor has one thread by default; the environment
-//! variable `SMOL_THREADS` sets the number.
-//!
-//! The crate re-exports what an application needs from `septa-driver` and `septa-core`, and both crates as a whole.
-//!
-//! # Features
-//!
-//! * `aws-lc-rs` (default): uses AWS-LC for cryptography, unless the builder sets another provider. Needs a C compiler.
-//!   Without it, cryptography is pure Rust.
-//! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
-//! * `cluster`: enables `Cluster`, with members, shared state and a cache.
-//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery, and `Content`, `Registry` and `Dht`.
-//! * `zstd`: enables compressed channels. Needs a C compiler.
+//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`]. [`build`]
+//! creates an [`Endpoint`], the layer below, which makes connections but does not redial, store or ban peers.
 #![forbid(unsafe_code)]
 
 mod runtime;
@@ -81,7 +51,3 @@ pub fn build_node(builder: NodeBuilder) -> Result<Node, BuildError> {
 pub async fn start_node(builder: NodeBuilder) -> Result<Node, BuildError> {
     adapter::start_node(builder, SmolRuntime::new()).await
 }
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

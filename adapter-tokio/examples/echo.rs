@@ -1,4 +1,7 @@
-//! Two nodes in one tokio program: one echoes, the other sends a message and reads it back.
+//! An echo between two endpoints.
+//!
+//! An `Endpoint` is the layer below a `Node`: it makes connections, and leaves the rest to the application. Most
+//! programs need a node, as in the example `node`.
 //!
 //! `cargo run -p septa-tokio --example echo`
 
@@ -39,9 +42,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut stream = TokioStream::from(connection.open_stream(&[ECHO]).await?);
     stream.write_all(b"hello, septum").await?;
     stream.shutdown().await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    println!("echoed: {answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    println!("echoed: {response}");
 
     client.shutdown(Duration::from_secs(5)).await;
     server.shutdown(Duration::from_secs(5)).await;

@@ -4,13 +4,13 @@
 
 use std::{error::Error, time::Duration};
 
-use septa_tokio::{Channel, Node, Received, RequestOptions, Requests};
+use septa_tokio::{Channel, Received, RequestOptions, Requests};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    // A real node keeps its identity in a file, with `load_or_create_identity`.
-    let server = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
-    let client = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let server = septa_tokio::start().await?;
+    let address = server.bind("127.0.0.1:0").await?;
+    let client = septa_tokio::start().await?;
 
     // Both ends open the channel, and take messages with `recv`.
     tokio::spawn(greet(server.channel("greetings")?));
@@ -18,18 +18,16 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let greetings = client.channel("greetings")?;
     let length = client.requests("length", RequestOptions::default())?;
 
-    // A message can be sent before the peers are connected: it is queued. The channel itself does not dial.
-    let peer = server.peer_id();
-    greetings.send(peer, b"hello").await?;
-    let addr = server.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
-    client.connect_to(&addr).await?;
-    if let Some(Received::Message { epoch, body, .. }) = greetings.recv().await {
-        println!("{} (on connection {})", String::from_utf8_lossy(&body), epoch.get());
+    // The message waits in the channel until the client has connected.
+    let peer = client.keep(&address)?;
+    greetings.send(peer, "hello").await?;
+    if let Some(Received::Message { body, .. }) = greetings.recv().await {
+        println!("{}", String::from_utf8_lossy(&body));
     }
 
-    // The five seconds cover everything, from waiting for room to the answer.
-    let answer = length.request(peer, b"septum", Duration::from_secs(5)).await?;
-    println!("septum has {} bytes", String::from_utf8_lossy(&answer));
+    // The five seconds cover everything, from waiting for room to the response.
+    let response = length.request(peer, b"septum", Duration::from_secs(5)).await?;
+    println!("septum has {} bytes", String::from_utf8_lossy(&response));
 
     client.shutdown(Duration::from_secs(5)).await;
     server.shutdown(Duration::from_secs(5)).await;
@@ -38,11 +36,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 async fn greet(channel: Channel) {
     while let Some(received) = channel.recv().await {
-        // Waits while the queue for that peer is full. Use a task per peer if others must not wait.
-        if let Received::Message { peer, body, .. } = received
-            && channel.send(peer, &[&body[..], b" to you, too"].concat()).await.is_err()
-        {
-            return;
+        let Received::Message { peer, body, .. } = received else { continue };
+        let greeting = format!("{} to you, too", String::from_utf8_lossy(&body));
+
+        // `send` would let a peer that does not read hold up all the others.
+        if let Err(error) = channel.try_send(peer, greeting) {
+            eprintln!("cannot greet {peer}: {error}");
         }
     }
 }

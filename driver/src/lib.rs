@@ -1,5 +1,23 @@
 //! The async driver of [`septa_core`], written once for every runtime.
 //!
+//! Applications should depend on the crate `septa`, which exports the same types and starts nodes. Code that takes a
+//! [`Node`] works on every runtime and in the simulator:
+//!
+//! ```
+//! use std::error::Error;
+//!
+//! use septa_driver::Node;
+//!
+//! fn serve_echo(node: &Node) -> Result<(), Box<dyn Error>> {
+//!     node.serve("/echo/1", |_peer, mut stream| async move {
+//!         let request = stream.read_all(1024).await?;
+//!         stream.send(&request).await?;
+//!         Ok(())
+//!     })?;
+//!     Ok(())
+//! }
+//! ```
+//!
 //! A [`Node`] dials peers and keeps their connections, admits others, and provides [`Stream`]s. An [`Endpoint`] is the
 //! layer below: it listens and connects over a [`Runtime`], provides [`Connection`]s, and leaves the rest to the
 //! application.
