@@ -1,20 +1,9 @@
-//! Septa on tokio.
+#![doc = include_str!("../README.md")]
 //!
-//! [`build_node`] creates a [`Node`] on the current runtime; [`build`] creates an [`Endpoint`], the layer below.
-//! [`TokioStream`] gives a [`Stream`] tokio's I/O traits.
+//! ## Where to begin
 //!
-//! `examples/node.rs` is a complete program; `examples/echo.rs` does the same with endpoints.
-//!
-//! The crate re-exports what an application needs from `septa-driver` and `septa-core`, and both crates as a whole.
-//!
-//! # Features
-//!
-//! * `aws-lc-rs` (default): uses AWS-LC for cryptography, unless the builder sets another provider. Needs a C compiler.
-//!   Without it, cryptography is pure Rust.
-//! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
-//! * `cluster`: enables `Cluster`, with members, shared state and a cache.
-//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery, and `Content`, `Registry` and `Dht`.
-//! * `zstd`: enables compressed channels. Needs a C compiler.
+//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`]. [`build`]
+//! creates an [`Endpoint`], the layer below, which makes connections but does not redial, store or ban peers.
 #![forbid(unsafe_code)]
 
 mod runtime;
@@ -69,27 +58,3 @@ pub fn build_node(builder: NodeBuilder) -> Result<Node, BuildError> {
 pub async fn start_node(builder: NodeBuilder) -> Result<Node, BuildError> {
     adapter::start_node(builder, TokioRuntime::current()).await
 }
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/nodes.md")]
-struct Nodes;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/observing.md")]
-struct Observing;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/load.md")]
-struct Load;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/nat.md")]
-struct Nat;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/tls.md")]
-struct TlsPage;

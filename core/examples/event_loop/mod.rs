@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "this is the boundary where clocks and threads are real")]
 #![allow(dead_code, reason = "each program uses a part")]
 
-mod input;
+pub(crate) mod input;
 pub(crate) mod system;
 
 use std::{

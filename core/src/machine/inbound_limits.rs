@@ -38,8 +38,8 @@ impl InboundLimits {
 
     /// Sets the rate of all peers together. Stops a crowd from occupying the machine.
     ///
-    /// Half of the burst is reserved for peers that have used little of their own, so that a flood does not lock them
-    /// out. A refusal for this rate never counts against a peer. Default: none.
+    /// Half of the burst is reserved for peers that have used at most eight requests of their own burst, so that a
+    /// flood does not lock them out. A refusal for this rate never counts against a peer. Default: none.
     #[must_use]
     pub fn total(self, rate: Rate) -> Self {
         Self { total: Some(rate), ..self }
@@ -48,7 +48,7 @@ impl InboundLimits {
     /// Refuses requests while the machine's timers run at least this late, which means that its event loop lags.
     ///
     /// Give the less important protocols the shorter times. Without it, a machine of [`Priority::Low`] uses 100 ms.
-    /// Default: none.
+    /// The lag is measured every 50 ms while requests arrive. Default: none.
     #[must_use]
     pub fn max_lag(self, lag: Duration) -> Self {
         Self { max_lag: Some(lag), ..self }

@@ -13,6 +13,7 @@ const MAX_PEERS: usize = 4096;
 /// Makes requests to a peer fail at once after repeated timeouts.
 ///
 /// After each `pause`, one request is sent as a probe. Any response or refusal of the peer closes the circuit again.
+/// Only the timeout of a request counts; cancelling the request does not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CircuitBreaker {
     /// Timeouts in a row that open the circuit; 0 counts as 1. A peer that was not connected in time counts too.

@@ -41,6 +41,15 @@ use crate::{
 /// wait, in the order in which they came. Received messages stay within each peer's own window until
 /// [`recv`](Self::recv) takes them.
 ///
+/// | when | the messages |
+/// |---|---|
+/// | the connection breaks | continue on the next one. The channel redials, unless you have called `disconnect` |
+/// | the peer has no channel of this name | wait until it opens one. That is reported at once, and `flush` fails |
+/// | the peer restarts, or closes its channel | are handed back if it may have taken them. The others wait for it |
+/// | the peer stays away for [`keep`](ChannelOptions::keep) | are all handed back |
+/// | the peer rejects one as too long | are handed back if they were sent and not acknowledged |
+/// | the queue is full, and [`WhenFull`] is set to drop | are only counted |
+///
 /// Dropping the last clone [closes](Self::close) the channel.
 #[derive(Clone)]
 pub struct Channel {

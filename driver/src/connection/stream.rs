@@ -31,8 +31,8 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// as [`finish`](Self::finish). Errors of the traits have a [`ReadError`] or [`WriteError`] as their source.
 ///
 /// The connection's task sends written data as soon as it runs. A writer that computes for a long time without awaiting
-/// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns,
-/// so one can wait although its own queue has room.
+/// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns
+/// of 256 KiB, unless their priority was changed, so one can wait although its own queue has room.
 ///
 /// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
 /// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If

@@ -28,6 +28,8 @@ impl Node {
     }
 
     /// Returns the traffic with each connected peer, and with the last 1,024 whose connections have closed.
+    ///
+    /// These numbers are not metrics, because each peer that connects would add time series to a database.
     #[doc(alias = "bandwidth")]
     pub fn peer_totals(&self) -> BTreeMap<PeerId, PeerTotals> {
         self.read_usage();

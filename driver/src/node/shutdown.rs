@@ -78,6 +78,11 @@ impl Node {
     /// [reported](super::Event::Undelivered); [`shutdown_checked`](Self::shutdown_checked) returns it as an error.
     /// When this returns, no task of the node is alive.
     ///
+    /// A channel gives up earlier on a peer that has shut down or refuses the channel. It also gives up on a peer that
+    /// has received all messages and takes none for 2 s. Once the peer takes one, that wait is 10 s, or 45 s with
+    /// [`set_at_least_once`](crate::Channel::set_at_least_once). The peer can still take the messages later. To wait
+    /// for a slower reader, call [`flush`](crate::Channel::flush) first.
+    ///
     /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
     /// shutdown. Listening stops at once, and every other method fails from now on.
     pub async fn shutdown(&self, deadline: Duration) {

@@ -1,4 +1,4 @@
-//! Asking for a block, and answering with one. No I/O happens here.
+//! Asking for a block, and responding with one. No I/O happens here.
 
 use cid::{Cid, multihash::Multihash};
 use sha2::{Digest as _, Sha256};
@@ -26,27 +26,30 @@ impl Block {
         Ok(Self { cid: Cid::new_v1(RAW.into(), hash(&data)), data })
     }
 
-    /// Returns the answer to a peer's wants, if they call for one.
-    pub(crate) fn answer(&self, message: Message) -> Option<Message> {
-        let (ours, mut answer) = (self.cid.to_bytes(), Message::default());
+    /// Returns the response to a peer's wants, if they call for one.
+    pub(crate) fn respond(&self, message: Message) -> Option<Message> {
+        let ours = self.cid.to_bytes();
+        let mut response = Message::default();
+
         for want in message.wantlist?.entries.into_iter().filter(|want| !want.cancel) {
             let have = want.cid == ours;
             if have && !want.presence_only {
                 // Only once, or a list that repeats the CID would multiply the block.
-                if answer.payload.is_empty() {
-                    answer.payload.push(Payload { prefix: vec![1, RAW, SHA2_256, 32], data: self.data.clone() });
+                if response.payload.is_empty() {
+                    response.payload.push(Payload { prefix: vec![1, RAW, SHA2_256, 32], data: self.data.clone() });
                 }
             } else if have || want.send_dont_have {
-                answer.presences.push(Presence { cid: want.cid, dont_have: !have });
+                response.presences.push(Presence { cid: want.cid, dont_have: !have });
             }
         }
-        (answer != Message::default()).then_some(answer)
+
+        if response == Message::default() { None } else { Some(response) }
     }
 }
 
 /// Returns the message that asks for a block.
 pub(crate) fn want(cid: &Cid) -> Result<Message, &'static str> {
-    if (cid.hash().code(), cid.hash().size()) != (SHA2_256.into(), 32) {
+    if cid.hash().code() != u64::from(SHA2_256) || cid.hash().size() != 32 {
         return Err("only blocks named by SHA-256 can be verified");
     }
     let want = Want { cid: cid.to_bytes(), send_dont_have: true, ..Want::default() };
@@ -55,15 +58,18 @@ pub(crate) fn want(cid: &Cid) -> Result<Message, &'static str> {
 
 /// Takes the verified block out of a message. Returns `None` if the message is about something else.
 pub(crate) fn take(cid: &Cid, message: Message) -> Result<Option<Vec<u8>>, &'static str> {
-    let name = cid.to_bytes();
-    match message.payload.into_iter().next() {
-        Some(block) if hash(&block.data) == *cid.hash() => Ok(Some(block.data)),
-        Some(_) => Err("the peer sent a block that does not match the CID"),
-        None if message.presences.iter().any(|presence| presence.dont_have && presence.cid == name) => {
-            Err("the peer does not have the block")
+    if let Some(block) = message.payload.into_iter().next() {
+        if hash(&block.data) != *cid.hash() {
+            return Err("the peer sent a block that does not match the CID");
         }
-        None => Ok(None),
+        return Ok(Some(block.data));
     }
+
+    let name = cid.to_bytes();
+    if message.presences.iter().any(|presence| presence.dont_have && presence.cid == name) {
+        return Err("the peer does not have the block");
+    }
+    Ok(None)
 }
 
 fn hash(data: &[u8]) -> Multihash<64> {
@@ -77,9 +83,9 @@ mod tests {
     #[test]
     fn a_changed_block_is_refused() {
         let block = Block::new(b"septum".to_vec()).unwrap();
-        let mut answer = block.answer(want(&block.cid).unwrap()).unwrap();
-        answer.payload[0].data[0] ^= 1;
-        assert!(take(&block.cid, answer).unwrap_err().contains("does not match"));
+        let mut response = block.respond(want(&block.cid).unwrap()).unwrap();
+        response.payload[0].data[0] ^= 1;
+        assert!(take(&block.cid, response).unwrap_err().contains("does not match"));
     }
 
     #[test]
@@ -87,7 +93,7 @@ mod tests {
         let block = Block::new(b"septum".to_vec()).unwrap();
         let ask = |cancel| {
             let entries = vec![Want { cid: block.cid.to_bytes(), cancel, ..Want::default() }; 3];
-            block.answer(Message { wantlist: Some(Wantlist { entries }), ..Message::default() })
+            block.respond(Message { wantlist: Some(Wantlist { entries }), ..Message::default() })
         };
         assert_eq!(ask(false).unwrap().payload.len(), 1);
         assert_eq!(ask(true), None);

@@ -1,40 +1,49 @@
-//! A chat among connected peers. It uses no runtime directly, so it also runs in the simulator.
+//! A chat among connected peers.
 
 use std::time::Duration;
 
-use septa_tokio::{Channel, ChannelError, Node, PeerId, Received};
+use septa::{Channel, Node, PeerId, Received};
 
-/// How long a line can wait for a peer that reads slowly.
-const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One node's part in the chat.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Chat {
     node: Node,
     channel: Channel,
 }
 
 impl Chat {
-    /// Joins the chat with a node.
-    ///
-    /// # Errors
-    /// The node has joined already, or was shut down.
-    pub fn join(node: Node) -> Result<Self, ChannelError> {
+    /// Opens the chat on a node.
+    pub fn join(node: &Node) -> septa::Result<Self> {
         let channel = node.channel("chat")?;
-        Ok(Self { node, channel })
+        Ok(Self { node: node.clone(), channel })
     }
 
-    /// Sends a line to all connected peers, and returns for how many it was queued.
+    /// Sends a line to all connected peers, and returns how many have confirmed it in time.
     pub async fn say(&self, line: &str) -> usize {
-        let results = self.channel.broadcast(self.node.connected_peers(), line, SEND_TIMEOUT, 16).await;
-        results.values().filter(|result| result.is_ok()).count()
+        let mut recipients = Vec::new();
+        for peer in self.node.connected_peers() {
+            if self.channel.try_send(peer, line).is_ok() {
+                recipients.push(peer);
+            }
+        }
+
+        let mut heard = 0;
+        for peer in recipients {
+            let flushed = self.node.runtime().timeout(TIMEOUT, self.channel.flush(peer)).await;
+            if let Ok(Ok(())) = flushed {
+                heard += 1;
+            }
+        }
+        heard
     }
 
-    /// Waits for the next line of a peer. `None` once the node was shut down.
+    /// Waits for the next line. Returns `None` after a shutdown.
     pub async fn hear(&self) -> Option<(PeerId, String)> {
         loop {
             if let Received::Message { peer, body, .. } = self.channel.recv().await? {
-                // A peer can send anything. Control characters would let it draw on our terminal.
+                // Control characters would let a peer draw on our terminal.
                 let line = String::from_utf8_lossy(&body).replace(char::is_control, "?");
                 return Some((peer, line));
             }

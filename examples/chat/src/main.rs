@@ -1,27 +1,22 @@
-//! A chat on the terminal: `chat` waits for others, `chat ADDRESS` joins one who waits.
+//! `chat` waits for a peer, and `chat ADDRESS` joins one.
 
-use std::{env, error::Error, time::Duration};
+use std::{env, time::Duration};
 
 use chat::Chat;
-use septa_tokio::{Intent, Multiaddr, Node};
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    // A new identity each time. A program that others should recognise uses `load_or_create_identity("node.key")`.
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
-    let chat = Chat::join(node.clone())?;
+async fn main() -> septa::Result<()> {
+    let node = septa::start().await?;
+    let chat = Chat::join(&node)?;
 
     if let Some(address) = env::args().nth(1) {
-        let address: Multiaddr = address.parse()?;
-        let peer = address.peer_id().ok_or("the address must end in /p2p/ and the id of the peer")?;
-        // From here on the node dials this peer again whenever the connection is lost.
-        node.add_peer(peer, &[address], Intent::Persistent)?;
+        // The node redials a kept peer whenever the connection is lost.
+        let peer = node.keep(&address)?;
         node.connect(peer).await?;
     } else {
-        // Port 0 takes a free port. With 0.0.0.0 instead of 127.0.0.1, other machines can join.
-        let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
-        println!("Others join with: cargo run -- {address}");
+        let address = node.bind("127.0.0.1:0").await?;
+        println!("Join with: cargo run -- {address}");
     }
 
     let listener = chat.clone();
@@ -31,12 +26,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
     });
 
-    // Until Ctrl-D.
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
-        let listeners = chat.say(&line).await;
-        println!("({listeners} heard it)");
+        let heard = chat.say(&line).await;
+        println!("({heard} heard it)");
     }
+
     node.shutdown(Duration::from_secs(5)).await;
     Ok(())
 }

@@ -1,81 +1,44 @@
-//! The chat on a simulated network that breaks down again and again.
+//! The chat on a simulated network that breaks again and again.
 
-use std::{
-    num::NonZeroU32,
-    slice,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::time::Duration;
 
 use chat::Chat;
-use septa_sim::{Failed, Menu, Run, Scenario, check, plan::FaultKind};
-use septa_tokio::{Identity, Intent, Multiaddr, Node};
+use septa::sim::{Context, FaultKind, Test};
 
-/// Bob says a number each second. Alice must hear them in order, and hear him again once the network is repaired.
-struct Counting;
-
-impl Scenario for Counting {
-    fn name(&self) -> &str {
-        "counting"
+async fn alice(cx: Context) -> septa::Result<()> {
+    let chat = Chat::join(cx.node())?;
+    while let Some((_, line)) = chat.hear().await {
+        let number: u64 = line.parse()?;
+        cx.shared(|last_heard: &mut u64| {
+            assert!(number > *last_heard, "repeated or out of order");
+            *last_heard = number;
+        });
     }
+    Ok(())
+}
 
-    fn nodes(&self) -> u32 {
-        2
-    }
+async fn bob(cx: Context) -> septa::Result<()> {
+    let chat = Chat::join(cx.node())?;
+    let alice = cx.node().keep(cx.address("alice"))?;
 
-    fn menu(&self, _: u32) -> Menu {
-        let [alice, bob] = [1, 2].map(|number| NonZeroU32::new(number).unwrap());
-        Menu {
-            length: Duration::from_secs(60),
-            faults: vec![FaultKind::Partition, FaultKind::Reset],
-            most: 3,
-            pairs: vec![(alice, bob)],
-            ..Menu::calm()
+    let mut number = 1;
+    while cx.chaos_for(Duration::from_secs(1)).await {
+        let heard = chat.say(&number.to_string()).await;
+        if heard == 1 {
+            cx.shared(|last_heard: &mut u64| assert_eq!(*last_heard, number));
         }
+        number += 1;
     }
 
-    fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        // Time, seeds and addresses come from the simulation, so each run of a seed is the same.
-        let node = |name, seed| {
-            let builder = Node::builder(Identity::from_ed25519_seed([seed; 32]));
-            builder.build(run.simulation.host(name)).expect("the defaults are valid")
-        };
-        let (alice, bob) = (node("alice", 1), node("bob", 2));
-        let address = Multiaddr::from_socket_addr((run.simulation.ip(1), 4001).into());
-        let heard = Arc::new(Mutex::new(Vec::<u64>::new()));
-
-        bob.add_peer(alice.peer_id(), slice::from_ref(&address), Intent::Persistent)
-            .expect("the address can be dialed");
-        let numbers = heard.clone();
-        run.simulation.spawn("alice", async move {
-            alice.listen(&address).await.expect("the port is free");
-            let chat = Chat::join(alice).expect("she joins once");
-            while let Some((_, line)) = chat.hear().await {
-                numbers.lock().unwrap().push(line.parse().expect("bob says numbers"));
-            }
-        });
-        run.simulation.spawn("bob", async move {
-            let chat = Chat::join(bob.clone()).expect("he joins once");
-            for number in 0_u64.. {
-                chat.say(&number.to_string()).await;
-                bob.runtime().sleep(Duration::from_secs(1)).await;
-            }
-        });
-
-        // The faults strike, and then the network is repaired.
-        run.chaos()?;
-        let before = heard.lock().unwrap().len();
-        run.eventually("alice hears bob again", Duration::from_secs(60), || {
-            let count = heard.lock().unwrap().len() - before;
-            if count >= 3 { Ok(()) } else { Err(format!("she heard {count} of 3 numbers")) }
-        })?;
-        let heard = heard.lock().unwrap();
-        assert!(heard.is_sorted_by(|one, next| one < next), "doubled or out of order: {heard:?}");
-        Ok(())
-    }
+    // The faults have ended.
+    cx.node().connect(alice).await?;
+    let heard = chat.say(&number.to_string()).await;
+    assert_eq!(heard, 1);
+    Ok(())
 }
 
 #[test]
-fn they_hear_each_other_again_after_every_fault() {
-    check(0..50, &Counting);
+fn confirmed_lines_were_heard() {
+    let faults = [FaultKind::Partition, FaultKind::Reset];
+    Test::new().faults(faults).host("alice", alice).client("bob", bob).check(0..50);
 }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use septa_core::machine::{Arrival, Machine, Out, Peer, Protocol, Violation};
-use septa_core::{Instant, PeerId, ProtocolId};
+use septa::protocol::{Arrival, Machine, Out, Peer, Protocol, Violation};
+use septa::{Bytes, Instant, PeerId, ProtocolId};
 
 const COUNTER: ProtocolId = ProtocolId::from_static("/example/counter/1");
-/// Maximum number of peers whose counts are accepted. Stops a peer from filling memory with invented ones.
+
+/// Stops a peer from filling memory with invented counts.
 const MAX_COUNTS: usize = 10_000;
 
 /// Each peer counts for itself and passes on the highest count that it knows of every other.
@@ -16,13 +16,15 @@ pub struct Counter {
     counts: BTreeMap<PeerId, u64>,
     /// The counts that each connected peer has yet to be sent.
     unsent: BTreeMap<Peer, BTreeSet<PeerId>>,
+    /// The peers for which there are new messages.
     ready: BTreeSet<Peer>,
 }
 
 impl Counter {
     /// Adds 1 to the count of `own`, the id of this node.
     pub fn increase(&mut self, own: PeerId) {
-        self.set(own, self.counts.get(&own).map_or(1, |count| count.saturating_add(1)));
+        let count = self.counts.get(&own).copied().unwrap_or(0);
+        self.set(own, count.saturating_add(1));
     }
 
     /// The sum of all known counts.
@@ -62,8 +64,14 @@ impl Machine for Counter {
 
     fn handle_message(&mut self, _: Instant, _: Peer, message: Bytes) -> Result<(), Violation> {
         let (count, id) = message.split_first_chunk().ok_or(Violation)?;
-        let (count, id) = (u64::from_be_bytes(*count), PeerId::from_bytes(id).map_err(|_| Violation)?);
-        if self.counts.get(&id).map_or(self.counts.len() < MAX_COUNTS, |known| count > *known) {
+        let count = u64::from_be_bytes(*count);
+        let id = PeerId::from_bytes(id).map_err(|_| Violation)?;
+
+        let is_accepted = match self.counts.get(&id) {
+            Some(known) => count > *known,
+            None => self.counts.len() < MAX_COUNTS,
+        };
+        if is_accepted {
             self.set(id, count);
         }
         Ok(())
@@ -74,8 +82,11 @@ impl Machine for Counter {
     }
 
     fn poll_message(&mut self, _: Instant, peer: Peer, out: &mut Out) {
-        if let Some(id) = self.unsent.get_mut(&peer).and_then(BTreeSet::pop_first) {
-            out.write(&[&self.counts[&id].to_be_bytes(), id.as_bytes()].concat());
+        let Some(unsent) = self.unsent.get_mut(&peer) else { return };
+        if let Some(id) = unsent.pop_first() {
+            let mut message = self.counts[&id].to_be_bytes().to_vec();
+            message.extend_from_slice(id.as_bytes());
+            out.write(&message);
         }
     }
 }

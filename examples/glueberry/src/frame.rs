@@ -1,6 +1,6 @@
 //! The inner frame of each message. Septa's channels add the outer one, a second length prefix.
 
-use septa_tokio::septa_core::varint;
+use septa_core::varint;
 
 /// Longest message with its inner frame that a Glueberry node sends or accepts by default.
 pub const MAX_FRAME_LEN: usize = 1_048_607;

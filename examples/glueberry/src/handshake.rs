@@ -1,9 +1,7 @@
 //! The handshake that Glueberry's README gives to applications. Both ends run it at once, and again on each connection.
 
-use std::io;
-
 use futures_util::{AsyncReadExt, AsyncWriteExt};
-use septa_tokio::{CloseReason, Connection, OpenStreamError, ProtocolId, PublicKey, Stream, septa_core::Role};
+use septa::{Connection, ProtocolId, PublicKey, Stream, protocol::Role};
 
 use crate::{frame, unframe};
 
@@ -17,65 +15,77 @@ const COMPLETE: u8 = 3;
 /// Longest message: its kind, a key and the inner length. It fits the outer length into one byte.
 const MAX_LEN: usize = 1 + 1 + 32;
 
-/// Why a handshake has failed.
-#[derive(Debug)]
+/// The peer has broken the rules of the handshake.
+#[derive(PartialEq, Eq, Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The stream could not be opened.
-    Open(OpenStreamError),
-    /// The connection was lost.
-    Lost(CloseReason),
-    /// The peer has ended the stream early.
-    Stream(io::Error),
     /// The peer sent something other than a handshake message.
+    #[error("the peer sent a malformed message")]
     Malformed,
     /// The peer sent a key that differs from its connection's. Glueberry does not check this.
+    #[error("the peer sent the key of another peer")]
     ForeignKey,
 }
 
 /// Runs the handshake on a connection that `Node::next_handshake` has returned. `own` is this node's key.
 ///
 /// # Errors
-/// See [`HandshakeError`].
-pub async fn greet(connection: &Connection, own: &PublicKey) -> Result<(), HandshakeError> {
+/// A [`HandshakeError`], or a failure of the stream.
+pub async fn greet(connection: &Connection, own: &PublicKey) -> septa::Result<()> {
+    let own_key = own.ed25519_bytes().ok_or("Glueberry accepts only Ed25519 keys")?;
+
     // A dialed Glueberry node notices a connection only when this stream opens.
     let mut stream = match connection.role() {
-        Role::Dialer => connection.open_stream(&[HANDSHAKE]).await.map_err(HandshakeError::Open)?,
-        Role::Listener => connection.accept_stream().await.map_err(HandshakeError::Lost)?,
+        Role::Dialer => connection.open_stream(&[HANDSHAKE]).await?,
+        Role::Listener => connection.accept_stream().await?,
     };
-    send(&mut stream, &[HELLO]).await?;
-    let (mut is_prepared, mut is_complete) = (false, false);
-    while !(is_prepared && is_complete) {
+    send(&mut stream, HELLO, &[]).await?;
+
+    let mut has_peer_key = false;
+    let mut is_peer_done = false;
+    while !(has_peer_key && is_peer_done) {
         let message = receive(&mut stream).await?;
-        match message.split_first() {
-            Some((&HELLO, _)) => {
-                let key = own.ed25519_bytes().expect("a node's own key is Ed25519");
-                send(&mut stream, &[&[PUBLIC_KEY], &key[..]].concat()).await?;
-            }
-            Some((&PUBLIC_KEY, key)) => {
-                let expected = connection.remote_public_key();
-                if expected.as_ref().and_then(PublicKey::ed25519_bytes).is_none_or(|expected| expected != key) {
-                    return Err(HandshakeError::ForeignKey);
+        match message.as_slice() {
+            [HELLO, ..] => send(&mut stream, PUBLIC_KEY, own_key).await?,
+            [PUBLIC_KEY, key @ ..] => {
+                if !is_key_of_peer(connection, key) {
+                    return Err(HandshakeError::ForeignKey.into());
                 }
-                send(&mut stream, &[COMPLETE]).await?;
-                is_prepared = true;
+                send(&mut stream, COMPLETE, &[]).await?;
+                has_peer_key = true;
             }
-            Some((&COMPLETE, _)) => is_complete = true,
-            _ => return Err(HandshakeError::Malformed),
+            [COMPLETE, ..] => is_peer_done = true,
+            _ => return Err(HandshakeError::Malformed.into()),
         }
     }
-    stream.close().await.map_err(HandshakeError::Stream)
+
+    stream.close().await?;
+    Ok(())
 }
 
-async fn send(stream: &mut Stream, message: &[u8]) -> Result<(), HandshakeError> {
-    stream.write_all(&frame(&frame(message))).await.map_err(HandshakeError::Stream)?;
-    stream.flush().await.map_err(HandshakeError::Stream)
+fn is_key_of_peer(connection: &Connection, claimed: &[u8]) -> bool {
+    let Some(proven) = connection.remote_public_key() else { return false };
+    proven.ed25519_bytes().is_some_and(|proven| proven == claimed)
 }
 
-async fn receive(stream: &mut Stream) -> Result<Vec<u8>, HandshakeError> {
-    let mut len = [0];
-    stream.read_exact(&mut len).await.map_err(HandshakeError::Stream)?;
-    let mut framed = [0; MAX_LEN];
-    let framed = framed.get_mut(..len[0].into()).ok_or(HandshakeError::Malformed)?;
-    stream.read_exact(framed).await.map_err(HandshakeError::Stream)?;
-    unframe(framed).map(<[u8]>::to_vec).ok_or(HandshakeError::Malformed)
+async fn send(stream: &mut Stream, kind: u8, body: &[u8]) -> septa::Result<()> {
+    let mut message = vec![kind];
+    message.extend_from_slice(body);
+
+    let inner = frame(&message);
+    stream.send(&frame(&inner)).await?;
+    Ok(())
+}
+
+async fn receive(stream: &mut Stream) -> septa::Result<Vec<u8>> {
+    let mut prefix = [0];
+    stream.read_exact(&mut prefix).await?;
+    let len = usize::from(prefix[0]);
+    if len > MAX_LEN {
+        return Err(HandshakeError::Malformed.into());
+    }
+
+    let mut inner = vec![0; len];
+    stream.read_exact(&mut inner).await?;
+    let message = unframe(&inner).ok_or(HandshakeError::Malformed)?;
+    Ok(message.to_vec())
 }

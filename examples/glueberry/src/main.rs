@@ -1,12 +1,11 @@
 //! Speaks with a Glueberry node: `glueberry ADDRESS` sends it each line of the standard input on the stream "messages", and
 //! prints what it answers.
 
-use std::{env, error::Error, sync::Arc, time::Duration};
+use std::{env, sync::Arc, time::Duration};
 
-use glueberry::{HANDSHAKE, MAX_FRAME_LEN, NONCE_LEN, StreamKey, frame, greet, unframe};
-use septa_tokio::{
-    ChannelOptions, Connection, Identity, Intent, Multiaddr, Node, OwnHandshake, ProtocolId, Received, Runtime as _,
-    TokioRuntime, channel,
+use glueberry::{HANDSHAKE, MAX_FRAME_LEN, StreamKey, frame, greet, unframe};
+use septa::{
+    Channel, ChannelOptions, Connection, Identity, Node, OwnHandshake, PeerId, ProtocolId, PublicKey, Received,
 };
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
@@ -15,47 +14,60 @@ const MESSAGES: ProtocolId = ProtocolId::from_static("/glueberry/stream/messages
 const REJECTED: u8 = 1;
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    let address: Multiaddr = env::args().nth(1).ok_or("usage: glueberry ADDRESS")?.parse()?;
-    let peer = address.peer_id().ok_or("the address must end in /p2p/ and the id of the peer")?;
-    let peer_key = peer.public_key().ok_or("a Glueberry node has an Ed25519 key")?;
+async fn main() -> septa::Result<()> {
+    let address = env::args().nth(1).ok_or("usage: glueberry ADDRESS")?;
 
-    let runtime = TokioRuntime::current()?;
     // To keep an identity, store this seed. It is the first half of an Ed25519 key of Go.
-    let seed = runtime.seed().secret_stream().next_key();
-    let key = peer_key.ed25519_bytes().and_then(|peer| StreamKey::derive(&seed, peer));
-    let key = Arc::new(key.ok_or("a Glueberry node has an Ed25519 key")?);
+    let seed = random_bytes()?;
+    let identity = Identity::from_ed25519_seed(seed);
 
     // No other stream opens before `greet` has returned.
-    let builder = Node::builder(Identity::from_ed25519_seed(seed)).own_handshake(OwnHandshake::new(HANDSHAKE));
-    let node = septa_tokio::build_node(builder)?;
-    let config = channel::Config { max_message_len: MAX_FRAME_LEN, ..channel::Config::default() };
-    let messages = node.shared_channel(MESSAGES, ChannelOptions { config, ..ChannelOptions::default() })?;
+    let builder = Node::builder(identity).own_handshake(OwnHandshake::new(HANDSHAKE));
+    let node = septa::start_node(builder).await?;
     tokio::spawn(greet_each(node.clone()));
 
-    let (received, of_peer) = (messages.clone(), key.clone());
-    tokio::spawn(async move {
-        while let Some(received) = received.recv().await {
-            let Received::Message { body, .. } = received else { continue };
-            match unframe(&body).and_then(|sealed| of_peer.open(sealed)) {
-                Some(text) => println!("{}", String::from_utf8_lossy(&text).replace(char::is_control, "?")),
-                None => eprintln!("cannot decrypt a message"),
-            }
-        }
-    });
+    let mut options = ChannelOptions::default();
+    options.config.max_message_len = MAX_FRAME_LEN;
+    let messages = node.shared_channel(MESSAGES, options)?;
 
     // Septa dials: after a reconnect of its own, Glueberry finishes no handshake.
-    node.add_peer(peer, &[address], Intent::Persistent)?;
-    let mut nonces = runtime.seed().public_stream();
+    let peer = node.keep(&address)?;
+    let key = stream_key(&seed, peer).ok_or("a Glueberry node has an Ed25519 key")?;
+    let key = Arc::new(key);
+    tokio::spawn(print_messages(messages.clone(), key.clone()));
+
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
-        let mut nonce = [0; NONCE_LEN];
-        nonces.fill(&mut nonce);
-        // It waits in the channel until the peer is connected and greeted.
-        messages.send(peer, frame(&key.seal(nonce, line.as_bytes()))).await?;
+        let nonce = random_bytes()?;
+        let sealed = key.seal(nonce, line.as_bytes());
+        // The message waits in the channel until the peer is connected and greeted.
+        messages.send(peer, frame(&sealed)).await?;
     }
+
     node.shutdown(Duration::from_secs(5)).await;
     Ok(())
+}
+
+#[allow(clippy::disallowed_methods, reason = "keys and nonces need the system's randomness")]
+fn random_bytes<const LEN: usize>() -> septa::Result<[u8; LEN]> {
+    let mut bytes = [0; LEN];
+    getrandom::fill(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn stream_key(seed: &[u8; 32], peer: PeerId) -> Option<StreamKey> {
+    let peer_key = peer.public_key()?;
+    StreamKey::derive(seed, peer_key.ed25519_bytes()?)
+}
+
+async fn print_messages(messages: Channel, key: Arc<StreamKey>) {
+    while let Some(received) = messages.recv().await {
+        let Received::Message { body, .. } = received else { continue };
+        match unframe(&body).and_then(|sealed| key.open(sealed)) {
+            Some(text) => println!("{}", String::from_utf8_lossy(&text).replace(char::is_control, "?")),
+            None => eprintln!("cannot decrypt a message"),
+        }
+    }
 }
 
 async fn greet_each(node: Node) {
@@ -64,11 +76,11 @@ async fn greet_each(node: Node) {
     }
 }
 
-async fn greet_one(connection: Connection, own: septa_tokio::PublicKey) {
+async fn greet_one(connection: Connection, own: PublicKey) {
     let ended = match greet(&connection, &own).await {
         Ok(()) => connection.finalize().await,
         Err(error) => {
-            eprintln!("the handshake failed: {error:?}");
+            eprintln!("the handshake failed: {error}");
             connection.reject(REJECTED, "")
         }
     };

@@ -1,7 +1,7 @@
 //! Bytes that Glueberry's own code has made for the seeds `11..` and `33..`.
 
 use glueberry::{StreamKey, frame, unframe};
-use septa_tokio::Identity;
+use septa::Identity;
 
 const KEYS: [&str; 2] = [
     "d04ab232742bb4ab3a1368bd4615e4e6d0224ab71a016baf8520a332c9778737",
@@ -18,9 +18,11 @@ fn key(hex: &str) -> [u8; 32] {
 fn both_ends_derive_the_key_of_glueberry() {
     for (seed, own, peer) in [([0x11; 32], KEYS[0], KEYS[1]), ([0x33; 32], KEYS[1], KEYS[0])] {
         assert_eq!(Identity::from_ed25519_seed(seed).public_key().ed25519_bytes(), Some(&key(own)));
+
         let stream_key = StreamKey::derive(&seed, &key(peer)).unwrap();
         let framed = frame(&frame(&stream_key.seal([0x24; 12], b"hello")));
         assert_eq!(hex::encode(&framed), HELLO);
+
         let sealed = unframe(&framed).and_then(unframe).unwrap();
         assert_eq!(stream_key.open(sealed).unwrap(), b"hello");
     }
@@ -37,11 +39,14 @@ fn changed_cut_and_foreign_messages_are_not_opened() {
         assert_eq!(stream_key.open(&changed), None);
         assert_eq!(stream_key.open(&sealed[..at]), None);
     }
+
     let own = StreamKey::derive(&[0x11; 32], &key(KEYS[0])).unwrap();
     assert_eq!(own.open(&sealed), None);
+
     assert_eq!(unframe(&[2, 7]), None, "cut");
     assert_eq!(unframe(&[1, 7, 7]), None, "too long");
     assert_eq!(unframe(&[0xff; 9]), None);
+
     // The neutral element: its product with each seed is zero.
     let mut neutral = [0; 32];
     neutral[0] = 1;

@@ -2,7 +2,38 @@
 
 // The front door.
 
-// Nodes.
+// Nodes. The tests of examples/chat and examples/counter compare their pages with their files.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/nodes.md")]
+struct Nodes;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/delivery.md")]
+struct Delivery;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/load.md")]
+struct Load;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/observing.md")]
+struct Observing;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/tls.md")]
+struct Tls;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/quic.md")]
+struct Quic;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/websocket.md")]
+struct WebSocket;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/nat.md")]
+struct Nat;
 
 // Messages and fuzzing.
 

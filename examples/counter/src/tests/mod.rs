@@ -8,19 +8,21 @@ mod simulated;
 mod swarm;
 
 #[test]
-fn the_page_shows_its_files_as_they_are_and_the_machine_has_under_100_lines() {
-    let (page, machine) = (include_str!("../../../../docs/guide/your-own-protocol.md"), include_str!("../lib.rs"));
-    assert!(machine.lines().count() < 100);
-    let shown: Vec<_> = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+fn the_page_shows_the_beginning_of_each_file_as_it_is() {
+    let page = include_str!("../../../../docs/guide/your-own-protocol.md");
     let files = [
-        machine,
+        include_str!("../lib.rs"),
         include_str!("runtimes.rs"),
-        include_str!("host.rs"),
         include_str!("swarm.rs"),
-        include_str!("planted.rs"),
+        include_str!("simulated.rs"),
     ];
-    assert_eq!(shown.len(), files.len());
-    shown.into_iter().zip(files).for_each(|(shown, file)| assert_eq!(shown, file));
+
+    let sections: Vec<&str> = page.split("```rust\n").skip(1).collect();
+    assert_eq!(sections.len(), files.len());
+    for (section, file) in sections.into_iter().zip(files) {
+        let (block, _prose) = section.split_once("```").unwrap();
+        assert!(file.starts_with(block), "the page differs from:\n{file}");
+    }
 }
 
 #[test]

@@ -1,43 +1,48 @@
-use std::{error::Error, time::Duration};
+use std::time::Duration;
 
-// Every adapter exports the same types.
-use septa_tokio::{BuildError, Node, NodeBuilder, new_identity};
+use septa::Node;
 
 use crate::Counter;
 
-async fn count(build: fn(NodeBuilder) -> Result<Node, BuildError>) -> Result<(), Box<dyn Error>> {
-    let (mut members, mut previous) = (Vec::new(), None);
-    for _ in 0..4 {
-        let node = build(Node::builder(new_identity()?))?;
-        let counter = node.run(Counter::default())?;
-        counter.with(|counter, _now| counter.increase(node.peer_id()));
+async fn count(alice: Node, bob: Node) -> septa::Result<()> {
+    let at_alice = alice.run(Counter::default())?;
+    let at_bob = bob.run(Counter::default())?;
+    let address = alice.bind("127.0.0.1:0").await?;
+    bob.keep(&address)?;
 
-        let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
-        if let Some(previous) = previous.replace(address) {
-            node.connect_to(&previous).await?;
-        }
-        members.push((node, counter));
+    at_alice.with(|counter, _now| counter.increase(alice.peer_id()));
+    at_bob.with(|counter, _now| counter.increase(bob.peer_id()));
+    for handle in [&at_alice, &at_bob] {
+        let has_agreed = handle.until(|counter| counter.total() == 2).await;
+        assert!(has_agreed);
     }
-    for (_, counter) in &members {
-        assert!(counter.until(|counter| counter.total() == 4).await);
-    }
-    for (node, _) in &members {
-        node.shutdown(Duration::from_secs(5)).await;
-    }
+
+    alice.shutdown(Duration::from_secs(5)).await;
+    bob.shutdown(Duration::from_secs(5)).await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_tokio() -> Result<(), Box<dyn Error>> {
-    count(septa_tokio::build_node).await
+async fn on_tokio() -> septa::Result<()> {
+    let alice = septa::start().await?;
+    let bob = septa::start().await?;
+    count(alice, bob).await
 }
 
 #[test]
-fn on_smol() -> Result<(), Box<dyn Error>> {
-    smol::block_on(count(septa_smol::build_node))
+fn on_smol() -> septa::Result<()> {
+    smol::block_on(async {
+        let alice = septa::smol::start().await?;
+        let bob = septa::smol::start().await?;
+        count(alice, bob).await
+    })
 }
 
 #[test]
-fn on_async_std() -> Result<(), Box<dyn Error>> {
-    async_std::task::block_on(count(septa_async_std::build_node))
+fn on_async_std() -> septa::Result<()> {
+    async_std::task::block_on(async {
+        let alice = septa::async_std::start().await?;
+        let bob = septa::async_std::start().await?;
+        count(alice, bob).await
+    })
 }

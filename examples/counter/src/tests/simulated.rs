@@ -1,56 +1,51 @@
-use std::{num::NonZeroU32, time::Duration};
+use std::{future::pending, time::Duration};
 
-use septa_core::machine::Machine;
-use septa_sim::{Failed, Menu, Run, Scenario, check, plan::FaultKind};
-use septa_tokio::{Identity, Intent, Multiaddr, Node};
+use septa::sim::{Context, FaultKind, Test};
 
 use crate::Counter;
 
-/// Three nodes in a row count once each while faults strike. The function finds the counter in the machine `M`.
-pub(super) struct Counting<M>(pub(super) fn(&mut M) -> &mut Counter);
+/// Alice counts while faults strike. Her count must reach Carol through a host "bob", which the caller adds.
+pub(super) fn counting() -> Test {
+    Test::new()
+        .faults([FaultKind::Partition, FaultKind::Reset])
+        .chaos_length(Duration::from_secs(4))
+        .host("alice", alice)
+        .client("carol", carol)
+}
 
-impl<M: Machine<Event = ()> + Default + Send + 'static> Scenario for Counting<M> {
-    fn name(&self) -> &str {
-        "counting"
+async fn alice(cx: Context) -> septa::Result<()> {
+    let counter = cx.node().run(Counter::default())?;
+    cx.node().keep(cx.address("bob"))?;
+
+    for _ in 0..3 {
+        cx.sleep(Duration::from_secs(1)).await;
+        counter.with(|counter, _now| counter.increase(cx.node().peer_id()));
     }
 
-    fn nodes(&self) -> u32 {
-        3
-    }
+    // Returning would drop the handle, which stops the machine.
+    pending().await
+}
 
-    fn menu(&self, _: u32) -> Menu {
-        let [a, b, c] = [1, 2, 3].map(|number| NonZeroU32::new(number).unwrap());
-        let (faults, pairs) = (vec![FaultKind::Partition, FaultKind::Reset], vec![(a, b), (b, c)]);
-        Menu { length: Duration::from_secs(4), faults, most: 8, pairs, ..Menu::calm() }
-    }
+async fn bob(cx: Context) -> septa::Result<()> {
+    let _counter = cx.node().run(Counter::default())?;
+    pending().await
+}
 
-    fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let (counter_of, mut previous) = (self.0, None);
-        let machines = [1, 2, 3].map(|number: u8| {
-            let runtime = run.simulation.host(&format!("node {number}"));
-            let node = Node::builder(Identity::from_ed25519_seed([number; 32])).build(runtime).unwrap();
-            let address = Multiaddr::from_socket_addr((run.simulation.ip(number.into()), 4001).into());
-            if let Some((peer, address)) = previous.replace((node.peer_id(), address.clone())) {
-                node.add_peer(peer, &[address], Intent::Persistent).unwrap();
-            }
-            let machine = node.run(M::default()).unwrap();
-            let handle = machine.clone();
-            run.simulation.spawn("application", async move {
-                node.listen(&address).await.unwrap();
-                node.runtime().sleep(Duration::from_secs(number.into())).await;
-                handle.with(|machine, _| counter_of(machine).increase(node.peer_id()));
-            });
-            machine
-        });
-        run.chaos()?;
-        run.eventually("all nodes agree", Duration::from_secs(120), || {
-            let totals = machines.each_ref().map(|machine| machine.with(|machine, _| counter_of(machine).total()));
-            if totals == [3; 3] { Ok(()) } else { Err(format!("the totals are {totals:?}")) }
-        })
+async fn carol(cx: Context) -> septa::Result<()> {
+    let counter = cx.node().run(Counter::default())?;
+    cx.node().keep(cx.address("bob"))?;
+
+    cx.chaos().await;
+    cx.sleep(Duration::from_secs(120)).await;
+
+    let total = counter.with(|counter, _now| counter.total());
+    if total != 3 {
+        return Err(format!("the total is {total} instead of 3").into());
     }
+    Ok(())
 }
 
 #[test]
 fn nodes_agree_after_every_fault() {
-    check(0..40, &Counting::<Counter>(|counter| counter));
+    counting().host("bob", bob).check(0..40);
 }

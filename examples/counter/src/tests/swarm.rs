@@ -1,16 +1,19 @@
 use std::time::Duration;
 
-use septa_core::testing::swarm::{Swarm, peer_id};
+use septa::protocol::{Swarm, peer_id};
 
 use crate::Counter;
 
 #[test]
 fn ten_thousand_nodes_agree() {
-    let mut swarm = Swarm::new((0..10_000).map(|_| Counter::default()), Duration::from_millis(20));
+    let machines = (0..10_000).map(|_| Counter::default());
+    let latency = Duration::from_millis(20);
+    let mut swarm = Swarm::new(machines, latency);
     for node in 1..10_000 {
         swarm.connect(node, node / 2);
         swarm.connect(node, node - 1);
     }
+
     for node in [5, 4_000, 9_999] {
         swarm.machine_mut(node).increase(peer_id(node));
     }
