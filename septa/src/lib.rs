@@ -1,7 +1,78 @@
 //! A sans-IO, libp2p-compatible peer-to-peer core.
+//!
+//! | to | start with | feature |
+//! |---|---|---|
+//! | **embed** it in tokio | [`start`], which returns a [`Node`] | `tokio`, a default |
+//! | embed it in your own event loop | [`host`] | none |
+//! | **simulate** your network under faults | [`sim`] | `sim` |
+//! | **fuzz** your handler or protocol | [`fuzz`] | `fuzz` |
+//!
+//! # A server and a client
+//!
+//! ```
+//! #[tokio::main]
+//! async fn main() -> septa::Result<()> {
+//!     let server = septa::start().await?;
+//!     let address = server.bind("127.0.0.1:0").await?;
+//!     server.serve("/echo/1", |_peer, mut stream| async move {
+//!         let request = stream.read_all(1024).await?;
+//!         stream.send(&request).await?;
+//!         Ok(())
+//!     })?;
+//!
+//!     let client = septa::start().await?;
+//!     let mut stream = client.open(&address, "/echo/1").await?;
+//!     stream.send(b"hello").await?;
+//!     stream.finish()?;
+//!     assert_eq!(stream.read_all(1024).await?, "hello");
+//!     Ok(())
+//! }
+//! ```
+//!
+//! An address ends in the [`PeerId`] of its node, which the other end verifies. A node can carry data in four ways:
+//!
+//! | for | use |
+//! |---|---|
+//! | requests and responses of serde types | [`Node::typed_requests`] |
+//! | messages that arrive once and in order, also across reconnects | [`Node::typed_channel`] |
+//! | streams of bytes | [`Node::serve`] and [`Node::open`] |
+//! | a state machine of your own | [`protocol`] |
+//!
+//! [`Node::keep`] stays connected to a peer, and [`Node::events`] reports connections and failures. Call [`Node::shutdown`]
+//! before `main` returns, so that queued data is delivered.
+//!
+//! # Features
+//!
+//! Without default features, the crate is `no_std` and needs only `alloc`. `cargo doc` shows a module only if its feature
+//! is on in `[dependencies]`.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `tokio` (default), `smol`, `async-std` | the [`Node`] and its handles on that runtime |
+//! | `async` | the same types without a runtime, for libraries |
+//! | `sim`, `fuzz` | the simulator and the fuzzer, usually in `[dev-dependencies]` |
+//! | `aws-lc-rs` (default) | faster cryptography, which needs a C compiler |
+//! | `ecdsa`, `rsa`, `secp256k1` (default) | peers with such keys; Ed25519 always works |
+//! | `quic`, `wss` | QUIC, and WebSocket over TLS; TCP and plain WebSocket always work |
+//! | `gossip`, `discovery`, `dns` | [`topics`], finding their peers, and `/dnsaddr` lists |
+//! | `dht` | Kademlia, in [`dht`] |
+//! | `content`, `packages`, `pure-blake3` | [files by their hash](content), signed packages, and hashing without C |
+//! | `cluster`, `s3` | a [`cluster`] with shared state, and its snapshots in a bucket |
+//! | `zstd` | compressed channels |
+//! | `tracing`, `opentelemetry`, `metrics`, `inspect` | logs, traces, Prometheus, and the socket of `septa inspect` |
+//!
+//! # The crates behind this one
+//!
+//! The types here are those of `septa-core`, `septa-driver` and the other crates of Septa, so code can mix them. Add one of
+//! those crates if you must name a type that this one leaves out.
 #![no_std]
 #![forbid(unsafe_code)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+// The text above links to modules that a build can lack.
+#![cfg_attr(
+    not(all(feature = "sim", feature = "fuzz", feature = "packages", feature = "cluster", feature = "tokio")),
+    allow(rustdoc::broken_intra_doc_links)
+)]
 
 extern crate alloc;
 

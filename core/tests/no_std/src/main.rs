@@ -1,4 +1,4 @@
-//! A program without `std` that links and runs septa-core, septa-mesh, septa-cluster and septa-nat.
+//! A program without `std` that links and runs septa, septa-core, septa-mesh, septa-cluster and septa-nat.
 //!
 //! It has its own panic handler, so a dependency of theirs that brings `std` in, at any depth, ends
 //! the build with "found duplicate lang item `panic_impl`" (E0152). To see that this check can fail, add
@@ -25,12 +25,13 @@ use core::{ffi::c_int, hint::black_box, panic::PanicInfo, time::Duration};
 
 use alloc::{string::ToString, sync::Arc, vec};
 
+use septa::{Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed};
 use septa_cluster::{
     Instance,
     cache::{Bucket, Command, Outcome},
 };
 use septa_core::{
-    Connection, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
+    Connection, ExpectedPeer, Link, PublicKey,
     connection::{Config, TRANSMIT_BUFFER},
     crypto::RustCrypto,
     identity::Error,
