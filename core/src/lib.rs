@@ -2,7 +2,7 @@
 //!
 //! The crate owns no socket, clock, thread or source of randomness. It takes bytes, the current [`Instant`] and a
 //! [`Seed`], and returns bytes, a deadline and events. The same inputs give the same outputs, bit for bit, on every
-//! platform.
+//! platform. Most applications use it through the crate `septa`.
 //!
 //! # The driving contract
 //!
@@ -71,6 +71,9 @@
 //!
 //! # Layers
 //!
+//! The index leaves out the wire-level modules `multistream`, `noise`, `yamux`, `tls`, `protocol` and `buf`. They are
+//! public, and documented in their source. [`connection`] and [`services`] have the types that applications need of them.
+//!
 //! ```text
 //! group                      closes a machine to peers without a shared key
 //! machine                    protocols among peers as state machines, run on a host
@@ -100,6 +103,7 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
+#[doc(hidden)]
 pub mod buf;
 pub mod channel;
 pub mod connection;
@@ -120,11 +124,14 @@ pub mod machine;
 pub mod metrics;
 pub mod multiaddr;
 mod multibase;
+#[doc(hidden)]
 pub mod multistream;
 pub mod node;
+#[doc(hidden)]
 pub mod noise;
 pub mod peer_record;
 pub mod protobuf;
+#[doc(hidden)]
 pub mod protocol;
 mod protocol_id;
 #[doc(hidden)]
@@ -139,12 +146,14 @@ mod stream_id;
 pub mod testing;
 pub mod text_file;
 pub mod time;
+#[doc(hidden)]
 pub mod tls;
 pub mod trace;
 #[doc(hidden)]
 pub mod validation;
 pub mod varint;
 pub mod websocket;
+#[doc(hidden)]
 pub mod yamux;
 
 pub use connection::Connection;

@@ -51,15 +51,19 @@ pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
 pub use stream::Stream;
 pub use streams::MAX_ANSWER_DELAY;
 
-pub use crate::yamux::{Priority, StreamId};
 use crate::{
     ExpectedPeer, Instant, Link, PeerId, ProtocolId, ProtocolSet, PublicKey, Role, Seed,
     buf::SpareBlocks,
     multistream::FirstBytes,
-    noise::{self, Credentials},
+    noise,
     time::{TimerKey, TimerTable, earlier},
     websocket::Framing,
     yamux,
+};
+#[doc(inline)]
+pub use crate::{
+    noise::{Credentials, KeyLog},
+    yamux::{Config as YamuxConfig, KeepAlive, MemoryLimits, MemoryPool, Priority, StreamId},
 };
 use event::Events;
 use handshake::ApplicationHandshake;

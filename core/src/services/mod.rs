@@ -19,12 +19,14 @@ use core::{mem, time::Duration};
 pub use perf::{Measured, Measurement};
 pub use profile::{Profile, Traversal};
 
+#[doc(inline)]
+pub use crate::protocol::identify::{Info, RemoteInfo};
 use crate::{
     Connection, Instant, ProtocolId, Seed,
     connection::{self, OpenError, ReadError, StreamId, WriteError, codes},
     protocol::{
         self,
-        identify::{Listener, PushSchedule, Received, RemoteInfo, Ticket},
+        identify::{Listener, PushSchedule, Received, Ticket},
     },
     room,
     time::earlier,
