@@ -30,7 +30,12 @@ const MAX_ANSWERED_LEN: u64 = 4 * 1024;
 
 /// The purpose of a new stream.
 pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool) -> Purpose {
-    let name = protocol.as_str().trim_start_matches(GROUP);
+    // `trim_start_matches` would prepare a substring search, which is a tenth of the cost of a stream.
+    let mut name = protocol.as_str();
+    while let Some(inner) = name.strip_prefix(GROUP) {
+        name = inner;
+    }
+
     let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     // From version 2 on, the sender of a channel repeats or reports what is lost in either direction.
     let is_acknowledged = name.starts_with(CHANNEL) && !name.contains("/1.0.0");
