@@ -62,7 +62,7 @@
 
 pub use septa_core::multiaddr::Transport;
 pub use septa_driver::{Disk, EventLoop};
-pub use septa_sim::{
+pub use septa_sim_engine::{
     Context, Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, Test, check, main,
     plan::{FaultKind, Plan},
     plan_of, play,

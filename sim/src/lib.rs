@@ -27,88 +27,25 @@
 //! | put hosts behind NATs | [`Simulation::add_router`], [`Simulation::make_public`] |
 //! | simulate nodes without the async driver | [`direct`] |
 //!
-//! The default feature `scenarios` adds Septa's own scenarios, and with them every protocol. The feature `quic` adds only
-//! QUIC. A protocol that is turned on in `septa-driver` needs no feature here.
+//! This crate also has Septa's own scenarios, in [`suite`], and so it compiles every protocol. The feature `sim` of the
+//! crate `septa` has the same simulator without them.
 #![forbid(unsafe_code)]
 
-mod acceptor;
-mod campaign;
-mod check;
-mod clock;
-mod coverage;
-mod crypto;
-mod dial;
-pub mod direct;
-mod disk;
-mod event;
-mod executor;
-mod export;
-mod failure;
-mod fast_crypto;
-mod file_system;
-mod growth;
-mod host;
-mod ids;
-mod internet;
-mod invariant;
-mod link;
-mod menu;
-mod named;
-mod nat;
-mod network;
-#[doc(hidden)]
-pub mod output_file;
-mod pipe;
-pub mod plan;
-mod play;
-mod player;
-mod quiet;
-mod recorder;
-pub mod report;
-mod rng;
-mod runtime;
-mod scenario;
-#[cfg(feature = "scenarios")]
 pub mod scenarios;
-mod schedule;
-mod shrink;
-mod simulation;
-mod sink;
-mod socket;
-mod stats;
-mod storage;
-#[cfg(feature = "scenarios")]
 pub mod suite;
-mod timer;
-mod trace;
-mod traffic;
-mod udp;
-mod world;
 
-pub use campaign::{Campaign, Findings, RUNS_THAT_PROVE, Summary};
-pub use check::{PLAN_VARIABLE, SEED_VARIABLE, check, main};
-pub use coverage::Coverage;
 #[allow(deprecated)]
-pub use coverage::Sights;
-pub use crypto::Crypto;
-pub use disk::DISK_SIZE;
-pub use export::Exported;
-pub use failure::Failure;
-pub use fast_crypto::FastCrypto;
-pub use host::{Boot, Journal};
-pub use invariant::{Broken, Referee};
-pub use link::{Cut, LinkOptions};
-pub use menu::Menu;
-pub use named::{Context, Task, Test};
-pub use nat::{Filtering, Mapping, NatOptions, Router};
-pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
-pub use player::Unplayable;
-pub use scenario::{Failed, Run, Scenario};
-pub use schedule::Order;
-pub use shrink::minimize;
-pub use simulation::{DEFAULT_MAX_STEPS, Panicked, Simulation, Stalled};
-pub use stats::Stats;
-pub use trace::TraceHash;
+pub use septa_sim_engine::Sights;
+#[doc(hidden)]
+pub use septa_sim_engine::output_file;
+pub use septa_sim_engine::{
+    Boot, Broken, Campaign, Context, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure,
+    FastCrypto, Filtering, Findings, Journal, LinkOptions, Mapping, Menu, NatOptions, Order, Outcome, PLAN_VARIABLE,
+    Panicked, RUNS_THAT_PROVE, Referee, Router, Run, SEED_VARIABLE, Scenario, Simulation, Stalled, Stats, Summary,
+    Task, Test, TraceHash, Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported,
+    play_recorded, report,
+};
+use septa_sim_engine::{ip_of, without_peers};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -8,7 +8,7 @@ use std::{
 
 use septa_core::{Multiaddr, SeedStream, multiaddr::Transport};
 
-use crate::{Menu, ids::ip_of, plan::FaultKind};
+use crate::{Menu, ip_of, plan::FaultKind};
 
 pub(super) const PORT: u16 = 4001;
 

@@ -15,7 +15,7 @@ use septa_driver::{
     storage::{Loaded, Storage, StorageError, Update},
 };
 
-use crate::{Referee, storage::without_peers, suite::setup::lock};
+use crate::{Referee, suite::setup::lock, without_peers};
 
 const KEPT: &str = "stored data survives a restart";
 const STORED: &str = "a node stores changes in time";

@@ -13,7 +13,7 @@ use super::{
     siege::{CONNECTING, Siege, Victim},
     wire::Wire,
 };
-use crate::ids::ip_of;
+use crate::ip_of;
 
 /// Maximum number of connections that a victim accepts from one peer. An honest peer needs several if it reconnects
 /// before its old connections have ended.

@@ -41,8 +41,7 @@ use super::{
     waiting::within,
 };
 use crate::{
-    Boot, Failed, Menu, Run, Scenario,
-    ids::ip_of,
+    Boot, Failed, Menu, Run, Scenario, ip_of,
     plan::{
         Fault,
         FaultKind::{Crash, Reset, Stall},

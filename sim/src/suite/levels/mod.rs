@@ -25,7 +25,7 @@ use super::{
 use crate::{
     Failed, Menu, Run, Scenario,
     direct::{Direct, Setup},
-    ids::ip_of,
+    ip_of,
     plan::{
         Fault,
         FaultKind::{Crash, DialRefused, Fin, Flip, Partition, Reset, Stall},

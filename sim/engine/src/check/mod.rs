@@ -98,9 +98,10 @@ fn tell(text: &str) {
 /// `--help` lists them. The exit code is 1 if a scenario fails, and 2 for a wrong option.
 ///
 /// ```no_run
-/// # fn scenario() -> septa_sim::Test { septa_sim::Test::named("example") }
+/// # mod septa { pub use septa_sim_engine as sim; }
+/// # fn scenario() -> septa::sim::Test { septa::sim::Test::named("example") }
 /// fn main() -> std::process::ExitCode {
-///     septa_sim::main(&[&scenario()])
+///     septa::sim::main(&[&scenario()])
 /// }
 /// ```
 pub fn main(scenarios: &[&dyn Scenario]) -> ExitCode {

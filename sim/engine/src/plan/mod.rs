@@ -4,6 +4,7 @@
 //! with a failure, shrunk, saved to a file and replayed:
 //!
 //! ```
+//! # use septa_sim_engine as septa_sim;
 //! use septa_sim::plan::Plan;
 //!
 //! let text = "\

@@ -18,7 +18,7 @@ pub(crate) type TaskId = u32;
 pub(crate) const MAIN: TaskId = 0;
 
 /// The address of a host: `10.0.x.y` or `fd00::x`.
-pub(crate) fn ip_of(host: HostId, v6: bool) -> IpAddr {
+pub fn ip_of(host: HostId, v6: bool) -> IpAddr {
     let [_, _, high, low] = host.to_be_bytes();
     if v6 {
         IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, u16::from_be_bytes([high, low])))

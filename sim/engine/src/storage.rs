@@ -109,7 +109,7 @@ impl Storage for SimStorage {
 }
 
 /// The changes that a disk writes first: those of bans.
-pub(crate) fn without_peers(changes: &Changes) -> Changes {
+pub fn without_peers(changes: &Changes) -> Changes {
     let mut bans = changes.clone();
     bans.peers.clear();
     bans.removed_peers.clear();

@@ -363,7 +363,8 @@ impl Fault {
     }
 
     /// Reverses [`aimed`](Self::aimed). Other faults are returned as they are.
-    pub(crate) fn unaimed(self) -> Self {
+    #[doc(hidden)]
+    pub fn unaimed(self) -> Self {
         match self {
             Self::Aimed { host, kind: FaultKind::Partition, .. } => Self::Isolate { host },
             Self::Aimed { host, kind: FaultKind::Pause, .. } => Self::Pause { host },
@@ -373,7 +374,8 @@ impl Fault {
     }
 
     /// Whether the fault holds back traffic from one host to another.
-    pub(crate) fn cuts(&self, from: u32, to: u32) -> bool {
+    #[doc(hidden)]
+    pub fn cuts(&self, from: u32, to: u32) -> bool {
         let is_way = |one: &NonZeroU32, other: &NonZeroU32| (one.get(), other.get()) == (from, to);
         match self {
             Self::Stall { from, to } => is_way(from, to),

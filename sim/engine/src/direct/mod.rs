@@ -8,6 +8,7 @@
 //! use std::{net::SocketAddr, sync::Arc, time::Duration};
 //!
 //! use septa_core::{Connection, ConnectionId, Identity, Multiaddr, PeerId, Role, ProtocolId, connection::Event, node::Intent};
+//! # use septa_sim_engine as septa_sim;
 //! use septa_sim::{Simulation, direct::{Application, Context, Direct, Setup}};
 //!
 //! const HELLO: ProtocolId = ProtocolId::from_static("/example/hello");

@@ -18,8 +18,7 @@ type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 /// A test of named hosts and clients, which run real nodes in virtual time while faults strike.
 ///
 /// ```
-/// use septa_sim::Test;
-///
+/// # use septa_sim_engine::Test;
 /// Test::new()
 ///     .host("server", |_cx| async { Ok(()) })
 ///     .client("client", |cx| async move {

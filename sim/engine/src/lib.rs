@@ -1,0 +1,81 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod acceptor;
+mod campaign;
+mod check;
+mod clock;
+mod coverage;
+mod crypto;
+mod dial;
+pub mod direct;
+mod disk;
+mod event;
+mod executor;
+mod export;
+mod failure;
+mod fast_crypto;
+mod file_system;
+mod growth;
+mod host;
+mod ids;
+mod internet;
+mod invariant;
+mod link;
+mod menu;
+mod named;
+mod nat;
+mod network;
+#[doc(hidden)]
+pub mod output_file;
+mod pipe;
+pub mod plan;
+mod play;
+mod player;
+mod quiet;
+mod recorder;
+pub mod report;
+mod rng;
+mod runtime;
+mod scenario;
+mod schedule;
+mod shrink;
+mod simulation;
+mod sink;
+mod socket;
+mod stats;
+mod storage;
+mod timer;
+mod trace;
+mod traffic;
+mod udp;
+mod world;
+
+pub use campaign::{Campaign, Findings, RUNS_THAT_PROVE, Summary};
+pub use check::{PLAN_VARIABLE, SEED_VARIABLE, check, main};
+pub use coverage::Coverage;
+#[allow(deprecated)]
+pub use coverage::Sights;
+pub use crypto::Crypto;
+pub use disk::DISK_SIZE;
+pub use export::Exported;
+pub use failure::Failure;
+pub use fast_crypto::FastCrypto;
+pub use host::{Boot, Journal};
+pub use invariant::{Broken, Referee};
+pub use link::{Cut, LinkOptions};
+pub use menu::Menu;
+pub use named::{Context, Task, Test};
+pub use nat::{Filtering, Mapping, NatOptions, Router};
+pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
+pub use player::Unplayable;
+pub use scenario::{Failed, Run, Scenario};
+pub use schedule::Order;
+pub use shrink::minimize;
+pub use simulation::{DEFAULT_MAX_STEPS, Panicked, Simulation, Stalled};
+pub use stats::Stats;
+pub use trace::TraceHash;
+
+// For the scenarios of `septa-sim`.
+#[doc(hidden)]
+pub use {ids::ip_of, storage::without_peers};
