@@ -1,7 +1,5 @@
 //! Compiles and runs the programs of the manual as doctests, with the dependencies that a reader has.
 
-// The front door.
-
 // Nodes. The tests of examples/chat and examples/counter compare their pages with their files.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/nodes.md")]

@@ -3,4 +3,5 @@
 mod formats;
 mod fuzzed_handler;
 mod fuzzing;
+mod readme;
 mod typed;
