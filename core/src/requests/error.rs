@@ -5,7 +5,7 @@ use core::{fmt, time::Duration};
 
 use super::fault::{UNDECODABLE_REASON, UNSENDABLE_REASON};
 use crate::{
-    FormatError, InvalidProtocolId, PeerId, ProtocolId,
+    FormatError, PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
     connection::{
         ReadError,
@@ -24,12 +24,9 @@ pub enum RequestsError {
     /// The options are not valid.
     #[error("invalid request options: {0}")]
     Config(#[from] ConfigErrors),
-    /// The protocol is already served, or the node was shut down.
+    /// The protocol is invalid or already served, or the node was shut down.
     #[error(transparent)]
     Accept(#[from] AcceptError),
-    /// The protocol ID is not valid.
-    #[error(transparent)]
-    Protocol(InvalidProtocolId),
 }
 
 /// There is no response.

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     Format, FormatError, PeerId, ProtocolId,
     channel::{message::TooLong, rpc::MAX_REASON_LEN},
+    machine::AcceptError,
 };
 
 /// Longest response in bytes, as in rust-libp2p. Stops a server from filling the memory of its client.
@@ -37,8 +38,8 @@ impl Requests {
     ///
     /// # Errors
     /// The protocol ID is not valid.
-    pub fn typed(local: PeerId, protocol: &str) -> Result<Self, RequestsError> {
-        let protocol = ProtocolId::new(protocol).map_err(RequestsError::Protocol)?;
+    pub fn typed(local: PeerId, protocol: impl AsRef<str>) -> Result<Self, RequestsError> {
+        let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
         let mut options = RequestOptions::default();
         options.config.max_pending = MAX_PENDING;
 

@@ -62,7 +62,11 @@ impl Node {
     /// # Errors
     /// See [`RequestsError`]. A node can open a protocol only once, so clone the handle.
     #[doc(alias("request-response", "request_response", "cbor", "json"))]
-    pub fn typed_requests<Q, R>(&self, protocol: &str, format: Format) -> Result<TypedRequests<Q, R>, RequestsError> {
+    pub fn typed_requests<Q, R>(
+        &self,
+        protocol: impl AsRef<str>,
+        format: Format,
+    ) -> Result<TypedRequests<Q, R>, RequestsError> {
         let machine = Machine::typed(self.peer_id(), protocol)?;
         Ok(Requests::run(self, machine)?.typed(format))
     }
@@ -133,7 +137,8 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     /// end even if the peer cancels. If it panics, only its request is refused.
     ///
     /// Serving goes on when this handle is dropped. It ends when the node shuts down or the requests are
-    /// [closed](Requests::close), which drops the running handlers.
+    /// [closed](Requests::close), which drops the running handlers and refuses their requests. A program that only
+    /// serves must keep its `main` from returning.
     pub fn serve<F>(&self, handler: impl Fn(PeerId, Q) -> F + Send + Sync + 'static)
     where
         F: Future<Output = R> + Send + 'static,
