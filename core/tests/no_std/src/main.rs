@@ -71,6 +71,8 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     seeds_and_time();
     identities();
     key_types();
+    #[cfg(feature = "serde")]
+    formats();
     negotiation();
     connections();
     topics();
@@ -122,6 +124,14 @@ fn key_types() {
         let certificate = Certificate::generate(&identity, &RustCrypto, Seed::from_bytes([2; 32]));
         let verified = PeerCertificate::verify(certificate.as_der(), &RustCrypto, None);
         assert!(verified.is_ok_and(|verified| verified.public_key() == identity.public_key()));
+    }
+}
+
+#[cfg(feature = "serde")]
+fn formats() {
+    for format in [septa::Format::Cbor, septa::Format::Json] {
+        let bytes = format.encode(&black_box((7_u8, true))).unwrap();
+        assert!(format.decode::<(u8, bool)>(&bytes) == Ok((7, true)));
     }
 }
 
