@@ -211,7 +211,8 @@ impl Failed {
 
 impl<'p> Run<'p> {
     /// Creates a run in a simulation where nothing has happened yet.
-    pub(crate) fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, coverage: &[&'static str]) -> Self {
+    #[doc(hidden)]
+    pub fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, coverage: &[&'static str]) -> Self {
         let coverage = Coverage::of(coverage);
         #[allow(deprecated)]
         Self {
