@@ -82,8 +82,10 @@ fn run_client(address: &Multiaddr) -> septa::Result<Vec<u8>> {
                     socket.write_all(&buffer[..transmit.len])?;
                     host.handle_sent(now(), id, &[]);
                 }
-                // This fails only if the peer has closed first.
-                Output::Action(Action::Shutdown { .. }) => _ = socket.shutdown(Shutdown::Write),
+                Output::Action(Action::Shutdown { .. }) => {
+                    // This fails only if the peer has closed first.
+                    let _ = socket.shutdown(Shutdown::Write);
+                }
                 Output::Action(_) => {}
                 Output::Event(Event::ShutDown) => return Ok(reply),
                 Output::Event(event) => handle(&mut host, now(), event, &mut reply)?,

@@ -1,8 +1,6 @@
 use std::time::Duration;
 
-use septa_core::testing::fuzz::Fuzzer;
-use septa_sim::Simulation;
-use septa_tokio::{Identity, Multiaddr, Node, RequestOptions, Requests};
+use septa::{Identity, Node, PeerId, RequestOptions, Requests, fuzz::Fuzzer, sim::Simulation};
 
 /// The application, as it runs on tokio. The bug: a request can divide by zero.
 async fn serve(requests: Requests) {
@@ -13,25 +11,37 @@ async fn serve(requests: Requests) {
     }
 }
 
+/// A server and its client in the simulator, which each run of the fuzzer starts anew.
+struct Service {
+    client: Requests,
+    server: PeerId,
+    simulation: Simulation,
+}
+
+impl Service {
+    fn start() -> septa::Result<Self> {
+        let simulation = Simulation::new(0);
+        simulation.forbid_panics();
+
+        let server = Node::builder(Identity::from_ed25519_seed([1; 32])).build(simulation.host("server"))?;
+        let address = simulation.block_on(server.bind((simulation.ip(1), 4001)))??;
+        simulation.spawn("server", serve(server.requests("divide", RequestOptions::default())?));
+
+        let node = Node::builder(Identity::from_ed25519_seed([2; 32])).build(simulation.host("client"))?;
+        let client = node.requests("divide", RequestOptions::default())?;
+        let server = node.keep(&address)?;
+        Ok(Self { client, server, simulation })
+    }
+
+    /// Returns whether the server has responded.
+    fn ask(&mut self, _peer: PeerId, message: &[u8]) -> bool {
+        let request = self.client.request(self.server, message, Duration::from_secs(1));
+        self.simulation.block_on(request).unwrap().is_ok()
+    }
+}
+
 #[test]
 #[should_panic = "divide by zero"]
 fn the_fuzzer_finds_the_bug() {
-    let start = || {
-        let simulation = Simulation::new(0);
-        simulation.forbid_panics();
-        let [server, client] = [1, 2].map(|key| {
-            Node::builder(Identity::from_ed25519_seed([key; 32])).build(simulation.host(&format!("{key}"))).unwrap()
-        });
-        let address = Multiaddr::from_socket_addr((simulation.ip(1), 4001).into());
-        let connect = async { client.connect_to(&server.listen(&address).await.unwrap()).await.unwrap() };
-        simulation.block_on(connect).unwrap();
-        let open = |node: &Node| node.requests("divide", RequestOptions::default()).unwrap();
-        simulation.spawn("server", serve(open(&server)));
-        (open(&client), server.peer_id(), simulation)
-    };
-    Fuzzer::handler(start, |(requests, server, simulation), _peer, message| {
-        simulation.block_on(requests.request(*server, message, Duration::from_secs(1))).unwrap().is_ok()
-    })
-    .samples([b"8/2"])
-    .check(0..200);
+    Fuzzer::handler(|| Service::start().unwrap(), Service::ask).samples([b"8/2"]).check(0..200);
 }
