@@ -76,7 +76,8 @@ async fn fetch(node: &Node, channel: &Channel, address: &str, cid: &Cid) -> sept
     loop {
         tokio::select! {
             biased;
-            Some(Received::Message { body, .. }) = channel.recv() => {
+            Some(received) = channel.recv() => {
+                let Received::Message { body, .. } = received else { continue };
                 if let Some(data) = block::take(cid, Message::decode(body)?)? {
                     return Ok(data);
                 }

@@ -28,9 +28,13 @@ async fn greet_next(cx: &Context) -> septa::Result<()> {
 }
 
 async fn receive(messages: &Channel, key: &StreamKey) -> Vec<u8> {
-    let Some(Received::Message { body, .. }) = messages.recv().await else { panic!("no message") };
-    let sealed = unframe(&body).unwrap();
-    key.open(sealed).unwrap()
+    while let Some(received) = messages.recv().await {
+        // This protocol has no acknowledgements, so a peer that closes its channel causes a `Received::Lost`.
+        let Received::Message { body, .. } = received else { continue };
+        let sealed = unframe(&body).unwrap();
+        return key.open(sealed).unwrap();
+    }
+    panic!("the channel has closed without a message");
 }
 
 async fn alice(cx: Context) -> septa::Result<()> {
