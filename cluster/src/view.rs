@@ -82,10 +82,12 @@ impl View {
         let mut members: Vec<_> = members.into_iter().collect();
         members.sort_by_key(|member| member.peer);
         members.dedup_by_key(|member| member.peer);
-        let (mut fields, mut hasher) = (Writer::default(), SipHasher13::new());
+        let mut fields = Writer::default();
+        let mut hasher = SipHasher13::new();
         for member in &members {
             fields.peer(&member.peer).u64(member.incarnation).u8(member.status as u8).str(&member.zone);
         }
+
         if owners != DEFAULT_OWNERS {
             fields.count(owners);
         }

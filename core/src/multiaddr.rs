@@ -115,7 +115,10 @@ impl Multiaddr {
             1..=MAX_LEN => {}
             _ => return Err(Error::TooLong),
         }
-        let (mut tail, mut rest, mut is_mapped) = (Tail::Open, bytes, false);
+
+        let mut tail = Tail::Open;
+        let mut rest = bytes;
+        let mut is_mapped = false;
         while !rest.is_empty() {
             let (next, after) = Protocol::decode(rest)?;
             next.check()?;

@@ -104,7 +104,10 @@ pub(crate) fn decode_base32<'o>(digits: &str, out: &'o mut [u8]) -> Option<&'o [
 
 fn unpack(digits: impl Iterator<Item = Option<u32>>, width: u32, out: &mut [u8]) -> Option<&[u8]> {
     let mut free = out.iter_mut();
-    let (mut len, mut bits, mut count) = (0_usize, 0_u32, 0_u32);
+    let mut len = 0_usize;
+    let mut bits = 0_u32;
+    let mut count = 0_u32;
+
     for digit in digits {
         bits = bits.checked_shl(width)? | digit?;
         count = count.saturating_add(width);
@@ -121,7 +124,8 @@ fn unpack(digits: impl Iterator<Item = Option<u32>>, width: u32, out: &mut [u8])
 
 fn convert(digits: impl Iterator<Item = Option<u32>>, radix: u32, out: &mut [u8]) -> Option<&[u8]> {
     // The number grows from the front of `out`, its lowest byte first.
-    let (mut zeros, mut len) = (0_usize, 0_usize);
+    let mut zeros = 0_usize;
+    let mut len = 0_usize;
     for digit in digits {
         let mut carry = digit?;
         if carry == 0 && len == 0 {
@@ -130,17 +134,20 @@ fn convert(digits: impl Iterator<Item = Option<u32>>, radix: u32, out: &mut [u8]
             out.get(..zeros)?;
             continue;
         }
+
         for byte in out.get_mut(..len)? {
             carry = carry.saturating_add(u32::from(*byte).saturating_mul(radix));
             [*byte, ..] = carry.to_le_bytes();
             carry >>= 8;
         }
+
         while carry > 0 {
             [*out.get_mut(len)?, ..] = carry.to_le_bytes();
             len = len.saturating_add(1);
             carry >>= 8;
         }
     }
+
     let total = len.saturating_add(zeros);
     out.get_mut(len..total)?.fill(0);
     let number = out.get_mut(..total)?;

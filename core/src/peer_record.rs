@@ -208,7 +208,8 @@ impl<'r> Record<'r> {
 }
 
 fn encode(peer_id: &PeerId, seq: u64, addrs: &[Multiaddr]) -> Vec<u8> {
-    let (mut record, mut info) = (Vec::new(), Vec::new());
+    let mut record = Vec::new();
+    let mut info = Vec::new();
     let mut writer = protobuf::Writer::new(&mut record);
     writer.bytes(PEER_ID, peer_id.as_bytes()).uint64(SEQ, seq);
     for addr in addrs {
@@ -221,7 +222,8 @@ fn encode(peer_id: &PeerId, seq: u64, addrs: &[Multiaddr]) -> Vec<u8> {
 
 /// Returns the usable addresses and the number of dropped ones.
 fn decode_addrs(record: &[u8], peer: PeerId) -> Result<(Vec<Multiaddr>, usize), protobuf::Error> {
-    let (mut addrs, mut dropped) = (Vec::new(), 0_usize);
+    let mut addrs = Vec::new();
+    let mut dropped = 0_usize;
     for field in protobuf::Reader::new(record) {
         let (ADDRESSES, value) = field? else { continue };
         match decode_addr(value.bytes()?, peer)? {

@@ -74,8 +74,11 @@ impl<'e> SignedEnvelope<'e> {
         if envelope.len() > MAX_LEN {
             return Err(Error::TooLong);
         }
-        let (mut public_key, mut payload_type, mut payload, mut signature): (_, &[u8], &[u8], &[u8]) =
-            (None, &[], &[], &[]);
+
+        let mut public_key = None;
+        let mut payload_type: &[u8] = &[];
+        let mut payload: &[u8] = &[];
+        let mut signature: &[u8] = &[];
         for field in protobuf::Reader::new(envelope) {
             match field? {
                 (PUBLIC_KEY, value) => public_key = Some(value.bytes()?),
@@ -85,6 +88,7 @@ impl<'e> SignedEnvelope<'e> {
                 _ => {}
             }
         }
+
         // Decode only the last key: decoding is slow, and thousands of key fields fit into an envelope.
         let public_key = PublicKey::from_protobuf(public_key.ok_or(Error::MissingKey)?).map_err(Error::Key)?;
         Ok(Self { public_key, payload_type, payload, signature })

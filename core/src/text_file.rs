@@ -67,7 +67,8 @@ pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
 }
 
 fn encoding(bytes: &[u8]) -> (Encoding, &[u8]) {
-    let (little, big) = (Encoding::Utf16(u16::from_le_bytes), Encoding::Utf16(u16::from_be_bytes));
+    let little = Encoding::Utf16(u16::from_le_bytes);
+    let big = Encoding::Utf16(u16::from_be_bytes);
     match bytes {
         [0xef, 0xbb, 0xbf, text @ ..] => (Encoding::Utf8, text),
         [0xff, 0xfe, text @ ..] => (little, text),

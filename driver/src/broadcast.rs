@@ -71,7 +71,9 @@ impl WokenPeers {
             }
             due.task.clone()
         };
-        task.into_iter().for_each(Waker::wake);
+        if let Some(waker) = task {
+            waker.wake();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Due> {

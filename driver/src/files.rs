@@ -133,7 +133,8 @@ impl Disk {
         is_sync: bool,
         work: impl FnOnce(Option<&dyn FileSystem>, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (files, path) = (self.simulated.clone(), path.to_owned());
+        let files = self.simulated.clone();
+        let path = path.to_owned();
         let work = move || work(files.as_deref(), &path);
         let work = match &self.simulated {
             Some(files) => Blocking::on(|work| files.schedule(is_sync, work), work),

@@ -44,12 +44,16 @@ impl Woken {
 
 #[inline(never)]
 fn wake_each(wakers: Vec<Waker>) {
-    wakers.into_iter().for_each(Waker::wake);
+    for waker in wakers {
+        waker.wake();
+    }
 }
 
 impl Extend<Waker> for Woken {
     fn extend<I: IntoIterator<Item = Waker>>(&mut self, wakers: I) {
-        wakers.into_iter().for_each(|waker| self.push(waker));
+        for waker in wakers {
+            self.push(waker);
+        }
     }
 }
 

@@ -72,7 +72,9 @@ impl Tactic for Sybil {
 pub fn forgery(origin: &Origin, topic: &[u8], data: &[u8]) -> Vec<u8> {
     let mut message = wire::signed(&Identity::from_ed25519_seed([0xf0; 32]), &RustCrypto, origin.seqno, topic, data);
     // The author is the first field, after its tag and its length.
-    message.iter_mut().skip(2).zip(origin.author.as_bytes()).for_each(|(byte, forged)| *byte = *forged);
+    for (byte, forged) in message.iter_mut().skip(2).zip(origin.author.as_bytes()) {
+        *byte = *forged;
+    }
     message
 }
 
@@ -98,7 +100,9 @@ impl Outbox {
     /// Queues an RPC for every peer.
     pub fn broadcast(&mut self, rpc: &mut RpcBuilder) {
         let frame = Bytes::from(rpc.finish());
-        self.queues.values_mut().for_each(|queue| queue.push_back(frame.clone()));
+        for queue in self.queues.values_mut() {
+            queue.push_back(frame.clone());
+        }
         self.ready.extend(self.queues.keys());
     }
 
@@ -160,13 +164,19 @@ impl Machine for Adversary {
     }
 
     fn handle_message(&mut self, now: Instant, peer: Peer, frame: Bytes) -> Result<(), Violation> {
-        let (Self { tactic, outbox }, rpc) = (self, Rpc::decode(&frame).map_err(|_| Violation)?);
+        let Self { tactic, outbox } = self;
+        let rpc = Rpc::decode(&frame).map_err(|_| Violation)?;
         for subscription in rpc.subscriptions().filter(|subscription| subscription.subscribe) {
             outbox.send(peer, RpcBuilder::new().subscription(subscription.topic, true));
             tactic.handle_subscriber(peer, subscription.topic, outbox);
         }
-        rpc.messages().for_each(|message| tactic.handle_message(now, peer, message, outbox));
-        rpc.controls().for_each(|control| tactic.handle_control(now, peer, control, outbox));
+
+        for message in rpc.messages() {
+            tactic.handle_message(now, peer, message, outbox);
+        }
+        for control in rpc.controls() {
+            tactic.handle_control(now, peer, control, outbox);
+        }
         Ok(())
     }
 

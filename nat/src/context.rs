@@ -83,7 +83,8 @@ impl PeerLink {
     pub(crate) fn new(connection_info: &Arrival) -> Self {
         let socket =
             |addr: Option<&Multiaddr>| addr.and_then(Socket::of_end).filter(|_| connection_info.path == Path::Direct);
-        let (local, remote) = (socket(connection_info.local.as_ref()), socket(Some(&connection_info.remote)));
+        let local = socket(connection_info.local.as_ref());
+        let remote = socket(Some(&connection_info.remote));
         let mut link = Self {
             role: connection_info.role,
             path: connection_info.path,
@@ -92,13 +93,18 @@ impl PeerLink {
             scope: connection_info.scope(),
             claims: None,
         };
-        connection_info.info.iter().for_each(|info| link.identified(info));
+
+        if let Some(info) = &connection_info.info {
+            link.identified(info);
+        }
         link
     }
 
     pub(crate) fn identified(&mut self, remote: &RemoteInfo) {
-        let (info, is_direct) = (remote.info(), self.path == Path::Direct);
+        let info = remote.info();
+        let is_direct = self.path == Path::Direct;
         let mut addrs: Vec<_> = remote.addrs().iter().filter_map(Socket::of).collect();
+
         // This node may lack QUIC, so that must not displace TCP.
         addrs.sort_by_key(|addr| addr.transport);
         self.claims = Some(Claims {

@@ -32,7 +32,11 @@ impl Cache {
         bucket: &Bucket,
         command: Command<'_>,
     ) -> Result<RequestId, Error> {
-        self.try_request(now, clock, bucket, command).inspect_err(|error| self.failures.count(error.code()))
+        let result = self.try_request(now, clock, bucket, command);
+        if let Err(error) = &result {
+            self.failures.count(error.code());
+        }
+        result
     }
 
     #[inline]
@@ -56,9 +60,11 @@ impl Cache {
         };
         check_len("cache name", bucket.name.as_bytes(), MAX_BUCKET_LEN)?;
         check_len("key", key, MAX_KEY_LEN)?;
+
         if self.requests.len() >= self.config.max_requests {
             return Err(Error::Busy);
         }
+
         let stage = match write {
             Some((kind, value)) => Stage::Writing(Writing::new(now, bucket, kind, clock.stamp(now)?, value)),
             None => read(matches!(command, Command::GetOrLoad { .. }).then(|| now.saturating_add(bucket.load_timeout))),
@@ -67,28 +73,33 @@ impl Cache {
         let segment = self.placement.segment(&key);
         let id = RequestId(self.last_id.0.saturating_add(1));
         self.last_id = id;
-        let (span, round) =
-            (span!("cache_call", "client", cache = bucket.name, operation = name(command)), Round::default());
+
+        let span = span!("cache_call", "client", cache = bucket.name, operation = name(command));
         self.start(
             now,
             clock,
             id,
-            Box::new(Request { key, tag, segment, began: now, deadline: now, span, round, stage }),
+            Box::new(Request { key, tag, segment, began: now, deadline: now, span, round: Round::default(), stage }),
         );
         Ok(id)
     }
 
     /// Begins the read or write that is the request's stage.
     pub(super) fn start(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
-        (request.began, request.deadline) = (now, now.saturating_add(self.config.request_timeout));
+        request.began = now;
+        request.deadline = now.saturating_add(self.config.request_timeout);
         request.round.restart(MemberSet::NONE);
         self.advance(now, clock, id, request);
     }
 
     /// Repeats all rounds, because positions have changed or a holder may have lost what it has confirmed.
     pub(super) fn restart_all(&mut self, now: Instant, clock: &mut Clock) {
-        self.links.iter_mut().for_each(|link| link.queued.clear());
-        self.requests.values_mut().for_each(|request| request.round.restart(MemberSet::NONE));
+        for link in self.links.iter_mut() {
+            link.queued.clear();
+        }
+        for request in self.requests.values_mut() {
+            request.round.restart(MemberSet::NONE);
+        }
         self.advance_all(now, clock);
     }
 
@@ -97,13 +108,19 @@ impl Cache {
         if !self.is_sparse() {
             return self.restart_all(now, clock);
         }
+
         // Links come and go all the time here, so the other requests and responses must stand.
-        let (rest, mut involved) = (!MemberSet::of([member]), Vec::new());
+        let rest = !MemberSet::of([member]);
+        let mut involved = Vec::new();
         for (id, request) in self.requests.iter_mut().filter(|(_, it)| it.round.asked.contains(member)) {
-            (request.round.asked, request.round.answered) = (request.round.asked & rest, request.round.answered & rest);
+            request.round.asked = request.round.asked & rest;
+            request.round.answered = request.round.answered & rest;
             involved.push(*id);
         }
-        involved.into_iter().for_each(|id| self.resume(now, clock, id));
+
+        for id in involved {
+            self.resume(now, clock, id);
+        }
     }
 
     /// Fails the running reads and writes. Must come before the links end, or this instance alone would answer them.
@@ -133,6 +150,7 @@ impl Cache {
             Stage::Writing(_) => self.advance_write(now, clock, id, &mut request),
             Stage::Waiting(_) | Stage::Loading(_) => false,
         };
+
         let outcome = match &mut request.stage {
             Stage::Loading(_) => None,
             Stage::Reading(_) if self.is_out => Some(Outcome::Failed(Error::Left)),
@@ -164,8 +182,13 @@ impl Cache {
             if matches!(request.stage, Stage::Writing(_)) {
                 self.write_times.observe(now.saturating_duration_since(request.began));
             }
+
             request.span.end(match &outcome {
-                Outcome::Failed(error) => Err(error.code()).inspect_err(|code| self.failures.count(code)),
+                Outcome::Failed(error) => {
+                    let code = error.code();
+                    self.failures.count(code);
+                    Err(code)
+                }
                 Outcome::Value(_) => Ok("hit"),
                 Outcome::Miss => Ok("miss"),
                 Outcome::Load { .. } | Outcome::Done => Ok("ok"),
@@ -276,12 +299,15 @@ impl Cache {
                     return true;
                 }
             }
+
             let reachable = self.reachable(targets);
             if request.round.asked.is_empty() {
                 request.round.skipped |= targets & !reachable;
             }
             self.ask(now, clock, id, request, reachable);
-            let (round, Stage::Writing(writing)) = (&mut request.round, &mut request.stage) else { break };
+
+            let round = &mut request.round;
+            let Stage::Writing(writing) = &mut request.stage else { break };
             if is_first_fill {
                 if round.answered.is_empty() || writing.overruled.is_some() {
                     return !round.answered.is_empty();
@@ -290,13 +316,16 @@ impl Cache {
                 round.restart(MemberSet::NONE);
                 continue;
             }
+
             if !self.suffices(now, round, targets) {
                 break;
             }
+
             let skipped = round.skipped | targets & !round.answered;
             if let Some(greater) = writing.overruled.filter(|_| !is_checked) {
                 clock.observe(now, greater);
-                (writing.version, writing.is_checked) = (clock.tick(now), true);
+                writing.version = clock.tick(now);
+                writing.is_checked = true;
                 if matches!(kind, Kind::Clear) {
                     self.clears.insert(bucket_of(&request.key).into(), writing.version);
                 }
@@ -321,7 +350,9 @@ impl Cache {
 
     /// Gives the round's message to those of `members` that have not had it.
     fn ask(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, members: MemberSet) {
-        (members & !request.round.asked).iter().for_each(|member| self.ask_one(now, clock, id, request, member));
+        for member in (members & !request.round.asked).iter() {
+            self.ask_one(now, clock, id, request, member);
+        }
     }
 
     fn ask_one(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, member: usize) {
@@ -332,10 +363,12 @@ impl Cache {
             let ticks = if is_clear { CLEAR_DIAL_TICKS } else { DIAL_TICKS };
             return self.links.send(now, member, (id, request.round.number), ticks);
         }
+
         let written = match request.message(now) {
             Some(Message::Read { key, tag, is_load }) => {
                 let is_current = self.is_current(now, this, request.segment);
-                let found = self.replica.read(now, request.segment, key, tag, is_load.then(|| clock.tick(now)));
+                let load = if is_load { Some(clock.tick(now)) } else { None };
+                let found = self.replica.read(now, request.segment, key, tag, load);
                 return request.handle_found(
                     &self.view,
                     this,

@@ -35,6 +35,7 @@ impl Cache {
         for (member, _) in moved.iter().enumerate().filter(|(_, position)| position.is_none()) {
             self.close(member);
         }
+
         // A lost holder may have owed copies to the others, so then none of them counts as supplied.
         let supplied = |segment| {
             let mut holders = (self.holders(segment) & !self.leaving).iter();
@@ -48,16 +49,19 @@ impl Cache {
         if self.was_active && !self.leaving.contains(self.this) {
             self.last_before_leaving = self.last_id;
         }
+
         let with = |status| {
             MemberSet::of(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0))
         };
-        (self.joining, self.leaving) = (with(Status::Joining), with(Status::Leaving));
+        self.joining = with(Status::Joining);
+        self.leaving = with(Status::Leaving);
         self.was_active |= view.get(&self.local).is_some_and(|it| it.status == Status::Active);
         self.this = view.index_of(&self.local).unwrap_or(usize::MAX);
         self.view = view.clone();
         self.placement.set_view(view);
         self.links.set_view(view);
         self.has_strays = true;
+
         // Positions have moved, so any partner can be new.
         self.partners = MemberSet::NONE;
         self.find_partners();
@@ -151,13 +155,16 @@ impl Cache {
         if link.unconfirmed.len() >= MAX_UNCONFIRMED || link.walk.is_none() && link.owed.is_empty() {
             return false;
         }
-        let (store, mut batch) = (&self.replica.store, Writer::default());
+
+        let store = &self.replica.store;
+        let mut batch = Writer::default();
         while batch.as_bytes().len() < BATCH_LEN {
             let Some((walk, since)) = &mut link.walk else {
                 let Some((segment, since)) = link.owed.pop_first() else { break };
                 link.walk = self.placement.holders(segment).contains(member).then(|| (store.walk(segment), since));
                 continue;
             };
+
             match store.next(now, walk) {
                 Some(Record { key, value, version, expires }) if version >= *since => {
                     Entry { key, value, version, expires_in: expires.saturating_duration_since(now) }
@@ -167,9 +174,11 @@ impl Cache {
                 None => link.walk = None,
             }
         }
+
         if batch.as_bytes().is_empty() {
             return self.poll_message(now, peer, out);
         }
+
         self.serial = self.serial.wrapping_add(1);
         link.unconfirmed.push_back(self.serial);
         out.write(Message::Copies(batch.as_bytes()).encode(self.serial, &mut self.writer));
@@ -182,7 +191,9 @@ impl Cache {
             self.has_strays = false;
             let strays: Vec<_> =
                 self.replica.segments().filter(|it| !self.placement.is_holder(*it, self.this)).collect();
-            strays.iter().for_each(|segment| self.replica.store.drop_segment(*segment));
+            for segment in &strays {
+                self.replica.store.drop_segment(*segment);
+            }
             if !strays.is_empty() {
                 self.find_partners();
             }

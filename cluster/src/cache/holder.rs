@@ -31,13 +31,16 @@ impl Cache {
         let Write { entry, is_fill, skipped } = write;
         let segment = self.placement.segment(entry.key);
         clock.observe(now, entry.version);
+
         let put =
             if is_fill { self.replica.fill(now, segment, entry) } else { self.replica.write(now, segment, entry) };
         if let Some(link) = self.links.get_mut(from) {
             let (least, at) = link.writes.entry(segment).or_insert((entry.version, now));
             let has_ended = now.saturating_duration_since(*at) > self.config.request_timeout;
-            (*least, *at) = (if has_ended { entry.version } else { entry.version.min(*least) }, now);
+            *least = if has_ended { entry.version } else { entry.version.min(*least) };
+            *at = now;
         }
+
         let lacking = if self.shares_view(from) { skipped } else { MemberSet::ALL };
         let mut lacking = self.pass_on(segment, entry.version, lacking);
         // An owner that has not heard of its replacement gets no writes, but still answers reads.
@@ -45,9 +48,11 @@ impl Cache {
         if !lagging.is_empty() {
             lacking |= lagging & !self.holders(segment);
         }
+
         let wait = lacking.iter().map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
         let exceeded = NonZeroU64::new(self.config.max_bytes as u64).filter(|_| put == Put::TooLarge);
-        Written { overruled: (put == Put::Superseded).then(|| clock.tick(now)), wait, exceeded }
+        let overruled = if put == Put::Superseded { Some(clock.tick(now)) } else { None };
+        Written { overruled, wait, exceeded }
     }
 
     pub(super) fn serve_clear(&mut self, now: Instant, clock: &mut Clock, bucket: &str, stamp: Stamp) -> Written {

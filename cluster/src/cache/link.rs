@@ -99,7 +99,8 @@ impl CacheLink {
     }
 
     pub(super) fn void_lease(&mut self) {
-        (self.leased_at, self.asking) = (None, Asking::Due);
+        self.leased_at = None;
+        self.asking = Asking::Due;
     }
 }
 
@@ -147,7 +148,8 @@ impl Links {
 
     pub(super) fn open(&mut self, member: usize, peer: Peer) {
         if let Some(slot) = self.slots.get_mut(member) {
-            (slot.link, slot.dialing) = (Some((peer, Box::default())), None);
+            slot.link = Some((peer, Box::default()));
+            slot.dialing = None;
             self.positions.insert(peer, member);
             self.woken.insert(peer);
         }
@@ -203,7 +205,9 @@ impl Links {
     }
 
     pub(super) fn tick_dials(&mut self) {
-        self.slots.iter_mut().flat_map(|slot| &mut slot.dialing).for_each(|ticks| *ticks = ticks.saturating_sub(1));
+        for ticks in self.slots.iter_mut().flat_map(|slot| &mut slot.dialing) {
+            *ticks = ticks.saturating_sub(1);
+        }
     }
 
     /// The members that requests have used lately, or have yet to reach.
@@ -240,7 +244,8 @@ impl Links {
         let slot = self.slots.get_mut(member)?;
         let (_, link) = slot.link.as_mut().filter(|(_, link)| link.is_supplied(view))?;
         let serial = link.lease_wanted.take()?;
-        (slot.granted_at, slot.granted_under) = (Some(now), view);
+        slot.granted_at = Some(now);
+        slot.granted_under = view;
         Some(serial)
     }
 

@@ -53,13 +53,15 @@ impl Cache {
             let Some(waiter) = self.requests.get_mut(&id) else { continue };
             let Stage::Waiting(reading) = &mut waiter.stage else { continue };
             let Reading { value, miss, .. } = mem::take(reading);
+
             match value {
                 Some(stale) if serves_stale => {
                     self.requests.remove(&id);
                     self.outcomes.push_back((id, Outcome::Value(stale)));
                 }
                 stale => {
-                    (waiter.stage, load.began_after) = (Stage::Loading(miss), self.last_id);
+                    waiter.stage = Stage::Loading(miss);
+                    load.began_after = self.last_id;
                     return self.outcomes.push_back((id, Outcome::Load { stale }));
                 }
             }
@@ -102,14 +104,20 @@ impl Cache {
             self.requests.insert(id, request);
             return Ok(());
         };
+
         if let Some(load) = self.loads.get_mut(&load_key(&request)) {
             load.result = Some((Bytes::copy_from_slice(value), self.last_id));
         }
+
         let fits = check_len("value", value, MAX_VALUE_LEN);
         let (Some(miss), Ok(())) = (miss, fits) else {
             self.end_load(now, clock, &request, false);
-            return fits.map(|()| self.outcomes.push_back((id, Outcome::Done)));
+            if fits.is_ok() {
+                self.outcomes.push_back((id, Outcome::Done));
+            }
+            return fits;
         };
+
         request.stage =
             Stage::Writing(Writing::new(now, bucket, Kind::Fill(miss), miss.stamp, Some((request.tag, value))));
         self.start(now, clock, id, request);

@@ -198,12 +198,16 @@ impl<'a> Message<'a> {
                 value: flag(from)?.then_some(from.bytes(MAX_VALUE_LEN)?),
             }),
             WRITE => {
-                let (is_fill, mut skipped) = (flag(from)?, MemberSet::NONE);
+                let is_fill = flag(from)?;
+                let mut skipped = MemberSet::NONE;
                 let MemberSet([low, high @ ..]) = &mut skipped;
                 *low = from.u64()?;
+
                 let entry = Entry::decode(from)?;
                 if from.take_marker(WIDE) {
-                    high.iter_mut().try_for_each(|word| from.u64().map(|bits| *word = bits))?;
+                    for word in high {
+                        *word = from.u64()?;
+                    }
                 }
                 Self::Write(Write { entry, is_fill, skipped })
             }
@@ -259,5 +263,5 @@ fn write_stamp(to: &mut Writer, stamp: Option<Stamp>) -> &mut Writer {
 }
 
 fn read_stamp(from: &mut Reader<'_>) -> Result<Option<Stamp>, Violation> {
-    flag(from)?.then(|| from.array().map(Stamp::from_bytes)).transpose()
+    if flag(from)? { Ok(Some(Stamp::from_bytes(from.array()?))) } else { Ok(None) }
 }

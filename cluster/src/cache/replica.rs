@@ -43,12 +43,14 @@ impl Replica {
         let mut found = Found::default();
         let record = self.store.get(now, segment, key);
         if let Some(record) = record.filter(|record| !is_cleared(&self.cleared, key, record.version)) {
-            (found.is_final, found.version) = (true, record.version);
+            found.is_final = true;
+            found.version = record.version;
             if let Some(tagged) = record.value.and_then(Tagged::decode).filter(|tagged| tagged.tag == tag) {
                 found.is_fresh = now.saturating_add(tagged.stale_for) < record.expires;
                 found.value = (found.is_fresh || load.is_some()).then_some(tagged.value);
             }
         }
+
         found.miss = load.filter(|_| !found.is_fresh);
         if let Some(stamp) = found.miss {
             let greatest = self.misses.entry(segment).or_default();

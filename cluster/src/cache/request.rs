@@ -147,9 +147,11 @@ impl Request {
         self.round.answered.insert(member);
         best.is_final |= found.is_final;
         if found.version >= best.version {
-            (best.version, best.is_fresh) = (found.version, found.is_fresh);
+            best.version = found.version;
+            best.is_fresh = found.is_fresh;
             best.value = found.value.map(Bytes::copy_from_slice);
         }
+
         if let (Some(stamp), Some(holder)) = (found.miss, view.members().get(member))
             && best.miss.is_none_or(|miss| miss.stamp < stamp)
         {

@@ -62,9 +62,12 @@ impl Cache {
             span = span!(parent: &span, "serve_cache_call", "server", operation = message.operation());
             span.set_parent(self.propagator, context);
         }
+
         let response = match message {
             Message::Read { key, tag, is_load } => {
-                Response::Read { key: bytes.slice_ref(key), tag, load: is_load.then(|| clock.tick(now)) }
+                let key = bytes.slice_ref(key);
+                let load = if is_load { Some(clock.tick(now)) } else { None };
+                Response::Read { key, tag, load }
             }
             Message::Write(write) => Response::Written(self.serve_write(now, clock, member, write)),
             Message::Clear { bucket, stamp } => Response::Written(self.serve_clear(now, clock, bucket, stamp)),
@@ -78,6 +81,7 @@ impl Cache {
                 return Ok(());
             }
         };
+
         let link = self.links.wake(member).filter(|link| link.responses.len() < MAX_RESPONSES).ok_or(Violation)?;
         link.responses.push_back((serial, response));
         span.end(Ok("ok"));
@@ -89,13 +93,19 @@ impl Cache {
         let Some(&(_, (id, round))) = link.in_flight.front().filter(|(expected, _)| *expected == serial) else {
             return;
         };
+
         link.in_flight.pop_front();
         link.unanswered_ticks = 0;
         if !link.queued.is_empty() {
             self.links.wake(member);
         }
+
         let Entry::Occupied(entry) = self.requests.entry(id) else { return };
-        let Some(mut request) = (entry.get().round.number == round).then(|| entry.remove()) else { return };
+        if entry.get().round.number != round {
+            return;
+        }
+
+        let mut request = entry.remove();
         match response {
             Message::Found(found) => request.handle_found(&self.view, member, found),
             Message::Written(written) => request.handle_written(now, member, written),
@@ -116,7 +126,8 @@ impl Cache {
             }
             // Counting from the request, the lease ends here before it ends at the peer, however late it arrives.
             (Message::Lease, Asking::Sent { serial: sent, at }) if sent == serial => {
-                (link.leased_at, link.asking) = (Some(at), Asking::Answered);
+                link.leased_at = Some(at);
+                link.asking = Asking::Answered;
             }
             _ => {}
         }
@@ -148,7 +159,8 @@ impl Cache {
     }
 
     fn next_message(&mut self, now: Instant, member: usize) -> Option<&[u8]> {
-        let (link, view) = (self.links.get_mut(member)?, self.view.digest());
+        let link = self.links.get_mut(member)?;
+        let view = self.view.digest();
         // This goes first, because the peer takes all other messages to be sent under the last view announced.
         if link.asking == Asking::Due {
             self.serial = self.serial.wrapping_add(1);
@@ -158,6 +170,7 @@ impl Cache {
         if let Some(serial) = self.links.grant_lease(now, member, view) {
             return Some(Message::Lease.encode(serial, &mut self.writer));
         }
+
         let link = self.links.get_mut(member)?;
         if let Some((serial, response)) = link.responses.pop_front() {
             let message = match response {
@@ -172,6 +185,7 @@ impl Cache {
             };
             return Some(message.encode(serial, &mut self.writer));
         }
+
         while link.in_flight.len() < MAX_IN_FLIGHT {
             let (id, round) = link.queued.pop_front()?;
             let request = self.requests.get(&id).filter(|request| request.round.number == round);

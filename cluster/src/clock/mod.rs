@@ -206,10 +206,12 @@ impl Clock {
     }
 
     fn compare(&mut self, now: Instant) {
-        let (wall, peers) = (self.wall.time_at(now), self.peers.len());
+        let wall = self.wall.time_at(now);
+        let peers = self.peers.len();
         let times = self.peers.values().map(|sample| sample.time_at(now));
         let mut far: Vec<u64> = times.filter(|&time| distance(wall, time) > MAX_SKEW).collect();
         far.sort_unstable();
+
         let is_outvoted = far.len() > peers / 2;
         self.skew = far.get(far.len() / 2).filter(|_| is_outvoted).map(|&median| ClockSkew {
             offset: distance(wall, median),

@@ -101,10 +101,14 @@ impl Cluster {
         if store.is_some() {
             instance.enable_snapshots(now);
         }
+
         if start_alone {
             instance.start_alone();
         }
-        own_addrs.iter().for_each(|addr| instance.add_own_addr(addr));
+        for addr in &own_addrs {
+            instance.add_own_addr(addr);
+        }
+
         #[allow(clippy::expect_used, reason = "no input can change the name")]
         let gate = Gate::new(instance, Some(group)).expect("the protocol's name is a short constant");
         Ok(Self {
@@ -169,13 +173,15 @@ impl Cluster {
     /// Begins to hand this instance's data to the other members. [`Output::Left`] follows; stop the machine then.
     pub fn leave(&mut self, now: Instant) {
         self.instance_mut().leave(now);
-        (self.leaving, self.keeps_data) = (Wait::until(now.saturating_add(self.leave_timeout)), false);
+        self.leaving = Wait::until(now.saturating_add(self.leave_timeout));
+        self.keeps_data = false;
     }
 
     /// Works like [`leave`](Self::leave), but the instance keeps its data if that fails, and leaves once it can.
     pub fn hand_off(&mut self, now: Instant) {
         self.instance_mut().hand_off(now);
-        (self.leaving, self.keeps_data) = (Wait::until(now.saturating_add(self.leave_timeout)), true);
+        self.leaving = Wait::until(now.saturating_add(self.leave_timeout));
+        self.keeps_data = true;
     }
 
     /// Returns the result of the latest [`leave`](Self::leave) or [`hand_off`](Self::hand_off), once there is one.
@@ -183,7 +189,8 @@ impl Cluster {
     /// # Errors
     /// See [`LeaveError`]. The hand-off goes on until the machine is stopped.
     pub fn left(&self) -> Option<Result<(), LeaveError>> {
-        let (has_left, has_timed_out) = (self.instance().has_left(), self.leaving.has_timed_out);
+        let has_left = self.instance().has_left();
+        let has_timed_out = self.leaving.has_timed_out;
         if self.instance().is_unsaved() || (has_timed_out && self.instance().is_saving()) {
             return (has_left || has_timed_out || self.keeps_data).then_some(Err(LeaveError::NotSaved));
         }
@@ -204,11 +211,14 @@ impl Cluster {
         if self.joining.is_unreported
             && let Some(result) = self.joined()
         {
-            (self.joining.is_unreported, self.joining.deadline) = (false, None);
+            self.joining.is_unreported = false;
+            self.joining.deadline = None;
             return Some(Output::Joined(result));
         }
+
         let result = self.leaving.is_unreported.then(|| self.left())??;
-        (self.leaving.is_unreported, self.leaving.deadline) = (false, None);
+        self.leaving.is_unreported = false;
+        self.leaving.deadline = None;
         Some(Output::Left(result))
     }
 

@@ -47,16 +47,16 @@ impl ClusterOptions {
     /// The owners of cache keys follow from the name. If outsiders choose those keys, add a random suffix to the name,
     /// so that they cannot aim all keys at one member.
     pub fn new(name: &str, key: Key) -> Self {
-        let (leave_timeout, config) = (Duration::from_secs(25), Config::default());
-        let (name, own_addrs) = (name.to_owned(), Vec::new());
+        let leave_timeout = Duration::from_secs(25);
+        let name = name.to_owned();
         Self {
             name,
             key,
             second_key: None,
             leave_timeout,
             start_alone: false,
-            own_addrs,
-            config,
+            own_addrs: Vec::new(),
+            config: Config::default(),
             sizing: Sizing::default(),
             snapshots: None,
         }

@@ -77,8 +77,13 @@ impl Protocol for Instance {
         self.apply_changes(now);
         self.state.handle_timeout(now);
         self.cache.handle_timeout(now, &mut self.clock);
+
         let saver = self.saver.as_mut().filter(|saver| saver.poll_timeout() <= now && !self.has_left);
-        let was_saver_due = saver.map(|saver| saver.handle_timeout(now)).is_some();
+        let was_saver_due = saver.is_some();
+        if let Some(saver) = saver {
+            saver.handle_timeout(now);
+        }
+
         if was_heartbeat_due {
             self.choose_links(now);
             self.topics.handle_heartbeat(self.members.runs());
@@ -86,6 +91,7 @@ impl Protocol for Instance {
                 saver.handle_heartbeat(now, self.state.digest(), self.members.view().members().len());
             }
         }
+
         if was_heartbeat_due || was_saver_due {
             self.review_problems(now);
         }

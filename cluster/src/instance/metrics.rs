@@ -35,7 +35,9 @@ impl Instance {
         );
         add("septa_cache_owners", "Owners that each key should have.", self.view().owners().into());
         self.topics.collect_metrics(metrics);
-        self.saver.iter().for_each(|saver| saver.collect_metrics(metrics));
+        if let Some(saver) = &self.saver {
+            saver.collect_metrics(metrics);
+        }
         self.cache.collect_metrics(metrics);
     }
 }

@@ -89,9 +89,12 @@ impl Instance {
         config.validate()?;
         // Runs and stamps stay distinct even if a seed is used twice.
         let mut seed = seed.child(&format!("{local} {}", unix_time.as_nanos()));
-        let (mut rng, mut hash_key) = (seed.public_stream(), [0; 16]);
+        let mut rng = seed.public_stream();
+        let mut hash_key = [0; 16];
         seed.secret_stream().fill(&mut hash_key);
-        let (clock, run) = (Clock::new(rng.next_u64(), now, unix_time), rng.next_u64());
+
+        let clock = Clock::new(rng.next_u64(), now, unix_time);
+        let run = rng.next_u64();
         let mut instance = Self {
             clock,
             state: State::new(config.state.clone(), now),
@@ -110,6 +113,7 @@ impl Instance {
             causes: Causes::default(),
             events: VecDeque::new(),
         };
+
         instance.apply(now, Change::View);
         instance.settle(now);
         Ok(instance)
@@ -375,7 +379,8 @@ impl Instance {
         if self.members.is_out() {
             self.cache.handle_departure(now, &mut self.clock);
         }
-        (self.state.forwards, self.topics.forwards) = (self.members.forwards(), self.members.forwards());
+        self.state.forwards = self.members.forwards();
+        self.topics.forwards = self.members.forwards();
         while let Some(change) = self.members.poll_change() {
             self.apply(now, change);
         }
@@ -418,11 +423,14 @@ impl Instance {
         let quota = self.state.exhausted_quota();
         self.was_state_full = quota.is_some();
         current.extend(quota.map(Problem::StateFull).into_iter().chain(self.loss.clone()));
+
         let previous = mem::take(&mut self.problems);
         let lacks = |list: &[Problem], problem: &Problem| !list.iter().any(|other| other.is_same(problem));
         let ended = previous.iter().filter(|problem| lacks(&current, problem)).cloned().map(Event::Resolved);
         let begun = current.iter().filter(|problem| lacks(&previous, problem)).cloned().map(Event::Problem);
-        ended.chain(begun).for_each(|event| self.emit(event));
+        for event in ended.chain(begun) {
+            self.emit(event);
+        }
         for problem in self.causes.review(now, &current) {
             septa_core::log!(WARN, "cluster problem has another cause", problem = problem);
         }

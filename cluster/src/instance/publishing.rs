@@ -27,7 +27,8 @@ impl Instance {
     /// # Errors
     /// See [`TopicError`].
     pub fn subscribe(&mut self, topic: &str) -> Result<SubscriptionId, TopicError> {
-        self.check_topic(topic).map(|()| self.topics.subscribers.insert(topic))
+        self.check_topic(topic)?;
+        Ok(self.topics.subscribers.insert(topic))
     }
 
     /// Ends a subscription, and drops its unread messages.

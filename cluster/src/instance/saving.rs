@@ -59,6 +59,8 @@ impl Instance {
     }
 
     pub(super) fn save_soon(&mut self, now: Instant) {
-        self.saver.iter_mut().for_each(|saver| saver.handle_write(now));
+        if let Some(saver) = &mut self.saver {
+            saver.handle_write(now);
+        }
     }
 }

@@ -44,12 +44,16 @@ impl Members {
         if self.is_out() {
             return;
         }
-        let (heartbeat, is_sparse) = (self.config.beat_interval, self.roster.is_sparse);
+
+        let heartbeat = self.config.beat_interval;
+        let is_sparse = self.roster.is_sparse;
         let may_be_large = self.local.max_members() > MAX_MEMBERS;
+
         for entry in self.roster.iter_mut().filter(|entry| entry.link.is_none() && entry.next_dial <= now) {
             if entry.record.has_left || (is_sparse && !entry.is_wanted) {
                 continue;
             }
+
             let longest =
                 heartbeat.saturating_mul(if entry.is_member { MAX_MEMBER_HEARTBEATS } else { MAX_LOST_HEARTBEATS });
             let delay = now.saturating_duration_since(entry.unlinked_since).checked_div(4).unwrap_or_default();

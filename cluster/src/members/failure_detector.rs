@@ -61,6 +61,7 @@ impl Members {
             self.incidents.clear();
             return true;
         }
+
         self.next_heartbeat = now.saturating_add(self.config.beat_interval);
         self.incidents.retain(|(_, until)| *until > now);
         self.review_size(now);
@@ -70,7 +71,10 @@ impl Members {
             self.announce();
             self.publish(now, None);
         }
-        self.peers().into_iter().for_each(|peer| self.check_link(now, peer));
+
+        for peer in self.peers() {
+            self.check_link(now, peer);
+        }
         if now >= self.detector_paused_until {
             self.remove_lost(now);
         }
@@ -147,23 +151,32 @@ impl Members {
             || heard_list.len().saturating_add(1) >= self.census.capacity.min(MAX_MEMBERS);
         if is_full && heard_list.iter().all(|seen| seen.run != self.local.run) {
             // It stays silent until the next attempt, which is no sign of a split.
-            sender.into_iter().for_each(|entry| entry.keep(now, self.config.loss_timeout.saturating_mul(2)));
+            if let Some(entry) = sender {
+                entry.keep(now, self.config.loss_timeout.saturating_mul(2));
+            }
             return self.note(now, Problem::Full);
         }
+
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
-        let (loss_timeout, recently) = (self.config.loss_timeout, self.config.suspect_timeout());
+        let loss_timeout = self.config.loss_timeout;
+        let recently = self.config.suspect_timeout();
+
         self.was_admitted = true;
         link.heartbeats = link.heartbeats.saturating_add(1);
         link.unsent.clear();
         // Both lists are in the order of peer ids, so the search usually ends at the first step.
         heard_list.reverse();
-        let mut take = |run| heard_list.iter().rposition(|seen| seen.run == run).map(|index| heard_list.remove(index));
+        let mut take = |run| {
+            let index = heard_list.iter().rposition(|seen| seen.run == run)?;
+            Some(heard_list.remove(index))
+        };
         let hears_us = take(self.local.run).is_some_and(|seen| seen.silence < recently);
         for entry in self.roster.iter_mut() {
             if entry.link == Some(peer) {
                 entry.hear(now, loss_timeout);
                 continue;
             }
+
             // Only a member that is being heard is introduced, so that a dead one cannot return.
             let is_heard = entry.link.is_some() && entry.silence(now) < recently;
             let is_needed = match (entry.is_member || entry.record.has_left).then(|| take(entry.record.run)).flatten() {
@@ -182,9 +195,11 @@ impl Members {
                 self.writable.insert(peer);
             }
         }
+
         link.missing = heard_list.iter().filter(|seen| seen.silence < recently).map(|seen| seen.run).collect();
         // A member that does not hear this instance would never confirm a join or a leave.
-        (link.is_suspect, link.need) = (!hears_us, Need::Neighbour);
+        link.is_suspect = !hears_us;
+        link.need = Need::Neighbour;
         self.review_neighbour(peer);
     }
 }

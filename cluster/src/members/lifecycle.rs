@@ -138,21 +138,27 @@ impl Members {
         }
         self.status_since = now;
         self.join_deadline = now.saturating_add(self.config.join_timeout);
-        self.peers().into_iter().for_each(|peer| self.close(now, peer, Wish::Reconnect));
+        for peer in self.peers() {
+            self.close(now, peer, Wish::Reconnect);
+        }
         self.publish_local(now);
     }
 
     /// Leaves the identity to its other instance. A farewell would remove that one.
     pub(super) fn withdraw(&mut self, now: Instant) {
         self.is_displaced = true;
-        self.peers().into_iter().for_each(|peer| self.close(now, peer, Wish::Disconnect));
+        for peer in self.peers() {
+            self.close(now, peer, Wish::Disconnect);
+        }
     }
 
     /// Tells all peers that this instance is no longer a member.
     pub(crate) fn depart(&mut self, now: Instant) {
         self.local.has_left = true;
         self.next_heartbeat = now.saturating_add(self.config.beat_interval);
-        self.peers().into_iter().for_each(|peer| self.unlink(now, peer));
+        for peer in self.peers() {
+            self.unlink(now, peer);
+        }
         self.announce();
     }
 
@@ -173,7 +179,9 @@ impl Members {
 
     pub(super) fn announce(&mut self) {
         self.local.revision = self.local.revision.saturating_add(1);
-        self.links.values_mut().for_each(|link| link.is_update_due = true);
+        for link in self.links.values_mut() {
+            link.is_update_due = true;
+        }
         self.writable.extend(self.links.keys());
     }
 }

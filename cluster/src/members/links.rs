@@ -145,17 +145,24 @@ impl Members {
     /// Notes a sign of life. Returns false if the peer is no linked member.
     pub(crate) fn hear(&mut self, now: Instant, peer: Peer) -> bool {
         let link = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked);
-        link.map(|link| link.heard = link.heard.max(now)).is_some()
+        let Some(link) = link else { return false };
+        link.heard = link.heard.max(now);
+        true
     }
 
     pub(super) fn link(&mut self, now: Instant, peer: Peer) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(entry) = self.roster.get_mut(&link.id) else { return };
-        (link.phase, link.heard, link.is_suspect, link.is_heartbeat_due) = (Phase::Linked, now, false, true);
+        link.phase = Phase::Linked;
+        link.heard = now;
+        link.is_suspect = false;
+        link.is_heartbeat_due = true;
         entry.link = Some(peer);
         entry.hear(now, self.config.loss_timeout);
         self.writable.insert(peer);
-        let (id, takes_batches) = (link.id, entry.record.sizing.is_some());
+
+        let id = link.id;
+        let takes_batches = entry.record.sizing.is_some();
         if self.view.get(&id) != Some(&entry.record.member) {
             self.rebuild_view();
         }
@@ -165,13 +172,15 @@ impl Members {
 
     pub(super) fn unlink(&mut self, now: Instant, peer: Peer) {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
-        (link.phase, link.is_heartbeat_due) = (Phase::Unlinked, false);
+        link.phase = Phase::Unlinked;
+        link.is_heartbeat_due = false;
         if let Some(entry) = self.roster.get_mut(&link.id) {
             entry.hear(link.heard, self.config.loss_timeout);
             entry.link = None;
             entry.set_addrs(&link.addrs, link.scope);
             entry.await_link(now, &self.local, &self.config);
         }
+
         self.review_neighbour(peer);
         self.changes.push_back(Change::Unlinked(peer));
     }
@@ -180,7 +189,8 @@ impl Members {
     pub(super) fn close(&mut self, now: Instant, peer: Peer, command: fn(PeerId) -> Wish) {
         self.unlink(now, peer);
         if let Some(link) = self.links.get_mut(&peer) {
-            (link.phase, link.heard) = (Phase::Closing, now);
+            link.phase = Phase::Closing;
+            link.heard = now;
             self.commands.push_back(command(link.id));
         }
     }
@@ -222,7 +232,8 @@ impl Members {
         } else {
             let entry = core::iter::from_fn(|| link.unsent.pop_first()).find_map(|id| self.roster.get(&id))?;
             let addrs = entry.link.and_then(|peer| self.links.get(&peer)).map(|link| link.addrs.clone());
-            let (record, addrs) = (entry.record.clone(), addrs.unwrap_or_else(|| entry.addrs.clone()));
+            let record = entry.record.clone();
+            let addrs = addrs.unwrap_or_else(|| entry.addrs.clone());
             let silence =
                 if self.roster.is_sparse { entry.age(now, self.config.loss_timeout) } else { entry.silence(now) };
             Some(Message::Update { record, silence, addrs })

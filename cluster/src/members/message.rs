@@ -103,7 +103,9 @@ impl Message {
         Ok(Some(match from.u8()? {
             HELLO => Self::Hello(Record::read(from)?.read_end(from)?),
             UPDATE => {
-                let (record, silence, mut addrs) = (Record::read(from)?, read_millis(from)?, Vec::new());
+                let record = Record::read(from)?;
+                let silence = read_millis(from)?;
+                let mut addrs = Vec::new();
                 for _ in 0..from.count(MAX_ADDRS)? {
                     // A later version can know more kinds of addresses.
                     addrs.extend(Multiaddr::from_bytes(from.bytes(MAX_ADDR_LEN)?));
@@ -147,7 +149,9 @@ impl Message {
 
 impl Pulse {
     fn read(from: &mut Reader<'_>) -> Result<Self, Violation> {
-        let (pulses, members, digest) = (from.u32()?, from.count(MAX_VIEW)?, from.u64()?);
+        let pulses = from.u32()?;
+        let members = from.count(MAX_VIEW)?;
+        let digest = from.u64()?;
         let need = *[Need::Nothing, Need::Link, Need::Neighbour].get(usize::from(from.u8()?)).ok_or(Violation)?;
         let hears_you = from.u8()? != 0;
         let counts = match from.u8()? {
@@ -165,7 +169,9 @@ impl Pulse {
             Counts::Short(counts) => _ = to.u8(1).count(counts.len()).array(counts.as_flattened()),
             Counts::Long(counts) => {
                 to.u8(2).count(counts.len());
-                counts.iter().for_each(|(heard, pulses)| _ = heard.write(to).u32(*pulses));
+                for (heard, pulses) in counts {
+                    heard.write(to).u32(*pulses);
+                }
             }
         }
     }
@@ -200,13 +206,16 @@ impl Record {
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, Violation> {
-        let (peer, incarnation) = (from.peer()?, from.u64()?);
+        let peer = from.peer()?;
+        let incarnation = from.u64()?;
         let statuses = [Status::Joining, Status::Active, Status::Leaving];
         let mut member = Member::new(peer, incarnation, *statuses.get(usize::from(from.u8()?)).ok_or(Violation)?);
-        (member.zone, member.version) = (from.str(MAX_LABEL_LEN)?.into(), from.str(MAX_LABEL_LEN)?.into());
+        member.zone = from.str(MAX_LABEL_LEN)?.into();
+        member.version = from.str(MAX_LABEL_LEN)?.into();
         for _ in 0..from.count(MAX_META_ENTRIES)? {
             member.meta.insert(from.str(MAX_META_LEN)?.into(), from.str(MAX_META_LEN)?.into());
         }
+
         check_meta(&member.meta).map_err(|_| Violation)?;
         Ok(Self {
             member,

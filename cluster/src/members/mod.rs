@@ -133,10 +133,13 @@ impl Members {
     pub(crate) fn new(id: PeerId, config: Config, run: u64, now: Instant, unix_time: Duration) -> Self {
         // The wall clock usually exceeds the incarnation of the previous run, without any storage.
         let incarnation = u64::try_from(unix_time.as_micros()).unwrap_or_default();
-        let (zone, version, meta) = (config.zone.clone(), config.version.clone(), config.meta.clone());
+        let zone = config.zone.clone();
+        let version = config.version.clone();
+        let meta = config.meta.clone();
         let member = Member { peer: id, incarnation, status: Status::Joining, zone, version, meta };
         let sizing = Some(Sizing::default());
         let local = Record { member, run, revision: 0, supersedes: 0, has_left: false, sizing, pulses: 0 };
+
         Self {
             view: View::new([local.member.clone()]),
             census: Census::of([&local]),

@@ -40,11 +40,15 @@ impl Members {
         if !self.roster.is_sparse || self.is_out() {
             return;
         }
+
         let were_wanted = Vec::from_iter(self.roster.iter_mut().map(|entry| mem::take(&mut entry.is_wanted)));
         let has_neighbour = self.walk_rings(now, step);
         for id in needed {
-            self.roster.get_mut(id).into_iter().for_each(|entry| entry.is_wanted = true);
+            if let Some(entry) = self.roster.get_mut(id) {
+                entry.is_wanted = true;
+            }
         }
+
         for (entry, was_wanted) in self.roster.iter_mut().zip(were_wanted) {
             if entry.link.is_some() && !has_neighbour {
                 entry.neighbour_until = Some(self.config.after_heartbeats(now, OVERLAP_HEARTBEATS));
@@ -58,6 +62,7 @@ impl Members {
                 }
             }
         }
+
         for peer in self.peers() {
             self.review_neighbour(peer);
             self.close_if_unneeded(now, peer);
@@ -67,19 +72,23 @@ impl Members {
 
     /// Marks the entries up to the first member that answers and stays. Returns whether any direction has one.
     fn walk_rings(&mut self, now: Instant, step: usize) -> bool {
-        let (until, mut has_neighbour) = (self.config.after_heartbeats(now, OVERLAP_HEARTBEATS), false);
+        let until = self.config.after_heartbeats(now, OVERLAP_HEARTBEATS);
+        let mut has_neighbour = false;
         let own = ring_positions(&self.local.member.peer);
+
         for (ring, (own, reaches)) in own.into_iter().zip(&mut self.reach).enumerate() {
             let entries = self.roster.iter_mut().filter(|entry| !entry.record.has_left);
             let mut order = Vec::from_iter(entries.filter_map(|it| Some((it.rings.get(ring)?.wrapping_sub(own), it))));
             order.sort_unstable_by_key(|(distance, _)| *distance);
+
             for reach in reaches {
                 let limit = mem::take(reach).saturating_add(step).min(MAX_REACH);
                 for (_, entry) in &mut order {
                     // That includes a lost one, which is how the halves of a split find each other.
                     entry.is_wanted = true;
                     if entry.is_member {
-                        (entry.neighbour_until, *reach) = (Some(until), reach.saturating_add(1));
+                        entry.neighbour_until = Some(until);
+                        *reach = reach.saturating_add(1);
                         let answers =
                             entry.link.and_then(|peer| self.links.get(&peer)).is_some_and(|it| !it.is_suspect);
                         let is_found = answers && entry.record.member.status != Status::Leaving;

@@ -38,7 +38,8 @@ impl Entry {
 
 impl Members {
     pub(super) fn pulse(&self, now: Instant, peer: Peer) -> Option<Pulse> {
-        let (link, loss_timeout) = (self.links.get(&peer)?, self.config.loss_timeout);
+        let link = self.links.get(&peer)?;
+        let loss_timeout = self.config.loss_timeout;
         let others = self.roster.members().filter(|entry| entry.link != Some(peer));
         let counts = if !link.is_neighbour {
             Counts::None
@@ -53,6 +54,7 @@ impl Members {
         };
         let entry = self.roster.get(&link.id)?;
         let need = if entry.is_wanted { Need::Link } else { Need::Nothing };
+
         Some(Pulse {
             pulses: self.local.pulses,
             members: self.census.members,
@@ -69,16 +71,24 @@ impl Members {
         {
             return;
         }
-        let (loss_timeout, step, digest) = (self.config.loss_timeout, self.age_step(), self.census.digest);
+
+        let loss_timeout = self.config.loss_timeout;
+        let step = self.age_step();
+        let digest = self.census.digest;
         let Some(link) = self.links.get_mut(&peer) else { return };
         self.was_admitted = true;
-        self.roster.get_mut(&link.id).into_iter().for_each(|entry| entry.renew(now, pulse.pulses, loss_timeout));
-        (link.need, link.is_suspect) = (pulse.need, !pulse.hears_you);
+        if let Some(entry) = self.roster.get_mut(&link.id) {
+            entry.renew(now, pulse.pulses, loss_timeout);
+        }
+        link.need = pulse.need;
+        link.is_suspect = !pulse.hears_you;
+
         let is_calm = pulse.digest == digest && link.calm.0 == digest;
         link.calm = (digest, if is_calm { link.calm.1.saturating_add(1).min(CALM_PULSES) } else { 0 });
         match pulse.counts {
             Counts::Short(counts) if pulse.digest == digest => {
-                (link.heartbeats, link.missing) = (link.heartbeats.saturating_add(1), Vec::new());
+                link.heartbeats = link.heartbeats.saturating_add(1);
+                link.missing = Vec::new();
                 let others = self.roster.iter_mut().filter(|entry| entry.is_member && entry.link != Some(peer));
                 for (entry, [count, age]) in others.zip(counts).filter(|(_, [_, age])| *age < u8::MAX) {
                     if let lead @ ..=MAX_LEAD = count.wrapping_sub(entry.record.pulses as u8) {
@@ -95,9 +105,11 @@ impl Members {
 
     /// Renews the members that the peer has news of, and finds the records that either end lacks.
     fn compare_counts(&mut self, now: Instant, peer: Peer, mut counts: Vec<(LastHeard, u32)>) {
-        let (loss_timeout, recently) = (self.config.loss_timeout, self.config.hearsay_timeout());
+        let loss_timeout = self.config.loss_timeout;
+        let recently = self.config.hearsay_timeout();
         let Some(link) = self.links.get_mut(&peer) else { return };
         counts.sort_unstable_by_key(|(seen, _)| seen.run);
+
         for entry in self.roster.iter_mut().filter(|it| (it.is_member || it.record.has_left) && it.link != Some(peer)) {
             let found = counts.binary_search_by_key(&entry.record.run, |(seen, _)| seen.run).ok();
             let is_needed = match found.and_then(|index| counts.get_mut(index)) {
@@ -114,6 +126,7 @@ impl Members {
                 self.writable.insert(peer);
             }
         }
+
         link.heartbeats = link.heartbeats.saturating_add(1);
         link.missing = counts.iter().filter(|(seen, _)| seen.silence < recently).map(|(seen, _)| seen.run).collect();
     }

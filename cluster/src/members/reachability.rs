@@ -30,10 +30,12 @@ impl Members {
         if self.reachability == Reachability::Confirmed || now < self.next_dial_back {
             return;
         }
+
         // Members take turns, because an older release ignores the request.
         let links = self.links.iter_mut().filter(|(_, link)| link.is_responsive());
         if let Some((peer, link)) = links.min_by_key(|(_, link)| link.asked_to_dial_back) {
-            (link.is_dial_back_due, link.asked_to_dial_back) = (true, Some(now));
+            link.is_dial_back_due = true;
+            link.asked_to_dial_back = Some(now);
             self.writable.insert(*peer);
             self.next_dial_back = now.saturating_add(DIAL_BACK_INTERVAL);
         }

@@ -22,6 +22,7 @@ impl Members {
         else {
             return Ok(());
         };
+
         match message {
             Message::Hello(record) if record.member.peer != sender || sender == self.local.member.peer => {
                 return Err(Violation);
@@ -32,10 +33,12 @@ impl Members {
             }
             Message::Update { record, silence, addrs } => {
                 self.merge(now, &record, silence, sender);
-                let (peer, source) = (record.member.peer, Some(sender));
+                let peer = record.member.peer;
+                let source = Some(sender);
                 if let Some(entry) = self.roster.get_mut(&peer).filter(|entry| entry.record.run == record.run) {
                     entry.set_addrs(&addrs, scope);
                 }
+
                 if !self.roster.is_sparse
                     && self.roster.get(&peer).is_some_and(|entry| entry.is_member && entry.link.is_none())
                 {
@@ -80,13 +83,17 @@ impl Members {
 
     /// Merges the record of another member, which was heard `silence` ago.
     fn merge(&mut self, now: Instant, record: &Record, silence: Duration, sender: PeerId) {
-        let (id, is_full) = (record.member.peer, !self.has_room_for(record));
-        let (is_sparse, is_unknown) = (self.roster.is_sparse, self.roster.get(&id).is_none());
+        let id = record.member.peer;
+        let is_full = !self.has_room_for(record);
+        let is_sparse = self.roster.is_sparse;
+        let is_unknown = self.roster.get(&id).is_none();
         let Some(entry) = self.roster.entry(now, record, self.local.max_members()) else { return };
-        let (is_newer, is_same) = (record.is_newer(&entry.record), record.is_same_incarnation(&entry.record));
+        let is_newer = record.is_newer(&entry.record);
+        let is_same = record.is_same_incarnation(&entry.record);
         if !is_newer && !is_same {
             return;
         }
+
         let is_twin = entry.previous_run == Some(record.run);
         let is_sign_of_life =
             !is_sparse || sender == id || is_unknown || is_newer || record.pulses > entry.record.pulses;
@@ -94,21 +101,26 @@ impl Members {
         if is_newer {
             entry.record = record.clone();
         }
+
         if record.run == run {
             entry.record.sizing = entry.record.sizing.or(sizing).or(record.sizing);
             entry.record.pulses = pulses.max(record.pulses);
         } else {
             entry.previous_run = Some(run);
         }
+
         if is_sign_of_life {
             entry.keep(now, self.config.loss_timeout.saturating_sub(silence));
         }
+
         let is_resized = entry.record.sizing != sizing;
         let recently = if is_sparse { self.config.hearsay_timeout() } else { self.config.suspect_timeout() };
-        let (member, has_left) = (entry.record.member.clone(), entry.record.has_left);
+        let member = entry.record.member.clone();
+        let has_left = entry.record.has_left;
         let is_arriving = !entry.is_member && !has_left && is_sign_of_life && silence < recently;
         let event = if is_arriving && !is_full {
-            (entry.is_member, entry.joined) = (true, now);
+            entry.is_member = true;
+            entry.joined = now;
             entry.await_link(now, &self.local, &self.config);
             Some(MemberEvent::Joined(member))
         } else if entry.is_member && has_left {
@@ -117,21 +129,25 @@ impl Members {
         } else {
             (entry.is_member && is_newer).then_some(MemberEvent::Updated(member))
         };
+
         if let Some(peer) = entry.link.filter(|_| has_left || !is_same) {
             self.unlink(now, peer);
             if !is_same {
                 self.tell_outdated(peer);
             }
         }
+
         if event.is_some() || is_resized {
             self.publish_soon(now, event);
             if self.forwards() {
                 self.spread(id, sender);
             }
         }
+
         if is_twin {
             self.note(now, Problem::DuplicateIdentity { peer: id });
         }
+
         if is_arriving && is_full {
             septa_core::log!(
                 INFO,

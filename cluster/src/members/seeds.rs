@@ -62,6 +62,7 @@ impl Seed {
         let is_own = outcome.failed.iter().any(is_self_dial);
         self.is_own |= is_own;
         outcome.failed.retain(|attempt| !is_self_dial(attempt));
+
         if !outcome.reached.is_empty() {
             self.self_dials = 0;
         } else if is_own && outcome.failed.is_empty() {
@@ -70,11 +71,13 @@ impl Seed {
                 return false;
             }
         }
+
         self.may_hide_others = self.addr.socket().is_none() && !is_own && outcome.reached.len() == 1;
         if self.is_announced {
             outcome.failed.retain(is_answer);
         }
-        (self.outcome, self.is_stale) = (Some(outcome), false);
+        self.outcome = Some(outcome);
+        self.is_stale = false;
         true
     }
 
@@ -123,13 +126,17 @@ impl Seeds {
     pub(super) fn add_own_addr(&mut self, addr: &Multiaddr) {
         let own = Seed::new(addr).addr;
         for seed in self.0.iter_mut().filter(|seed| seed.addr == own) {
-            (seed.is_own, seed.is_announced) = (true, true);
+            seed.is_own = true;
+            seed.is_announced = true;
         }
     }
 
     /// Makes all seeds due.
     pub(super) fn ask_again(&mut self) {
-        self.0.iter_mut().for_each(|seed| (seed.asked, seed.is_stale) = (None, true));
+        for seed in &mut self.0 {
+            seed.asked = None;
+            seed.is_stale = true;
+        }
     }
 
     /// Whether every seed has an outcome since [`ask_again`](Self::ask_again), and all that it reached have greeted.

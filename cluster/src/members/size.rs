@@ -25,7 +25,8 @@ pub(super) struct Census {
 
 impl Census {
     pub(super) fn of<'r>(records: impl IntoIterator<Item = &'r Record>) -> Self {
-        let (mut census, mut owners) = (Self { members: 0, capacity: usize::MAX, owners: 0, digest: 0 }, Some(0));
+        let mut census = Self { members: 0, capacity: usize::MAX, owners: 0, digest: 0 };
+        let mut owners = Some(0);
         for record in records {
             census.members = census.members.saturating_add(1);
             census.capacity = census.capacity.min(record.max_members());
@@ -55,20 +56,26 @@ impl Members {
             self.note(now, Problem::Full);
             return false;
         }
+
         if members > self.max_mesh {
             self.reported = Some((members, now.saturating_add(self.config.suspect_timeout())));
             self.review_size(now);
         }
+
         if members > self.census.capacity {
             // Two newcomers have admitted each other, but the cluster has room for only this one.
             let too_small = self.roster.iter_mut().filter(|it| it.is_member && it.record.max_members() < members);
-            let (links, lost): (Vec<_>, Vec<_>) = too_small
-                .map(|entry| {
-                    entry.is_member = false;
-                    (entry.link, MemberEvent::Lost(entry.record.member.clone()))
-                })
-                .unzip();
-            links.into_iter().flatten().for_each(|peer| self.unlink(now, peer));
+            let mut links = Vec::new();
+            let mut lost = Vec::new();
+            for entry in too_small {
+                entry.is_member = false;
+                links.push(entry.link);
+                lost.push(MemberEvent::Lost(entry.record.member.clone()));
+            }
+
+            for peer in links.into_iter().flatten() {
+                self.unlink(now, peer);
+            }
             self.publish(now, lost);
         }
         true
@@ -82,7 +89,9 @@ impl Members {
         if is_sparse == self.roster.is_sparse {
             return;
         }
-        (self.roster.is_sparse, self.sparse_since) = (is_sparse, now);
+
+        self.roster.is_sparse = is_sparse;
+        self.sparse_since = now;
         self.forwards_until = Some(self.config.after_heartbeats(now, FORWARD_HEARTBEATS));
         for entry in self.roster.iter_mut() {
             entry.neighbour_until = entry.link.map(|_| self.config.after_heartbeats(now, OVERLAP_HEARTBEATS));
@@ -90,11 +99,14 @@ impl Members {
                 entry.await_link(now, &self.local, &self.config);
             }
         }
+
         for (peer, link) in self.links.iter_mut().filter(|(_, link)| link.is_neighbour) {
             link.is_heartbeat_due = true;
             self.writable.insert(*peer);
         }
-        self.peers().into_iter().for_each(|peer| self.review_neighbour(peer));
+        for peer in self.peers() {
+            self.review_neighbour(peer);
+        }
     }
 
     /// Whether news must be passed on, because its sender may have no link to some members.

@@ -72,21 +72,34 @@ impl Placement {
     pub fn new(name: &[u8]) -> Self {
         let digest = Sha256::new_with_prefix("septa placement").chain_update(name);
         let mut key = [0; 16];
-        key.iter_mut().zip(digest.finalize()).for_each(|(to, from)| *to = from);
-        let (all, active, moving, table) = Default::default();
-        Self { hasher: SipHasher13::new_with_key(&key), view: View::new([]), all, active, moving, table }
+        for (to, from) in key.iter_mut().zip(digest.finalize()) {
+            *to = from;
+        }
+
+        Self {
+            hasher: SipHasher13::new_with_key(&key),
+            view: View::new([]),
+            all: Vec::new(),
+            active: Vec::new(),
+            moving: Vec::new(),
+            table: Vec::new(),
+        }
     }
 
     /// Replaces the members. Any after the first 1,024 own nothing.
     pub fn set_view(&mut self, view: &View) {
-        let (old, mut zones) = (mem::replace(&mut self.view, view.clone()), BTreeMap::new());
-        [&mut self.all, &mut self.active, &mut self.moving].into_iter().for_each(Vec::clear);
+        let old = mem::replace(&mut self.view, view.clone());
+        let mut zones = BTreeMap::new();
+        self.all.clear();
+        self.active.clear();
+        self.moving.clear();
         for (index, member) in (0..).zip(view.members()).take(MAX_VIEW) {
             let zone = if member.zone.is_empty() { index } else { *zones.entry(&member.zone).or_insert(index) };
             let candidate = Candidate { seed: self.hasher.hash(member.peer.as_bytes()), index, zone };
             if member.status == Status::Active { &mut self.active } else { &mut self.moving }.push(candidate);
             self.all.push(candidate);
         }
+
         let table = mem::take(&mut self.table);
         if view.members().len() > MAX_MEMBERS {
             self.table = self.rescore(&old, if old.owners() == view.owners() { &table } else { &[] });
@@ -138,7 +151,9 @@ impl Placement {
     pub fn holders(&self, segment: Segment) -> MemberSet {
         let owners = self.best_active(segment);
         let mut holders = owners.members();
-        self.moving.iter().filter(|it| owners.admits(it.rank(segment))).for_each(|it| holders.insert(it.index.into()));
+        for candidate in self.moving.iter().filter(|it| owners.admits(it.rank(segment))) {
+            holders.insert(candidate.index.into());
+        }
         holders
     }
 
@@ -166,7 +181,9 @@ impl Placement {
     #[inline]
     fn best<'c>(&self, segment: Segment, candidates: impl IntoIterator<Item = &'c Candidate>) -> Best {
         let mut best = Best { wanted: self.view.owners(), ..Best::default() };
-        candidates.into_iter().for_each(|candidate| best.offer(candidate.rank(segment)));
+        for candidate in candidates {
+            best.offer(candidate.rank(segment));
+        }
         best
     }
 }
@@ -248,11 +265,15 @@ impl Best {
         if !self.admits(new) {
             return;
         }
+
         let new = self.ranks().fold(new, Rank::below);
         let Some((owners, free)) = self.ranks.split_at_mut_checked(self.len) else { return };
-        owners.iter_mut().for_each(|owner| *owner = owner.below(&new));
+        for owner in owners.iter_mut() {
+            *owner = owner.below(&new);
+        }
         if let Some(place) = if self.len < self.wanted { free.first_mut() } else { owners.iter_mut().min() } {
-            (*place, self.len) = (new, self.len.saturating_add(1).min(self.wanted));
+            *place = new;
+            self.len = self.len.saturating_add(1).min(self.wanted);
         }
     }
 
@@ -263,7 +284,9 @@ impl Best {
 
     fn row(&self) -> [u16; MAX_OWNERS] {
         let mut row = [NO_OWNER; MAX_OWNERS];
-        row.iter_mut().zip(self.ranks()).for_each(|(owner, rank)| *owner = rank.index);
+        for (owner, rank) in row.iter_mut().zip(self.ranks()) {
+            *owner = rank.index;
+        }
         row
     }
 }

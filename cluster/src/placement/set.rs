@@ -20,13 +20,17 @@ impl MemberSet {
     #[inline]
     pub(crate) fn of(members: impl IntoIterator<Item = usize>) -> Self {
         let mut set = Self::NONE;
-        members.into_iter().for_each(|member| set.insert(member));
+        for member in members {
+            set.insert(member);
+        }
         set
     }
 
     #[inline]
     pub(crate) fn insert(&mut self, member: usize) {
-        self.0.get_mut(member / 64).into_iter().for_each(|word| *word |= 1 << (member % 64));
+        if let Some(word) = self.0.get_mut(member / 64) {
+            *word |= 1 << (member % 64);
+        }
     }
 
     /// Returns the positions in ascending order.
@@ -34,7 +38,9 @@ impl MemberSet {
     pub fn iter(self) -> impl Iterator<Item = usize> + Clone {
         let Self([mut bits, rest @ ..]) = self;
         // Most clusters have only the first word.
-        let (mut at, end) = (0, if rest.iter().fold(0, BitOr::bitor) == 0 { 0 } else { rest.len() });
+        let mut at = 0;
+        let end = if rest.iter().fold(0, BitOr::bitor) == 0 { 0 } else { rest.len() };
+
         iter::from_fn(move || {
             while bits == 0 {
                 bits = *rest.get(at).filter(|_| at < end)?;

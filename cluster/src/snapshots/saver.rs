@@ -94,26 +94,25 @@ impl Round {
 
 impl Saver {
     pub(crate) fn new(cluster: [u8; 32], now: Instant, random: u64) -> Self {
-        let (is_loaded, merged, unusable, error, round, call) = Default::default();
-        let (begun, saved, failed, last_call, puts, failures) = Default::default();
-        let (interval, next_round) = (INTERVAL.saturating_add(Duration::from_millis(random % 15_000)), now);
+        let interval = INTERVAL.saturating_add(Duration::from_millis(random % 15_000));
+        let next_round = now;
         Self {
             cluster,
             interval,
-            is_loaded,
-            merged,
-            unusable,
-            error,
-            round,
+            is_loaded: false,
+            merged: BTreeSet::new(),
+            unusable: BTreeMap::new(),
+            error: None,
+            round: None,
             next_round,
             digest: 0,
-            begun,
-            saved,
-            failed,
-            last_call,
-            call,
-            puts,
-            failures,
+            begun: 0,
+            saved: 0,
+            failed: 0,
+            last_call: 0,
+            call: None,
+            puts: 0,
+            failures: 0,
         }
     }
 
@@ -175,12 +174,21 @@ impl Saver {
         if self.round.as_ref().is_some_and(|round| round.deadline() <= now) {
             self.fail(now, Some(no_response(CALL_TIMEOUT)));
         }
+
         if self.round.is_none() && self.next_round <= now {
-            (self.begun, self.next_round) = (self.begun.saturating_add(1), now.saturating_add(self.interval));
-            let (listing, listings, is_stable, has_put, unread, replaced) = Default::default();
+            self.begun = self.begun.saturating_add(1);
+            self.next_round = now.saturating_add(self.interval);
             self.begin_call(
                 now,
-                Round { called_at: now, listing, listings, is_stable, has_put, unread, replaced },
+                Round {
+                    called_at: now,
+                    listing: None,
+                    listings: 0,
+                    is_stable: false,
+                    has_put: false,
+                    unread: Vec::new(),
+                    replaced: Vec::new(),
+                },
                 Operation::List,
             );
         }
@@ -204,11 +212,13 @@ impl Saver {
                 if names.len() > MAX_SNAPSHOTS {
                     return self.fail(now, Some(format!("it has more than {MAX_SNAPSHOTS} snapshots")));
                 }
+
                 self.merged.retain(|name| names.contains(name));
                 self.unusable.retain(|name, _| names.contains(name));
                 round.unread = names.difference(&self.merged).cloned().collect();
                 round.is_stable = round.listing.as_ref() == Some(&names);
-                (round.listing, round.listings) = (Some(names), round.listings.saturating_add(1));
+                round.listing = Some(names);
+                round.listings = round.listings.saturating_add(1);
             }
             // Another member has replaced it.
             Ok(Reply::Got(_, None)) => round.is_stable = false,
@@ -224,12 +234,15 @@ impl Saver {
                 if !round.has_listed_nothing() {
                     return self.delete_next(now, round);
                 }
+
                 // A server that is no store, or that rewrites the prefix, looks empty and accepts every put.
-                (round.listing, round.has_put) = (Some(self.merged.clone()), true);
+                round.listing = Some(self.merged.clone());
+                round.has_put = true;
                 return self.begin_call(now, round, Operation::List);
             }
             Ok(Reply::Deleted) => return self.delete_next(now, round),
         }
+
         match round.unread.pop() {
             Some(name) => self.begin_call(now, round, Operation::Get(name)),
             None if self.is_loaded => self.save(now, round, state),
@@ -274,7 +287,8 @@ impl Saver {
     }
 
     fn delete_next(&mut self, now: Instant, mut round: Round) {
-        (self.saved, self.is_loaded) = (self.begun, true);
+        self.saved = self.begun;
+        self.is_loaded = true;
         match round.replaced.pop() {
             Some(name) => self.begin_call(now, round, Operation::Delete(name)),
             None => self.error = None,
@@ -288,7 +302,10 @@ impl Saver {
     }
 
     fn fail(&mut self, now: Instant, error: Option<String>) {
-        (self.round, self.call, self.error, self.failed) = (None, None, error, self.begun);
+        self.round = None;
+        self.call = None;
+        self.error = error;
+        self.failed = self.begun;
         self.failures = self.failures.saturating_add(1);
         self.next_round = self.next_round.min(now.saturating_add(RETRY_DELAY));
     }

@@ -97,7 +97,9 @@ impl Links {
             if !link.is_end_due {
                 link.is_end_due = true;
                 let differing = map.sums().filter(|(leaf, sum)| theirs.get(leaf) != Some(sum));
-                differing.for_each(|(leaf, _)| link.backlog.push_leaf(leaf));
+                for (leaf, _) in differing {
+                    link.backlog.push_leaf(leaf);
+                }
             }
         });
     }
@@ -121,7 +123,8 @@ impl Links {
     }
 
     pub(super) fn poll_message<'a>(&mut self, peer: Peer, clock: Reading, map: &'a Map) -> Option<Message<'a>> {
-        let (link, is_leaving) = (self.links.get_mut(&peer)?, self.is_leaving);
+        let link = self.links.get_mut(&peer)?;
+        let is_leaving = self.is_leaving;
         if take(&mut link.is_summary_due) {
             Some(Message::Summary { clock, digest: map.digest(), is_leaving })
         } else if take(&mut link.is_ask_due) {
@@ -160,8 +163,10 @@ impl Links {
         }
     }
 
-    fn update_all(&mut self, change: impl FnMut(&mut StateLink)) {
-        self.links.values_mut().for_each(change);
+    fn update_all(&mut self, mut change: impl FnMut(&mut StateLink)) {
+        for link in self.links.values_mut() {
+            change(link);
+        }
         self.ready.extend(self.links.keys());
     }
 }

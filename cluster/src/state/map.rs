@@ -187,7 +187,8 @@ impl Map {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        let (keys, cleared) = (self.values.len(), self.buckets.len());
+        let keys = self.values.len();
+        let cleared = self.buckets.len();
         let tombstones = self.entries.saturating_sub(keys).saturating_sub(cleared);
         Stats { keys, tombstones, cleared, bytes: self.bytes }
     }

@@ -73,7 +73,8 @@ impl State {
 
     /// Returns the quota that a write of a new key, or of the largest size, would exceed.
     pub(crate) fn exhausted_quota(&self) -> Option<Error> {
-        let (stats, Config { max_keys, max_bytes, .. }) = (self.stats(), &self.config);
+        let stats = self.stats();
+        let Config { max_keys, max_bytes, .. } = &self.config;
         // A small quota is not exhausted just because the largest value would not fit.
         let reserve = (MAX_KEY_LEN + MAX_VALUE_LEN).min(max_bytes / 8);
         if stats.keys.saturating_add(stats.tombstones) >= *max_keys {
@@ -125,7 +126,8 @@ impl State {
 
     /// Returns all entries, including deletions and clears, for a snapshot.
     pub(crate) fn export(&self) -> Vec<u8> {
-        let (mut all, mut one) = (Writer::default(), Writer::default());
+        let mut all = Writer::default();
+        let mut one = Writer::default();
         for id in (0..=u8::MAX).flat_map(|leaf| self.map.ids(leaf)) {
             all.bytes(Message::Entry(self.map.stamp(id).unwrap_or_default(), self.map.write(id)).encode(&mut one));
         }
@@ -231,7 +233,8 @@ impl State {
 
     /// Refuses only growth, so that a state that a merge has taken past its quotas can still be changed and shrunk.
     fn check_quotas(&self, id: Id, write: Write<'_>) -> Result<(), Error> {
-        let (stats, is_new) = (self.stats(), self.map.stamp(id).is_none());
+        let stats = self.stats();
+        let is_new = self.map.stamp(id).is_none();
         let Config { max_keys, max_bytes, .. } = self.config;
         match write {
             Write::Clear { .. } if is_new && stats.cleared >= MAX_CLEARED => Err(Error::TooManyCleared),

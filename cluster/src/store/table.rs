@@ -129,7 +129,8 @@ impl Table {
     pub(super) fn remove(&mut self, handle: Handle) {
         let segment = handle.hash.segment_index();
         let found = self.shards.of_mut(segment).entries.find_entry(handle.hash.0, |entry| entry.handle() == handle);
-        let Ok((entry, _)) = found.map(|found| found.remove()) else { return };
+        let Ok(found) = found else { return };
+        let (entry, _) = found.remove();
         self.forget(segment, entry.version);
         self.release(segment, 1, entry.bytes());
     }
@@ -137,11 +138,14 @@ impl Table {
     /// Removes the entries that `unwanted` selects from the whole shard of `segment`, and returns their number.
     pub(super) fn remove_if(&mut self, segment: usize, mut unwanted: impl FnMut(&Entry) -> bool) -> usize {
         let shard = self.shards.of_mut(segment);
-        let (mut count, mut bytes) = (0_usize, 0_usize);
+        let mut count = 0_usize;
+        let mut bytes = 0_usize;
         for entry in shard.entries.extract_if(|entry| unwanted(entry)) {
             shard.forgotten = shard.forgotten.max(Some(entry.version));
-            (count, bytes) = (count.saturating_add(1), bytes.saturating_add(entry.bytes()));
+            count = count.saturating_add(1);
+            bytes = bytes.saturating_add(entry.bytes());
         }
+
         self.release(segment, count, bytes);
         count
     }

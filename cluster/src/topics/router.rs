@@ -84,25 +84,25 @@ pub(crate) struct Topics {
 
 impl Topics {
     pub(crate) fn new(local: PeerId, run: u64) -> Self {
-        let (published, received, missed, forwards, senders, queues, ready, subscribers) = Default::default();
         Self {
             local,
             run,
-            published,
-            received,
-            missed,
-            forwards,
-            senders,
-            queues,
-            ready,
-            subscribers,
+            published: 0,
+            received: 0,
+            missed: 0,
+            forwards: false,
+            senders: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            ready: BTreeSet::new(),
+            subscribers: Subscribers::default(),
             heartbeats: 0,
             published_at: 0,
         }
     }
 
     pub(crate) fn publish(&mut self, topic: &str, data: &[u8]) {
-        (self.published, self.published_at) = (self.published.saturating_add(1), self.heartbeats);
+        self.published = self.published.saturating_add(1);
+        self.published_at = self.heartbeats;
         let mut message = Writer::default();
         message.begin(TOPICS, MESSAGE).u64(self.run).u64(self.published).peer(&self.local).str(topic).bytes(data);
         self.send(message.as_bytes(), None);
@@ -171,8 +171,13 @@ impl Topics {
         if kind == MARKS {
             return self.handle_marks(peer, from);
         }
-        let (run, number) = (from.u64()?, from.u64()?);
-        let (sender, topic, data) = (from.peer()?, from.str(MAX_TOPIC_LEN)?, from.bytes(MAX_TOPIC_MESSAGE_LEN)?);
+
+        let run = from.u64()?;
+        let number = from.u64()?;
+        let sender = from.peer()?;
+        let topic = from.str(MAX_TOPIC_LEN)?;
+        let data = from.bytes(MAX_TOPIC_MESSAGE_LEN)?;
+
         if run != self.run && self.advance(run, number.saturating_sub(1), number) {
             self.received = self.received.saturating_add(1);
             self.subscribers.deliver(topic, sender, data);
@@ -186,12 +191,14 @@ impl Topics {
     fn handle_marks(&mut self, peer: Peer, from: &mut Reader<'_>) -> Result<(), Violation> {
         let mut news = Vec::new();
         for _ in 0..from.count(MAX_VIEW)? {
-            let (run, number) = (from.u64()?, from.u64()?);
+            let run = from.u64()?;
+            let number = from.u64()?;
             let is_unknown = !self.senders.contains_key(&run);
             if run != self.run && (self.advance(run, number, number) || is_unknown) {
                 news.push((run, number));
             }
         }
+
         if self.forwards && !news.is_empty() {
             self.send(&encode_marks(&news), Some(peer));
         }
@@ -206,14 +213,17 @@ impl Topics {
         {
             self.senders.remove(&oldest);
         }
+
         let (highest, at) = self.senders.entry(run).or_insert((expected, self.heartbeats));
         if let missed @ 1.. = expected.saturating_sub(*highest) {
             self.missed = self.missed.saturating_add(missed);
             self.subscribers.report_gap(missed);
         }
+
         let is_higher = *highest < number;
         if is_higher {
-            (*highest, *at) = (number, self.heartbeats);
+            *highest = number;
+            *at = self.heartbeats;
         }
         is_higher
     }
@@ -236,7 +246,8 @@ impl Topics {
     }
 
     pub(crate) fn collect_metrics(&self, metrics: &mut Metrics) {
-        let (name, help) = ("septa_cluster_topic_messages_total", "Messages of the cluster's topics at this instance.");
+        let name = "septa_cluster_topic_messages_total";
+        let help = "Messages of the cluster's topics at this instance.";
         let counts = [self.published, self.received, self.missed, self.subscribers.dropped];
         for (outcome, count) in ["published", "received", "missed", "unread"].into_iter().zip(counts) {
             metrics.add(name, help, &[("outcome", outcome)], count);
@@ -247,7 +258,9 @@ impl Topics {
 fn encode_marks(marks: &[(u64, u64)]) -> Bytes {
     let mut message = Writer::default();
     message.begin(TOPICS, MARKS).count(marks.len());
-    marks.iter().for_each(|&(run, number)| _ = message.u64(run).u64(number));
+    for &(run, number) in marks {
+        message.u64(run).u64(number);
+    }
     message.into_bytes().into()
 }
 

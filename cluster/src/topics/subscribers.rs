@@ -73,8 +73,8 @@ impl Subscribers {
         for (id, subscriber) in self.all.iter_mut().filter(|(_, it)| it.topic == topic) {
             let bytes = subscriber.bytes.saturating_add(data.len()).saturating_add(OVERHEAD);
             if bytes > MAX_UNREAD {
-                (subscriber.missed, self.dropped) =
-                    (subscriber.missed.saturating_add(1), self.dropped.saturating_add(1));
+                subscriber.missed = subscriber.missed.saturating_add(1);
+                self.dropped = self.dropped.saturating_add(1);
             } else {
                 let data = copy.get_or_insert_with(|| Bytes::copy_from_slice(data)).clone();
                 subscriber.unread.push_back((mem::take(&mut subscriber.missed), TopicMessage { from, data }));
@@ -85,7 +85,9 @@ impl Subscribers {
     }
 
     pub(super) fn report_gap(&mut self, missed: u64) {
-        self.all.values_mut().for_each(|subscriber| subscriber.missed = subscriber.missed.saturating_add(missed));
+        for subscriber in self.all.values_mut() {
+            subscriber.missed = subscriber.missed.saturating_add(missed);
+        }
         self.readable.extend(self.all.keys());
     }
 

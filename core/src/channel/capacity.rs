@@ -142,9 +142,11 @@ impl Capacity {
     #[inline]
     pub(super) fn resume(&mut self, has_messages: impl FnOnce(&PeerId) -> bool) -> Resume {
         if self.is_stalled && self.used <= self.limits.max_received_bytes / 2 {
-            (self.is_stalled, self.is_blocking_stalled) = (false, false);
+            self.is_stalled = false;
+            self.is_blocking_stalled = false;
             return Resume::All;
         }
+
         // The exemption passes on once its peer has no message left.
         let passes_on = self.exempt.take_if(|peer| !has_messages(peer)).is_some();
         if (self.has_room() || passes_on) && mem::take(&mut self.is_blocking_stalled) {

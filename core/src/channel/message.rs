@@ -44,10 +44,13 @@ pub fn encode(parts: &[&[u8]], max: usize) -> Result<Vec<u8>, TooLong> {
     if len > max {
         return Err(TooLong { len, max });
     }
+
     let prefix = u64::try_from(len).unwrap_or(u64::MAX);
     let mut encoded = Vec::with_capacity(len.saturating_add(varint::len(prefix)));
     varint::encode_to(prefix, &mut encoded);
-    parts.iter().for_each(|part| encoded.extend_from_slice(part));
+    for part in parts {
+        encoded.extend_from_slice(part);
+    }
     Ok(encoded)
 }
 

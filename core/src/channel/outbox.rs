@@ -337,11 +337,14 @@ impl Outbox {
         if self.state == State::Finishing {
             return Err(PushError::Closed);
         }
-        let (len, max) = (message.as_bytes().len(), self.max_message_len);
+
+        let len = message.as_bytes().len();
+        let max = self.max_message_len;
         if len > max {
             self.counts.dropped.add(DropReason::TooLong, 1);
             return Err(PushError::TooLong(TooLong { len, max }));
         }
+
         match self.admit(ticket) {
             Admission::Queue => {}
             Admission::Wait => return Err(PushError::Full),
@@ -355,6 +358,7 @@ impl Outbox {
                 }
             }
         }
+
         self.queue.push(&[], message);
         self.update_gate();
         Ok(Pushed::Queued)

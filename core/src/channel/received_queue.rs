@@ -155,7 +155,11 @@ impl ReceivedQueue {
     #[inline(never)]
     fn assemble(&mut self, reader: &mut MessageReader) -> Result<(), message::Error> {
         self.queue_parsed();
-        if let Some(message) = reader.handle_chunk(&mut self.input).inspect_err(|_| self.input = Bytes::new())? {
+        let read = reader.handle_chunk(&mut self.input);
+        if read.is_err() {
+            self.input = Bytes::new();
+        }
+        if let Some(message) = read? {
             self.count(message.len());
             self.entries.push_back(Entry::Assembled(message));
         }

@@ -132,19 +132,25 @@ impl Connection {
         if streams.draining.is_none() {
             streams.session.refuse_inbound(codes::stream::SHUTDOWN);
             // A GoAway as the only frame, soon after the start, would tell the dialer that it was denied.
-            streams.session.yamux_mut().into_iter().for_each(yamux::Session::ping_now);
+            if let Some(session) = streams.session.yamux_mut() {
+                session.ping_now();
+            }
             streams.answer_all();
             streams.draining = Some(code);
             if is_ready {
                 streams.allow_long_drain(self.now);
             }
+
             streams.announce_close(&mut self.events);
             streams.wake_open(&mut self.events);
             self.timers.stop(Timer::Handshake);
             self.timers.stop(Timer::Retire);
             self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout));
+
             let now = self.now;
-            self.quic().into_iter().for_each(|session| session.begin_drain(now));
+            if let Some(session) = self.quic() {
+                session.begin_drain(now);
+            }
         }
     }
 
@@ -342,10 +348,14 @@ impl Connection {
         if let Some(streams) = &mut streams {
             streams.end(&mut self.events);
         }
+
         self.phase = Phase::Closed(streams);
         self.end_handshake();
         self.timers = TimerTable::default();
-        self.websocket.iter_mut().for_each(|framing| framing.release());
+        if let Some(framing) = &mut self.websocket {
+            framing.release();
+        }
+
         self.clear_output = Default::default();
         self.sealed_output = Default::default();
         if let Records::Attached { .. } = self.records {

@@ -347,9 +347,12 @@ impl Connection {
             }
             self.served = handshake.served();
         }
+
         self.events.push(Event::Ready);
         if let Some((streams, mut cx)) = self.open_parts() {
-            id.into_iter().for_each(|id| streams.finish_internal(id, &cx));
+            if let Some(id) = id {
+                streams.finish_internal(id, &cx);
+            }
             streams.release_held(&mut cx);
             streams.wake_open(cx.events);
         }

@@ -311,7 +311,9 @@ impl Connection {
         if let Some(reason) = self.lost() {
             return Err(OpenError::ConnectionLost(reason));
         }
-        let (is_open, may_open) = (self.is_open(), self.may_open(protocols));
+
+        let is_open = self.is_open();
+        let may_open = self.may_open(protocols);
         let Some((streams, mut cx)) = self.open_parts() else { return Err(OpenError::NotOpen) };
         if !is_open || streams.retiring.is_some() {
             return Err(OpenError::Closing);
@@ -320,6 +322,7 @@ impl Connection {
             streams.opening.arm();
             return Err(OpenError::NotReady);
         }
+
         let purpose = protocols.first().map(|protocol| streams::purpose_of(protocol, false)).unwrap_or_default();
         let opened = streams.open(negotiation, purpose, &mut cx);
         if opened == Err(yamux::OpenError::Blocked) {

@@ -171,7 +171,11 @@ impl Securing {
 
     fn drain_into(&mut self, out: &mut Vec<u8>) {
         match self {
-            Self::Noise(slot) => slot.iter_mut().for_each(|handshake| drain_noise(handshake, out)),
+            Self::Noise(slot) => {
+                if let Some(handshake) = slot {
+                    drain_noise(handshake, out);
+                }
+            }
             Self::Tls(exchange) => exchange.drain_into(out),
         }
     }
@@ -192,7 +196,8 @@ impl Established {
     fn by_noise(finished: noise::Finished) -> Self {
         let noise::Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin } =
             finished;
-        let (public_key, channel_binding) = (unless_inlined(peer, public_key), handshake_hash);
+        let public_key = unless_inlined(peer, public_key);
+        let channel_binding = handshake_hash;
         Self {
             secured: Secured { peer, public_key, channel_binding, security: Security::Noise, takes_early_end, is_twin },
             records: Records::of_noise(sealer, opener),
@@ -203,8 +208,10 @@ impl Established {
     fn by_tls(local: Local<'_>, finished: tls::Finished) -> Self {
         let tls::Finished { public_key, has_own_certificate, alpn, channel_binding, suite, sending, receiving } =
             finished;
-        let (peer, provider) = (public_key.peer_id(), local.credentials.provider());
+        let peer = public_key.peer_id();
+        let provider = local.credentials.provider();
         let takes_early_end = alpn.as_deref() == Some(ALPN_EARLY_END);
+
         Self {
             secured: Secured {
                 peer,

@@ -94,7 +94,8 @@ impl ProtocolCounters {
             stats.bytes_sent = stats.bytes_sent.saturating_add(traffic.sent);
             stats.open_streams = stats.open_streams.saturating_add(is_open.into());
         } else if self.0.len() < MAX_COUNTED_PROTOCOLS {
-            let (Traffic { received: bytes_received, sent: bytes_sent }, open_streams) = (traffic, is_open.into());
+            let Traffic { received: bytes_received, sent: bytes_sent } = traffic;
+            let open_streams = is_open.into();
             let protocol = protocol.clone();
             let stats = ProtocolStats { protocol, streams: 1, bytes_received, bytes_sent, open_streams };
             self.0 = [&*self.0, &[stats]].concat().into();

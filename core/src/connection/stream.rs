@@ -244,6 +244,7 @@ impl Stream<'_> {
         let Some((session, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) else {
             return Err(self.connection.lost().map_or(ReadError::Unknown, ReadError::ConnectionLost));
         };
+
         let outcome = match &entry.state {
             EntryState::Agreed(_) => read(session, self.id),
             EntryState::Negotiating(_) if entry.is_stopped() => Err(yamux::ReadError::Unknown),
@@ -262,8 +263,10 @@ impl Stream<'_> {
             }
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
-                if entry.is_answer_held() {
-                    self.connection.any_streams().into_iter().for_each(|streams| streams.flush_answer(self.id));
+                if entry.is_answer_held()
+                    && let Some(streams) = self.connection.any_streams()
+                {
+                    streams.flush_answer(self.id);
                 }
                 Err(ReadError::Blocked)
             }

@@ -282,6 +282,7 @@ impl Streams {
         let writing_waited = !entry.is_writable_state();
         let is_handshake = protocol == handshake::PROTOCOL;
         let direction = if entry.unaccepted { "inbound" } else { "outbound" };
+
         entry.span = crate::span!(
             parent: &Span::default(),
             "stream",
@@ -293,12 +294,14 @@ impl Streams {
         entry.purpose = purpose_of(&protocol, entry.unaccepted);
         entry.state = EntryState::Agreed(protocol);
         self.deadlines.remove(entry.deadline, id);
+
         if entry.internal {
             return;
         }
         if let (true, true, Some(handshake)) = (is_handshake, entry.unaccepted, &mut cx.handshake) {
             if handshake.take_stream(cx.role, id) {
-                (entry.unaccepted, entry.internal) = (false, true);
+                entry.unaccepted = false;
+                entry.internal = true;
                 cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
             } else {
                 cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
@@ -306,6 +309,7 @@ impl Streams {
             }
             return;
         }
+
         if entry.unaccepted {
             if has_something_to_read(&mut self.session, id) {
                 entry.deadline = cx.answer_deadline();
@@ -313,6 +317,7 @@ impl Streams {
                 entry.answer_held = true;
                 self.session.cork(id);
             }
+
             self.incoming.push_back(id);
             cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
             if self.accepting.wake() {
@@ -320,17 +325,20 @@ impl Streams {
             }
             return;
         }
+
         if core::mem::take(&mut entry.finish_when_agreed) {
             // The peer has just answered, so the stream is live.
             let _ = self.session.finish(id);
             entry.finished = true;
         }
+
         if let Some(code) = entry.stop_when_agreed.take() {
             self.session.stop(id, code);
         }
         if entry.released {
             return self.forget(id, cx.events);
         }
+
         cx.events.push(Event::Negotiated { id });
         if has_something_to_read(&mut self.session, id) {
             entry.wake_readable(id, cx.events);
@@ -352,13 +360,19 @@ impl Streams {
         } else {
             self.session.reset(id, codes::stream::NEGOTIATION_FAILED);
         }
+
         self.deadlines.remove(entry.deadline, id);
-        if entry.unaccepted && matches!(reason, RefuseReason::Reset(_)) {
-            self.session.yamux_mut().into_iter().for_each(yamux::Session::count_unwanted_reset);
+        if entry.unaccepted
+            && matches!(reason, RefuseReason::Reset(_))
+            && let Some(session) = self.session.yamux_mut()
+        {
+            session.count_unwanted_reset();
         }
+
         if let (true, Some(handshake)) = (entry.internal, &mut cx.handshake) {
             handshake.stream_refused(reason.clone());
         }
+
         if entry.is_held() {
             entry.finish_when_agreed = false;
             entry.state = EntryState::Refused(reason.clone());

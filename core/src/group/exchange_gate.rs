@@ -73,9 +73,20 @@ impl<M: Exchange> ExchangeGate<M> {
     /// # Errors
     /// A protocol name is too long with the [`PROTOCOL_PREFIX`](super::PROTOCOL_PREFIX).
     pub fn new(inner: M, group: Option<Group>) -> Result<Self, InvalidProtocolId> {
-        let (protocols, served) = (rename(inner.protocols(), group.as_ref())?, rename(inner.served(), group.as_ref())?);
-        let (links, open, ready, paused, verdicts) = Default::default();
-        Ok(Self { inner, group, protocols, served, links, open, next_key: 0, ready, paused, verdicts })
+        let protocols = rename(inner.protocols(), group.as_ref())?;
+        let served = rename(inner.served(), group.as_ref())?;
+        Ok(Self {
+            inner,
+            group,
+            protocols,
+            served,
+            links: BTreeMap::new(),
+            open: BTreeMap::new(),
+            next_key: 0,
+            ready: VecDeque::new(),
+            paused: BTreeSet::new(),
+            verdicts: VecDeque::new(),
+        })
     }
 
     /// Returns the inner machine.
@@ -100,7 +111,8 @@ impl<M: Exchange> ExchangeGate<M> {
 
     /// Checks a peer's greeting. `None` if it was not made for the connection that this end uses.
     fn judge(&mut self, peer: &PeerId, greeting: &[u8]) -> Option<Result<(), Refusal>> {
-        let (group, link) = (self.group.as_ref()?, self.links.get_mut(peer)?);
+        let group = self.group.as_ref()?;
+        let link = self.links.get_mut(peer)?;
         let verdict = group.verify(&link.binding, link.role, greeting.strip_prefix(&link.binding)?);
         if matches!(link.verdict.replace(verdict), Some(Err(_))) != verdict.is_err() {
             self.verdicts.push_back((*peer, verdict));
@@ -112,7 +124,8 @@ impl<M: Exchange> ExchangeGate<M> {
         if self.open.len() >= self.inner.limits().max_outbound {
             return None;
         }
-        let (request, key) = (self.inner.poll_question(now)?, self.next_key);
+        let request = self.inner.poll_question(now)?;
+        let key = self.next_key;
         self.next_key = key.wrapping_add(1);
         self.open.insert(key, Open { deadline: now.saturating_add(request.timeout), request, sent_with: None });
         Some(key)
@@ -158,11 +171,14 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
             return self.inner.handle_answer(now, key, response);
         }
         let Some(open) = self.open.get(&key) else { return Ok(()) };
-        let (peer, deadline, sent_with) = (open.request.to, open.deadline, open.sent_with);
+        let peer = open.request.to;
+        let deadline = open.deadline;
+        let sent_with = open.sent_with;
         let response = match response {
             Ok(response) => response,
             Err(failure) => return self.fail(now, key, failure),
         };
+
         if response.len() != OWN_RESPONSE_LEN || sent_with.is_some_and(|binding| !response.starts_with(&binding)) {
             // The carrier's limit can be higher, to let proofs pass.
             let is_valid = sent_with.is_some() && response.len() <= self.inner.limits().max_answer_len;
@@ -172,6 +188,7 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
                 self.fail(now, key, Failure::Violation)
             };
         }
+
         let retry = now.saturating_add(RETRY);
         match self.judge(&peer, response.get(32..).unwrap_or_default()) {
             Some(Err(_)) => return self.fail(now, key, Failure::Unsupported),
@@ -253,7 +270,8 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         if let Some(group) = &self.group {
-            let (binding, role) = (connection_info.channel_binding, connection_info.role);
+            let binding = connection_info.channel_binding;
+            let role = connection_info.role;
             let greeting = [binding.as_slice(), &group.prove(&binding, role)].concat();
             self.links.insert(connection_info.id, GatedPeer { binding, role, greeting, verdict: None });
         }

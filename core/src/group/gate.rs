@@ -91,9 +91,19 @@ impl<M: Machine> Gate<M> {
     /// # Errors
     /// A protocol name is too long with the [`PROTOCOL_PREFIX`].
     pub fn new(inner: M, group: Option<Group>) -> Result<Self, InvalidProtocolId> {
-        let (protocols, served) = (rename(inner.protocols(), group.as_ref())?, rename(inner.served(), group.as_ref())?);
-        let (peers, by_id, deadlines, admitted, verdicts) = Default::default();
-        Ok(Self { inner, group, protocols, served, peers, by_id, deadlines, admitted, verdicts })
+        let protocols = rename(inner.protocols(), group.as_ref())?;
+        let served = rename(inner.served(), group.as_ref())?;
+        Ok(Self {
+            inner,
+            group,
+            protocols,
+            served,
+            peers: BTreeMap::new(),
+            by_id: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            admitted: BTreeSet::new(),
+            verdicts: VecDeque::new(),
+        })
     }
 
     /// Returns the inner machine.
@@ -257,7 +267,8 @@ impl<M: Machine> Protocol for Gate<M> {
     }
 
     fn limits(&self) -> Limits {
-        let (limits, needed) = (self.inner.limits(), if self.group.is_some() { GREETING_LEN } else { 0 });
+        let limits = self.inner.limits();
+        let needed = if self.group.is_some() { GREETING_LEN } else { 0 };
         Limits { max_message_len: limits.max_message_len.max(needed), ..limits }
     }
 

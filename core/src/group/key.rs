@@ -67,7 +67,10 @@ impl Key {
 
     fn decode(digits: &[u8], width: u32, value: fn(u8) -> Option<u32>) -> Result<Self, InvalidKey> {
         let mut key = Self::from_bytes([0; KEY_LEN]);
-        let (mut digits, mut bits, mut count) = (digits.iter().copied(), 0_u32, 0_u32);
+        let mut digits = digits.iter().copied();
+        let mut bits = 0_u32;
+        let mut count = 0_u32;
+
         for byte in key.0.iter_mut() {
             while count < 8 {
                 bits = bits.wrapping_shl(width) | digits.next().and_then(value).ok_or(InvalidKey)?;

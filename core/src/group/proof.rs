@@ -104,9 +104,13 @@ impl Group {
             Some(Role::Dialer) => 1,
             Some(Role::Listener) => 2,
         };
+
         // HMAC pads its key to a block anyway (RFC 2104, section 2), and the constructor for a block cannot fail.
         let mut block = Zeroizing::new([0; 64]);
-        block.iter_mut().zip(key).for_each(|(padded, byte)| *padded = *byte);
+        for (padded, byte) in block.iter_mut().zip(key) {
+            *padded = *byte;
+        }
+
         Hmac::<Sha256>::new((&*block).into())
             .chain_update(b"septa group v1")
             .chain_update([role])

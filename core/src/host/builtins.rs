@@ -49,7 +49,8 @@ impl Host {
     /// No stream can be opened, and no event follows.
     pub fn ping(&mut self, now: Instant, peer: &PeerId) -> Result<ConnectionId, PingError> {
         self.advance(now);
-        let (now, seed) = (self.now, self.builtins.as_mut().ok_or(PingError::Bare)?.seeds.child("ping"));
+        let now = self.now;
+        let seed = self.builtins.as_mut().ok_or(PingError::Bare)?.seeds.child("ping");
         let id = self.node.connection_to(peer).filter(|id| self.slots.get(*id).is_some()).ok_or(OpenError::NotOpen)?;
         self.with_services(index_of(id), |services, connection| services.ping(connection, now, seed))
             .ok_or(OpenError::NotOpen)??;
@@ -60,7 +61,9 @@ impl Host {
     ///
     /// This lets any peer use up the bandwidth. To measure, use a [`Measurement`](services::Measurement).
     pub fn serve_perf(&mut self, now: Instant, max_download: u64) {
-        self.builtins.iter_mut().for_each(|builtins| builtins.max_perf_download = Some(max_download));
+        if let Some(builtins) = &mut self.builtins {
+            builtins.max_perf_download = Some(max_download);
+        }
         self.serve(now, &self.config.protocols.clone());
     }
 
@@ -162,8 +165,11 @@ impl Host {
 
     fn handle_service_event(&mut self, index: u32, event: services::Event) -> Option<Event> {
         let entry = self.slots.at(index)?;
-        let (now, connection, peer, is_open) =
-            (self.now, entry.id, entry.connection.peer()?, entry.connection.is_open());
+        let now = self.now;
+        let connection = entry.id;
+        let peer = entry.connection.peer()?;
+        let is_open = entry.connection.is_open();
+
         match event {
             services::Event::Describe(stream) => {
                 let message = self.describe(connection);
@@ -183,8 +189,10 @@ impl Host {
     }
 
     fn describe(&mut self, connection: ConnectionId) -> Option<Listener> {
-        let (Builtins { info, profile, clock, .. }, node) = (&mut **self.builtins.as_mut()?, &self.node);
-        let (endpoints, slots) = (node.endpoints(connection)?, &self.slots);
+        let Builtins { info, profile, clock, .. } = &mut **self.builtins.as_mut()?;
+        let node = &self.node;
+        let endpoints = node.endpoints(connection)?;
+        let slots = &self.slots;
         let local_ip = |id| Some(node.endpoints(id)?.local.socket()?.1.ip());
         let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
         let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));

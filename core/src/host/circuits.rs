@@ -37,8 +37,12 @@ impl Host {
                 self.read_circuit(id, stream);
             }
             None => {
-                id.into_iter().for_each(|id| self.slots.free(id));
-                self.stream(stream).into_iter().for_each(|stream| stream.release());
+                if let Some(id) = id {
+                    self.slots.free(id);
+                }
+                if let Some(stream) = self.stream(stream) {
+                    stream.release();
+                }
             }
         }
     }
@@ -57,13 +61,17 @@ impl Host {
             Output::Action(Action::Shutdown { id, .. }) => {
                 let Some(stream) = stream_of(&id) else { return Some(output) };
                 // If the stream has failed, the next read reports it.
-                let _ = self.stream(stream).map(|mut stream| stream.finish());
+                if let Some(mut stream) = self.stream(stream) {
+                    let _ = stream.finish();
+                }
             }
             Output::Action(Action::Close { id, .. }) => {
                 let Some(stream) = circuits.streams.remove(&id) else { return Some(output) };
                 circuits.by_stream.remove(&stream);
                 self.circuits.take_if(|circuits| circuits.streams.is_empty());
-                self.stream(stream).into_iter().for_each(|stream| stream.release());
+                if let Some(stream) = self.stream(stream) {
+                    stream.release();
+                }
             }
             Output::Event(Event::Readable { stream, .. }) => {
                 let Some(id) = circuits.by_stream.get(&stream).copied() else { return Some(output) };
@@ -81,7 +89,8 @@ impl Host {
     }
 
     fn read_circuit(&mut self, id: ConnectionId, stream: StreamId) {
-        let (now, mut buffer) = (self.now, [0; 4096]);
+        let now = self.now;
+        let mut buffer = [0; 4096];
         loop {
             match self.stream(stream).map(|mut stream| stream.read(&mut buffer)) {
                 Some(Ok(0)) => return self.handle_recv_eof(now, id),

@@ -19,15 +19,19 @@ impl Host {
     /// Asks the caller to drop the socket of a closed connection, once.
     pub(super) fn close_socket(&mut self, index: u32) {
         let Some(entry) = self.slots.at(index).filter(|entry| entry.socket != Socket::Closed) else { return };
-        (entry.socket, entry.unsent) = (Socket::Closed, None);
+        entry.socket = Socket::Closed;
+        entry.unsent = None;
         if let Some(armed) = entry.armed.take() {
             self.deadlines.remove(&(armed, index));
         }
-        let (now, has_services) = (self.now, entry.services.is_some());
+
+        let now = self.now;
+        let has_services = entry.services.is_some();
         if !entry.is_quic {
             let action = Action::Close { id: entry.id, tag: entry.tag };
             self.push(Output::Action(action));
         }
+
         if has_services {
             self.with_services(index, |services, connection| services.handle_event(connection, now, &Event::Closed));
         }

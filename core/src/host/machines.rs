@@ -211,8 +211,18 @@ impl Host {
     pub(super) fn poll_with_machines(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         let mut rounds = 0..MAX_ROUNDS;
         loop {
-            match self.poll_parts(now, out).map(|output| self.take_for_circuit(output, out)) {
-                Some(Some(Output::Event(event))) => {
+            let Some(output) = self.poll_parts(now, out) else {
+                if rounds.next().is_some() && self.drive_machines() {
+                    continue;
+                }
+                if self.shutdown != Shutdown::Running && self.advance_shutdown() {
+                    continue;
+                }
+                return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle());
+            };
+
+            match self.take_for_circuit(output, out) {
+                Some(Output::Event(event)) => {
                     let is_of_guest = matches!(event, Event::Connection { .. });
                     let is_crowded = self.closed.len() > MAX_CLOSED / 2 && matches!(event, Event::Node(_));
                     let rest = self.machines.as_mut()?.offer(event);
@@ -225,11 +235,8 @@ impl Host {
                         return Some(Output::Event(event));
                     }
                 }
-                Some(Some(output)) => return Some(output),
-                Some(None) => {}
-                None if rounds.next().is_some() && self.drive_machines() => {}
-                None if self.shutdown != Shutdown::Running && self.advance_shutdown() => {}
-                None => return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle()),
+                Some(output) => return Some(output),
+                None => {}
             }
         }
     }

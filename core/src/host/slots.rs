@@ -75,7 +75,9 @@ impl Slots {
 
     /// Records that the caller is told to connect a socket. False if the dial was aborted in the meantime.
     pub(super) fn start_dial(&mut self, id: ConnectionId) -> bool {
-        self.reserved(id).map(|reserved| reserved.is_started = true).is_some()
+        let Some(reserved) = self.reserved(id) else { return false };
+        reserved.is_started = true;
+        true
     }
 
     /// Takes an entry out of the table until [`fill`](Self::fill) puts it back.
@@ -104,7 +106,8 @@ impl Slots {
             *slot = Slot::Free;
             self.free.push(index);
             if self.free.len() == self.slots.len() {
-                (self.slots, self.free) = (Vec::new(), Vec::new());
+                self.slots = Vec::new();
+                self.free = Vec::new();
             }
         }
     }

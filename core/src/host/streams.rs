@@ -85,12 +85,16 @@ impl Host {
     /// Accepts the next inbound stream. Returns an event if it is for the application.
     #[inline(never)]
     pub(super) fn accept(&mut self, index: u32) -> Option<Event> {
-        let (now, max_download) = (self.now, self.max_perf_download());
+        let now = self.now;
+        let max_download = self.max_perf_download();
         let entry = self.slots.at(index)?;
         let accepted = entry.connection.accept();
         entry.may_accept = accepted.is_some();
-        let (stream, peer) = (accepted?, entry.connection.peer()?);
+
+        let stream = accepted?;
+        let peer = entry.connection.peer()?;
         let protocol = entry.connection.stream(stream).protocol()?.clone();
+
         if services::PROTOCOLS.contains(&protocol) {
             self.with_services(index, |services, connection| services.accept(connection, now, stream));
             return None;
@@ -112,6 +116,7 @@ impl Host {
                 return None;
             }
         }
+
         let entry = self.slots.at(index)?;
         let connection = entry.id;
         let id = match &event {
@@ -132,7 +137,9 @@ impl Host {
             // The node reports these.
             connection::Event::Secured { .. } | connection::Event::Ready | connection::Event::Closed => return None,
         };
-        let (tag, stream) = (entry.connection.stream(id).tag(), StreamId { connection, stream: id });
+        let tag = entry.connection.stream(id).tag();
+        let stream = StreamId { connection, stream: id };
+
         Some(match event {
             connection::Event::Negotiated { .. } => Event::Negotiated { stream, tag },
             connection::Event::Refused { reason, .. } => Event::Refused { stream, tag, reason },

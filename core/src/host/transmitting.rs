@@ -36,10 +36,12 @@ impl Host {
             Socket::Stalled => entry.connection.handle_transmitted(now),
             Socket::Ready | Socket::HalfClosed | Socket::Udp | Socket::Closed => return,
         }
+
         if unsent.is_empty() {
             entry.socket = Socket::Ready;
         } else {
-            (entry.socket, entry.unsent) = (Socket::Writing, Some(Box::new(Bytes::copy_from_slice(unsent))));
+            entry.socket = Socket::Writing;
+            entry.unsent = Some(Box::new(Bytes::copy_from_slice(unsent)));
         }
         entry.enqueue(&mut self.queue);
     }
@@ -60,8 +62,10 @@ impl Host {
             unsent.advance(len);
             entry.socket = Socket::Writing;
         } else {
-            (entry.socket, entry.unsent) = (Socket::Ready, None);
+            entry.socket = Socket::Ready;
+            entry.unsent = None;
         }
+
         entry.connection.handle_transmitted(now);
         entry.enqueue(&mut self.queue);
     }

@@ -158,10 +158,12 @@ impl Host {
     pub fn dial_as_guest(&mut self, addr: Multiaddr, peer: PeerId) -> Option<ConnectionId> {
         if let Some((Transport::Quic, remote)) = addr.socket() {
             let (identity, link, parts) = self.new_guest(peer)?;
-            let (pending, id) = (self.prepare_dial(remote, Some(Arc::new(identity)))?, self.slots.reserve(None)?);
+            let pending = self.prepare_dial(remote, Some(Arc::new(identity)))?;
+            let id = self.slots.reserve(None)?;
             self.begin_quic(id, link, pending, parts);
             return Some(id);
         }
+
         let id = self.builtins.as_ref().and_then(|_| self.slots.reserve(None))?;
         self.slots.reserved(id)?.guest_of = Some(peer);
         self.push(Output::Action(Action::Connect { id, addr }));
@@ -226,7 +228,8 @@ impl Host {
     /// Returns a new identity, and what a connection needs to reach `peer` with it.
     fn new_guest(&mut self, peer: PeerId) -> Option<(Identity, Link, Settings)> {
         let mut seed = self.builtins.as_mut()?.seeds.child("guest");
-        let (identity, provider) = (Identity::generate(seed.child("identity")), self.credentials.provider().clone());
+        let identity = Identity::generate(seed.child("identity"));
+        let provider = self.credentials.provider().clone();
         let credentials = Arc::new(Credentials::new(&identity, provider, seed.child("credentials")));
         Some((identity, Link::dialer(ExpectedPeer::Exactly(peer), seed), (Arc::new(Config::default()), credentials)))
     }

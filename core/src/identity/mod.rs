@@ -182,7 +182,8 @@ impl fmt::Debug for Identity {
 /// Returns the type and data of a `PublicKey` or `PrivateKey` message, which have the same two fields. The last
 /// occurrence of a field wins, and unknown fields are skipped.
 fn key_data(encoded: &[u8]) -> Result<(u64, &[u8]), Error> {
-    let (mut key_type, mut data) = (None, None);
+    let mut key_type = None;
+    let mut data = None;
     for field in protobuf::Reader::new(encoded) {
         match field? {
             (TYPE_FIELD, value) => key_type = Some(value.uint64()?),

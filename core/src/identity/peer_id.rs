@@ -165,7 +165,8 @@ impl Ord for PeerId {
             id.bytes.get(at..).and_then(<[u8]>::first_chunk).map(|word| u64::from_be_bytes(*word))
         };
         for at in [0, 8, 16, 24, 32, MAX_LEN - 8] {
-            let (ours, theirs) = (word(self, at), word(other, at));
+            let ours = word(self, at);
+            let theirs = word(other, at);
             if ours != theirs {
                 return ours.cmp(&theirs);
             }

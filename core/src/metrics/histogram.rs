@@ -48,7 +48,9 @@ impl Histogram {
     pub fn observe(&mut self, time: Duration) {
         let counts = self.0.get_or_insert_default();
         let index = BOUNDS.iter().take_while(|bound| **bound < time).count();
-        counts.buckets.get_mut(index).into_iter().for_each(|count| *count = count.saturating_add(1));
+        if let Some(count) = counts.buckets.get_mut(index) {
+            *count = count.saturating_add(1);
+        }
         counts.sum = counts.sum.saturating_add(time);
     }
 
@@ -70,7 +72,9 @@ impl Histogram {
     pub(super) fn plus(&self, other: &Self) -> Self {
         let Some(other) = &other.0 else { return self.clone() };
         let mut counts = self.counts();
-        counts.buckets.iter_mut().zip(other.buckets).for_each(|(count, more)| *count = count.saturating_add(more));
+        for (count, more) in counts.buckets.iter_mut().zip(other.buckets) {
+            *count = count.saturating_add(more);
+        }
         Self(Some(Box::new(Counts { sum: counts.sum.saturating_add(other.sum), ..counts })))
     }
 

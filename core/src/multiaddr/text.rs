@@ -158,6 +158,7 @@ fn percent_decode<'a>(text: &str, decoded: &'a mut Vec<u8>) -> Result<&'a str, E
     if text.len() > MAX_LEN.saturating_mul(3) {
         return Err(Error::TooLong);
     }
+
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         if byte != b'%' {
@@ -165,7 +166,8 @@ fn percent_decode<'a>(text: &str, decoded: &'a mut Vec<u8>) -> Result<&'a str, E
             continue;
         }
         let mut digit = || char::from(bytes.next()?).to_digit(16);
-        let (high, low) = (digit().ok_or(Error::Value)?, digit().ok_or(Error::Value)?);
+        let high = digit().ok_or(Error::Value)?;
+        let low = digit().ok_or(Error::Value)?;
         decoded.push(u8::try_from((high << 4) | low).map_err(|_| Error::Value)?);
     }
     core::str::from_utf8(decoded).map_err(|_| Error::Value)

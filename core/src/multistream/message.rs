@@ -181,7 +181,9 @@ impl Writer<'_> {
 
         let free = self.out.get_mut(self.written..).unwrap_or_default();
         let count = bytes.len().min(free.len());
-        free.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
+        for (to, from) in free.iter_mut().zip(bytes) {
+            *to = *from;
+        }
         self.written = self.written.saturating_add(count);
         count == bytes.len()
     }

@@ -109,7 +109,9 @@ impl Node {
         if self.is_banned_addr(remote) {
             return Err(DenyReason::Banned);
         }
-        let (ip, limit, max) = (leading_ip(remote), self.config.max_per_prefix, self.config.max_prefixes);
+        let ip = leading_ip(remote);
+        let limit = self.config.max_per_prefix;
+        let max = self.config.max_prefixes;
         self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
         ip.map_or(Ok(None), |ip| self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit))
     }
@@ -157,16 +159,19 @@ impl Node {
 
     fn admit_peer(&mut self, id: ConnectionId, peer: PeerId) -> Result<(), DenyReason> {
         let entry = self.connection(&id).ok_or(DenyReason::Limit)?;
-        let (role, is_reserved) = (entry.role, entry.is_reserved);
+        let role = entry.role;
+        let is_reserved = entry.is_reserved;
         let is_addr_dial = role == Role::Dialer && entry.peer.is_none();
         let is_second_dial = self.earlier_dial(entry).is_some();
         if self.is_banned_addr(&entry.endpoints.remote) {
             return Err(DenyReason::Banned);
         }
+
         if role == Role::Listener {
             let ip = leading_ip(&entry.endpoints.remote);
             self.handshakes.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
         }
+
         let known = self.peers.get(&peer);
         let others = known.map_or(0, |peer| {
             let is_admitted =
@@ -212,7 +217,9 @@ impl Node {
         let ids = self.peers.get(&peer).into_iter().flat_map(|peer| &peer.connections).copied();
         let take = |id: &_| self.connections.get_mut(id).is_some_and(|entry| core::mem::take(&mut entry.is_deferred));
         let deferred: Vec<ConnectionId> = ids.filter(take).collect();
-        deferred.into_iter().for_each(|id| self.secured(id, peer));
+        for id in deferred {
+            self.secured(id, peer);
+        }
     }
 
     /// Whether `other` stays, and has a path that is at least as good as that of `new`.

@@ -30,12 +30,17 @@ impl Snapshot {
         let peers = core::mem::take(&mut self.peers).into_iter().map(|known| (known.peer, known));
         let mut peers: BTreeMap<PeerId, KnownPeer> = peers.collect();
         peers.extend(changes.peers.iter().map(|known| (known.peer, known.clone())));
-        changes.removed_peers.iter().for_each(|peer| _ = peers.remove(peer));
+        for peer in &changes.removed_peers {
+            peers.remove(peer);
+        }
         self.peers = peers.into_values().collect();
+
         let aged = self.bans.iter().map(|record| (record.subject, record.after(changes.passed, changes.saved)));
         let mut bans: BTreeMap<BanSubject, BanRecord> = aged.collect();
         bans.extend(changes.bans.iter().map(|record| (record.subject, *record)));
-        changes.removed_bans.iter().for_each(|subject| _ = bans.remove(subject));
+        for subject in &changes.removed_bans {
+            bans.remove(subject);
+        }
         self.bans = bans.into_values().collect();
     }
 }
@@ -78,7 +83,8 @@ impl Node {
     pub fn changes(&mut self, now: Instant, wall: WallTime) -> Option<Changes> {
         let now = now.max(self.now);
         self.ban_age.taken = now;
-        let (peers, bans) = (self.book.changed.take(), self.bans.changed.take());
+        let peers = self.book.changed.take();
+        let bans = self.bans.changed.take();
         let mut changes = Changes { passed: self.ban_age.at(now), saved: wall, ..Changes::default() };
         for peer in peers? {
             match self.book.get(&peer, now, wall) {
@@ -86,6 +92,7 @@ impl Node {
                 None => changes.removed_peers.push(peer),
             }
         }
+
         for subject in bans? {
             match self.bans.to_record(subject, now, wall) {
                 Some(record) => changes.bans.push(record),

@@ -126,7 +126,9 @@ impl Node {
 
     /// Marks the connection of a new link as relayed.
     pub(crate) fn over_circuit(&mut self, link: Link, circuit: Circuit) -> Link {
-        link.id.into_iter().for_each(|id| self.set_circuit(id, circuit));
+        if let Some(id) = link.id {
+            self.set_circuit(id, circuit);
+        }
         // The application opens its first streams on the circuit, so a punch must not cut them off when they idle.
         Link { keeps_streams: !circuit.is_restricted, ..link }
     }
@@ -210,7 +212,8 @@ impl Node {
 
     fn set_circuit(&mut self, id: ConnectionId, circuit: Circuit) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
-        (entry.is_relayed, entry.is_restricted) = (true, circuit.is_restricted);
+        entry.is_relayed = true;
+        entry.is_restricted = circuit.is_restricted;
         let relaying = self.relaying.get_or_insert_default();
         relaying.circuits.insert(id, Relayed { circuit, is_final: false });
         let count = relaying.carried.entry(circuit.relay).or_default();

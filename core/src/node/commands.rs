@@ -285,7 +285,10 @@ impl Node {
         self.prepare_shutdown();
         self.shutting_down = true;
         self.dial_queue.clear();
-        self.addr_dial_ids().into_iter().for_each(|id| self.end_addr_dial(id));
+        for id in self.addr_dial_ids() {
+            self.end_addr_dial(id);
+        }
+
         let peers: alloc::vec::Vec<PeerId> = self.peers.keys().copied().collect();
         for id in peers {
             if let Some(peer) = self.peers.get_mut(&id) {
@@ -293,6 +296,7 @@ impl Node {
             }
             self.command(now, id, Input::Expel);
         }
+
         let arriving: alloc::vec::Vec<_> = self.connections.keys().copied().collect();
         for id in arriving {
             self.close_connection(id, crate::connection::codes::connection::SHUTDOWN);
@@ -304,7 +308,9 @@ impl Node {
         self.advance(now);
         self.served = Some(protocols.clone());
         let connections: alloc::vec::Vec<_> = self.connections.keys().copied().collect();
-        connections.into_iter().for_each(|id| self.send_policy(id));
+        for id in connections {
+            self.send_policy(id);
+        }
     }
 
     /// Sends a connection the protocols that it can serve.

@@ -154,8 +154,10 @@ impl Entry {
 impl Node {
     /// Adds a connection whose transport has just connected.
     pub(super) fn add_connection(&mut self, id: ConnectionId, mut entry: Entry) {
-        let (now, target) = (self.now, entry.attempt.and_then(|attempt| self.attempts.get(&attempt).copied()));
-        let (none, dial) = (Span::default(), target.and_then(|target| self.dial_of(&target)));
+        let now = self.now;
+        let target = entry.attempt.and_then(|attempt| self.attempts.get(&attempt).copied());
+        let none = Span::default();
+        let dial = target.and_then(|target| self.dial_of(&target));
         let parent = dial.map_or(&none, |dial| &dial.span);
         let direction = if entry.role == Role::Dialer { "outbound" } else { "inbound" };
         entry.handshake =
@@ -169,6 +171,7 @@ impl Node {
         if !self.connections.contains_key(&from) {
             return;
         }
+
         match message.0 {
             NodeMessage::Requested(client) => self.websocket_requested(from, client),
             NodeMessage::Secured { peer } => self.secured(from, peer),
@@ -176,7 +179,9 @@ impl Node {
             NodeMessage::Report(report) => self.reported(from, report),
             NodeMessage::Closed { reason, last } => {
                 let loss = Loss::of(&reason);
-                last.usage.iter().for_each(|usage| self.handle_usage(from, usage));
+                if let Some(usage) = &last.usage {
+                    self.handle_usage(from, usage);
+                }
                 self.store_report(from, last);
                 self.actions.push_back(Action::Send { to: from, message: ToConnection(ConnectionMessage::Retired) });
                 self.closed(from, reason, loss);
@@ -194,6 +199,7 @@ impl Node {
         let now = self.now;
         let Some(entry) = self.connections.get_mut(&id) else { return };
         let Some(peer) = entry.peer else { return };
+
         match entry.phase {
             Phase::Admitted => {
                 entry.phase = Phase::Open { since: now, is_ready };
@@ -210,7 +216,10 @@ impl Node {
             }
             Phase::Upgrading | Phase::Retiring { .. } | Phase::Leaving { .. } => return,
         }
-        let (role, attempt, endpoints) = (entry.role, entry.attempt.take(), entry.endpoints.clone());
+
+        let role = entry.role;
+        let attempt = entry.attempt.take();
+        let endpoints = entry.endpoints.clone();
         self.pending.remove(&id);
         self.book.seen(&peer, now);
         self.book.set_redialable(&peer, true);
@@ -218,9 +227,11 @@ impl Node {
         if let Some(attempt) = attempt {
             self.attempt_succeeded(peer, attempt);
         }
+
         if let Some(known) = self.peers.get_mut(&peer) {
             known.is_lost = false;
         }
+
         let _ = self.step(peer, Input::Opened);
         self.start_queued_dials();
         self.resume_deferred(peer);
@@ -259,10 +270,12 @@ impl Node {
         if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {
             self.counters.refused.count(DenyReason::SelfDial);
         }
+
         self.pending_outboxes.remove(&id);
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);
         }
+
         if entry.counts_as_open() {
             self.open = self.open.saturating_sub(1);
         }
@@ -274,18 +287,22 @@ impl Node {
             self.inbound = self.inbound.saturating_sub(1);
         }
         self.pending.remove(&id);
+
         let was_open = entry.since().is_some();
         // This node has turned the peer away or closed the connection, or the peer has after a complete handshake.
         let is_deliberate =
             matches!(reported, CloseReason::Denied(_) | CloseReason::Local | CloseReason::Remote { .. });
         if self.reports_handshakes && !was_open && !is_deliberate {
-            let (remote, reason) = (entry.endpoints.remote.clone(), reported.clone());
+            let remote = entry.endpoints.remote.clone();
+            let reason = reported.clone();
             self.tell(Event::HandshakeFailed { peer: entry.peer, connection: id, role: entry.role, remote, reason });
         }
+
         self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
         if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {
             known.connections.retain(|other| *other != id);
         }
+
         self.circuit_closed(id);
         if let Some(attempt) = entry.attempt
             && let Some(target) = self.attempts.get(&attempt).copied()
@@ -298,6 +315,7 @@ impl Node {
             };
             self.attempt_failed(target, attempt, why);
         }
+
         let Some(peer) = entry.peer else { return };
         // Score the peer before closing its other connections, whose close code depends on a ban. Errors before
         // authentication do not count, because a third party could have caused them.
@@ -306,16 +324,19 @@ impl Node {
         if has_failed_handshake(&reason) && !self.shutting_down {
             self.handshake_failed(peer);
         }
+
         // Enforced only after the cooldown has begun, or the ban would forget the peer.
         if let Some(banned) = banned {
             // If permanent bans fill the list, no other peer is banned.
             let _ = self.enforce(banned);
         }
+
         if entry.since().is_some() {
             let has_shut_down = matches!(reason, CloseReason::Remote { code: codes::connection::SHUTDOWN });
             self.book.set_shut_down(&peer, has_shut_down);
             self.lost(peer, &entry, loss);
         }
+
         if entry.has_lost_address && entry.is_present() {
             // Fails if another connection is left, or no address of the peer is known.
             let _ = self.connect(self.now, peer);
@@ -390,7 +411,9 @@ impl Node {
             () if self.is_banned(&id) => codes::connection::GATED,
             () => codes::connection::NO_ERROR,
         };
-        connections.into_iter().for_each(|connection| self.close_connection(connection, code));
+        for connection in connections {
+            self.close_connection(connection, code);
+        }
     }
 }
 

@@ -61,8 +61,9 @@ impl<A, T> Race<A, T> {
 
     /// Ends an attempt. The next address can then start at once.
     pub fn end(&mut self, index: usize, now: Instant) -> Option<T> {
-        (self.next, self.evict_at) = (self.next.min(now), None);
-        (index < self.attempts.len()).then(|| self.attempts.remove(index))
+        self.next = self.next.min(now);
+        self.evict_at = None;
+        if index < self.attempts.len() { Some(self.attempts.remove(index)) } else { None }
     }
 
     /// Handles the lack of a slot for the next address: postpones it, or ends and returns the oldest attempt.

@@ -55,6 +55,7 @@ impl Node {
         if let Some(punch) = self.end_punch_attempt(id) {
             return self.punched(punch, endpoints, choose_id).ok();
         }
+
         let target = self.attempts.get(&id).copied()?;
         self.dial_of(&target).filter(|dial| is_at(dial, id, DialStep::Connecting))?;
         let (owner, expected) = match target {
@@ -75,11 +76,15 @@ impl Node {
             self.attempt_failed(target, id, DialFailure::Denied(reason));
             return None;
         }
+
         let is_reserved = self.connections.len() >= self.config.max_connections;
         let connection = choose_id(self);
         let attempt = self.dial_of(&target)?.attempt_mut(id)?;
+
         // From here on, the connection has its own deadline and reports its end.
-        (attempt.step, attempt.deadline) = (DialStep::Upgrading(connection), Instant::NEVER);
+        attempt.step = DialStep::Upgrading(connection);
+        attempt.deadline = Instant::NEVER;
+
         let origin = attempt.candidate.origin.clone();
         let websocket = self.dialed_websocket(origin, &mut endpoints);
         let seed = self.seeds.child("dialed");
@@ -88,6 +93,7 @@ impl Node {
             self.peer_entry(peer).connections.push(connection);
             self.settle_peer(peer);
         }
+
         let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
         Some(Link { websocket, ..link })
     }
@@ -201,12 +207,14 @@ impl Node {
 
     /// Ends the attempt of a connection that has opened. The state transition that follows ends a peer's dial.
     pub(super) fn attempt_succeeded(&mut self, id: PeerId, attempt: AttemptId) {
-        let (now, target) = (self.now, self.attempts.remove(&attempt));
+        let now = self.now;
+        let target = self.attempts.remove(&attempt);
         if let Some(dial) = target.and_then(|target| self.dial_of(&target)) {
             dial.span.end(Ok("ok"));
             let took = now.saturating_duration_since(dial.started);
             self.dial_times.observe(took);
         }
+
         if let Some(Target::Addr(dial)) = target {
             self.addr_reached(dial, attempt, id);
         } else if let Some(ended) = self.dial_of(&Target::Peer(id)).and_then(|dial| dial.end(attempt, now)) {
@@ -217,7 +225,8 @@ impl Node {
 
     /// Starts the next address of a dial if it is due. `is_first`: the dial is the first in the queue.
     fn begin_next(&mut self, id: Target, is_first: bool) -> bool {
-        let (now, config) = (self.now, self.config.clone());
+        let now = self.now;
+        let config = self.config.clone();
         let may_begin = self.has_room_to_dial() && (is_first || self.dial_queue.is_empty());
         let Some(dial) = self.dial_of(&id) else { return false };
         if dial.attempts().len() >= config.max_dials_per_peer {
@@ -231,6 +240,7 @@ impl Node {
             }
             return true;
         }
+
         let Some(dial) = self.dial_of(&id) else { return false };
         if !may_begin {
             dial.put_back(candidate);
@@ -240,6 +250,7 @@ impl Node {
             }
             return false;
         }
+
         // It may have been queued for the slot that it takes now.
         self.leave_queue(id);
         let attempt = AttemptId(self.new_id());
@@ -249,6 +260,7 @@ impl Node {
         } else {
             (DialStep::Connecting, Action::StartDial { id: attempt, addr })
         };
+
         // A circuit takes two connections, and is worth less than a direct one.
         let doubled_if = |is_circuit: bool, time: Duration| time.saturating_mul(if is_circuit { 2 } else { 1 });
         let deadline = now.saturating_add(doubled_if(candidate.addr.is_circuit(), config.dial_timeout));
@@ -256,6 +268,7 @@ impl Node {
             let next = now.saturating_add(doubled_if(dial.is_circuit_next(), config.dial_stagger));
             dial.begin(Attempt { id: attempt, candidate, step, deadline }, next);
         }
+
         self.attempts.insert(attempt, id);
         self.last_attempt = Some(now);
         self.actions.push_back(action);

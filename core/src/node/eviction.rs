@@ -107,7 +107,8 @@ impl Node {
     fn victim(&self, must_be_inbound: bool) -> Option<ConnectionId> {
         let candidates = self.connections.iter().filter(|(_, entry)| !must_be_inbound || entry.role == Role::Listener);
         let places = candidates.filter_map(|(id, entry)| {
-            let (since, peer) = (entry.since()?, entry.peer?);
+            let since = entry.since()?;
+            let peer = entry.peer?;
             if self.is_kept(&peer) || matches!(entry.phase, Phase::Leaving { .. }) {
                 return None;
             }

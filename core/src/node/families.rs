@@ -15,7 +15,8 @@ pub fn alternate_families<T>(addrs: Vec<T>, is_ipv6: impl Fn(&T) -> bool) -> Vec
     let count = addrs.len();
     let preferred = addrs.first().is_some_and(&is_ipv6);
     let (first, second): (Vec<T>, Vec<T>) = addrs.into_iter().partition(|addr| is_ipv6(addr) == preferred);
-    let (mut first, mut second) = (first.into_iter(), second.into_iter());
+    let mut first = first.into_iter();
+    let mut second = second.into_iter();
     let mut ordered = Vec::with_capacity(count);
     while ordered.len() < count {
         ordered.extend(first.next());

@@ -124,13 +124,17 @@ pub struct BanInfo {
 impl Node {
     /// Returns the node's view of a peer as of the latest `now`, or `None` if the peer is unknown.
     pub fn peer_info(&self, peer: &PeerId) -> Option<PeerInfo> {
-        let (tracked, banned, score) = (self.peers.get(peer), self.is_banned(peer), self.score(peer));
+        let tracked = self.peers.get(peer);
+        let banned = self.is_banned(peer);
+        let score = self.score(peer);
         if tracked.is_none() && !self.book.contains(peer) && !banned && score == 0 {
             return None;
         }
+
         let until = tracked.and_then(|tracked| tracked.until);
         let attempts = tracked.and_then(|tracked| tracked.dial.as_ref()).map_or(&[][..], |dial| dial.attempts());
         let connections = tracked.map_or(&[][..], |tracked| &tracked.connections);
+
         Some(PeerInfo {
             peer: *peer,
             state: self.state(peer),

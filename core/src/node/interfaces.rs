@@ -40,8 +40,10 @@ impl Node {
     #[must_use]
     pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) -> Vec<(ConnectionId, String)> {
         self.advance(now);
-        let (now, mut listed) = (self.now, ips.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
+        let now = self.now;
+        let mut listed = ips.iter().map(IpAddr::to_canonical).collect::<Vec<_>>();
         listed.sort_unstable();
+
         let first = || Interfaces { listed: listed.clone(), missing: BTreeMap::new() }.into();
         let interfaces = &mut **self.interfaces.get_or_insert_with(first);
         let before = mem::replace(&mut interfaces.listed, listed);
@@ -50,12 +52,19 @@ impl Node {
 
         let appeared: Vec<IpAddr> = listed.iter().copied().filter(|ip| is_usable(ip) && lacks(&before, ip)).collect();
         // An address that only returns replaces no other: those of one interface return one by one.
-        let new: Vec<IpAddr> = appeared.iter().copied().filter(|ip| missing.remove(ip).is_none()).collect();
+        let mut new = Vec::new();
+        for ip in &appeared {
+            if missing.remove(ip).is_none() {
+                new.push(*ip);
+            }
+        }
+
         missing.extend(before.iter().filter(|ip| lacks(listed, ip)).map(|ip| (*ip, Instant::NEVER)));
         if !missing.is_empty() {
             let in_use: BTreeSet<IpAddr> = self.connections.values().filter_map(|entry| entry.exposed_ip()).collect();
             missing.retain(|ip, _| in_use.contains(ip) && lacks(listed, ip));
         }
+
         let has_other = listed.iter().any(is_usable);
         for (ip, until) in missing.iter_mut() {
             *until = match () {
@@ -74,6 +83,7 @@ impl Node {
                 }
             }
         }
+
         // Relays first, so that no circuit is dialed again over a dead connection.
         lost.sort_by_key(|(id, _)| self.is_relayed(*id));
         if !appeared.is_empty() {

@@ -109,9 +109,11 @@ impl Node {
         let now = self.now;
         let Some(peer) = self.peers.get_mut(&id) else { return };
         if peer.until.is_some_and(|until| until <= now) {
-            (peer.until, peer.waits) = (None, peer.waits.saturating_add(1));
+            peer.until = None;
+            peer.waits = peer.waits.saturating_add(1);
             let _ = self.step(id, Input::TimerExpired);
         }
+
         self.expire_dial(Target::Peer(id));
         self.expire_settling(id);
         self.expire_suspect(id);

@@ -118,7 +118,8 @@ impl Node {
     /// If the peer's packet arrives first, the listener gets the connection, and both ends would wait for each other.
     pub(super) fn claim_accepted(&mut self, remote: &Multiaddr) -> Option<PeerId> {
         self.relaying.as_ref()?;
-        let (now, remote) = (self.now, remote.socket_addr()?);
+        let now = self.now;
+        let remote = remote.socket_addr()?;
         let claims = |known: &Punching, is_exact: bool| {
             // A symmetric NAT uses another port than the peer has named, and its packet can overtake the relayed SYNC.
             let is_running = known.dials_until.is_some() || known.punch.window.is_zero();
@@ -128,6 +129,7 @@ impl Node {
             let is_open = now < known.expects_until && known.sockets_left > 0;
             is_open && known.punch.addrs.iter().any(is_peer)
         };
+
         let is_exact = self.punches().any(|known| claims(known, true));
         let known = self.punches_mut().find(|known| claims(known, is_exact))?;
         known.sockets_left = known.sockets_left.saturating_sub(1);

@@ -39,8 +39,10 @@ impl Node {
         peer.failures = peer.failures.saturating_add(1);
         let _ = self.step(id, Input::DialFailed);
         self.give_up_if_exhausted(id);
+
         let Some(peer) = self.peers.get(&id) else { return };
-        let (failures, retry_at) = (peer.failures, peer.until);
+        let failures = peer.failures;
+        let retry_at = peer.until;
         self.tell(Event::DialFailed { peer: id, dial: dial.id, failures, retry_at, attempts: dial.into_failed() });
     }
 
@@ -64,13 +66,17 @@ impl Node {
             Presence::Leaving => entry.is_present(),
             Presence::Present => false,
         };
+
         let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
         // Graceful closes count against a transient peer, or one that closes every connection would be redialed
         // forever.
         let is_excused = (loss == Loss::Graceful && peer.intent != Intent::Transient) || entry.has_lost_address;
+
         if uptime >= backoff.reset_after || (is_last && is_excused) {
-            (peer.failures, peer.waits) = (0, 0);
+            peer.failures = 0;
+            peer.waits = 0;
         }
+
         if is_last {
             peer.is_lost = true;
             if peer.dial_state == DialState::Idle {

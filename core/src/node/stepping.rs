@@ -18,7 +18,9 @@ impl Node {
             Cell::Refused(refusal) => Err(refusal),
             Cell::Next(dial_state, effects) => {
                 peer.dial_state = dial_state;
-                effects.iter().for_each(|effect| self.apply(id, *effect));
+                for effect in effects {
+                    self.apply(id, *effect);
+                }
                 Ok(())
             }
         }
@@ -62,24 +64,39 @@ impl Node {
         self.note_path(id);
         let Some(peer) = self.peers.get(&id) else { return };
         let deadline = peer.poll_timeout(self.config.max_dials_per_peer).filter(|deadline| *deadline != Instant::NEVER);
-        let (state, cooling) = (self.derive(peer), self.cools_until(&id, peer));
+        let state = self.derive(peer);
+        let cooling = self.cools_until(&id, peer);
         let Some(peer) = self.peers.get_mut(&id) else { return };
+
         if peer.armed != deadline {
-            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
+            if let Some(armed) = peer.armed {
+                self.timers.remove(&(armed, id));
+            }
             peer.armed = deadline;
-            deadline.map(|deadline| self.timers.insert((deadline, id)));
+            if let Some(deadline) = deadline {
+                self.timers.insert((deadline, id));
+            }
         }
+
         if peer.cooling != cooling {
-            peer.cooling.map(|until| self.cooling.remove(&(until, id)));
+            if let Some(until) = peer.cooling {
+                self.cooling.remove(&(until, id));
+            }
             peer.cooling = cooling;
-            cooling.map(|until| self.cooling.insert((until, id)));
+            if let Some(until) = cooling {
+                self.cooling.insert((until, id));
+            }
         }
+
         let changed = core::mem::replace(&mut peer.announced, state) != state;
         if peer.is_forgettable() {
-            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
+            if let Some(armed) = peer.armed {
+                self.timers.remove(&(armed, id));
+            }
             self.peers.remove(&id);
             self.book.unpin(&id);
         }
+
         if changed {
             self.changed.insert(id);
         }
@@ -99,7 +116,8 @@ impl Node {
         {
             self.limit_reached(LimitName::Cooling);
             if let Some(peer) = self.peers.get_mut(&id) {
-                (peer.cooling, peer.until) = (None, None);
+                peer.cooling = None;
+                peer.until = None;
             }
             let _ = self.step(id, Input::TimerExpired);
             self.settle_peer(id);

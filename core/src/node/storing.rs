@@ -29,9 +29,13 @@ impl Node {
             // If there is no room, the earlier bans stay.
             let _ = node.bans.restore(now, wall, record);
         }
+
         let persistent: Vec<PeerId> =
             node.book.peers().filter(|peer| node.book.intent(peer) == Some(Intent::Persistent)).copied().collect();
-        persistent.into_iter().for_each(|peer| node.resume(peer));
+        for peer in persistent {
+            node.resume(peer);
+        }
+
         // Everything so far is in the snapshot.
         node.book.changed.begin();
         node.bans.changed.begin();

@@ -78,7 +78,8 @@ struct Sums {
 impl Traffic {
     /// Adds what `usage` has beyond the connection's previous reading.
     fn update(&mut self, entry: &mut Entry, usage: &Usage) {
-        let (way, counted) = (Way::of(entry), entry.counted.get_or_insert_default());
+        let way = Way::of(entry);
+        let counted = entry.counted.get_or_insert_default();
         let Some(sums) = self.all.get_mut(way as usize) else { return };
         catch_up(&mut sums.received, &mut counted.bytes_received, usage.bytes_received);
         catch_up(&mut sums.sent, &mut counted.bytes_sent, usage.bytes_sent);
@@ -88,10 +89,12 @@ impl Traffic {
             counted.rtt = usage.rtt;
             self.round_trips.observe(rtt);
         }
+
         for stats in &usage.protocols {
             if counted.protocols.iter().all(|known| known.protocol != stats.protocol) {
                 counted.protocols.push(ProtocolStats { streams: 0, bytes_received: 0, bytes_sent: 0, ..stats.clone() });
             }
+
             let known = counted.protocols.iter_mut().find(|known| known.protocol == stats.protocol);
             let (Some(known), Some(sums)) = (known, self.of_protocol(&stats.protocol, way)) else { continue };
             catch_up(&mut sums.received, &mut known.bytes_received, stats.bytes_received);
@@ -160,11 +163,9 @@ impl Node {
         let past = self.traffic.iter().flat_map(|traffic| &traffic.past);
         let mut all: BTreeMap<_, _> = past.map(|(peer, (_, totals))| (*peer, *totals)).collect();
         for entry in self.connections.values() {
-            entry
-                .peer
-                .filter(|_| entry.since().is_some())
-                .into_iter()
-                .for_each(|peer| all.entry(peer).or_default().add(entry));
+            if let Some(peer) = entry.peer.filter(|_| entry.since().is_some()) {
+                all.entry(peer).or_default().add(entry);
+            }
         }
         all
     }
@@ -181,11 +182,13 @@ impl Node {
                 metrics.add("septa_bytes_total", help, &[direction, transport(way)], bytes);
             }
         }
+
         let mut open = BTreeMap::<&ProtocolId, u64>::new();
         for stats in self.connections.values().flat_map(|entry| &entry.counted).flat_map(|usage| &usage.protocols) {
             let count = open.entry(&stats.protocol).or_default();
             *count = count.saturating_add(stats.open_streams);
         }
+
         for (protocol, way, sums) in &traffic.protocols {
             let label = ("protocol", protocol.as_ref().map_or("other", ProtocolId::as_str));
             for (direction, bytes) in directions(sums) {
@@ -196,7 +199,11 @@ impl Node {
             let count = protocol.as_ref().and_then(|protocol| open.remove(protocol)).unwrap_or(0);
             metrics.add("septa_streams_open", "Streams that have not ended.", &[label], count);
         }
-        open.into_values().for_each(|count| metrics.add("septa_streams_open", "", &[("protocol", "other")], count));
+
+        for count in open.into_values() {
+            metrics.add("septa_streams_open", "", &[("protocol", "other")], count);
+        }
+
         let help = "Round trips of keep-alive pings: the latest of each connection at each collection, if it is new.";
         metrics.add("septa_round_trip_seconds", help, &[], &traffic.round_trips);
     }

@@ -81,7 +81,8 @@ impl Node {
     /// Returns the rank of a connection that can be drained; `None` if it must stay.
     fn candidate(&self, id: ConnectionId) -> Option<Candidate> {
         let entry = self.connections.get(&id)?;
-        let (since, peer) = (entry.since()?, entry.peer?);
+        let since = entry.since()?;
+        let peer = entry.peer?;
         let is_old = self.grace_end(id)? <= self.now;
         is_old.then(|| ((entry.is_present(), self.trim_rank(&peer, since)), id))
     }

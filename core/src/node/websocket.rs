@@ -87,11 +87,14 @@ impl Node {
         }
         set_transport(&mut entry.endpoints, client.transport);
         entry.min_scope = client.min_scope;
-        let (remote, prefix) = (entry.endpoints.remote.clone(), entry.prefix);
+
+        let remote = entry.endpoints.remote.clone();
+        let prefix = entry.prefix;
         let verdict = if core::mem::take(&mut entry.is_proxy) { self.admit_ip(&remote) } else { Ok(prefix) };
         let Some(entry) = self.connections.get_mut(&id) else { return };
         entry.outbox.put(ToConnection(ConnectionMessage::Admission(verdict.map(drop))));
         self.pending_outboxes.insert(id);
+
         match verdict {
             Ok(prefix) => entry.prefix = prefix,
             Err(reason) => {
@@ -105,6 +108,8 @@ impl Node {
 
 fn set_transport(endpoints: &mut Endpoints, transport: Transport) {
     for addr in [&mut endpoints.local, &mut endpoints.remote] {
-        addr.socket().into_iter().for_each(|(_, socket)| *addr = transport.at(socket));
+        if let Some((_, socket)) = addr.socket() {
+            *addr = transport.at(socket);
+        }
     }
 }

@@ -127,7 +127,11 @@ impl Handshake {
         if let State::Failed(error) = &self.state {
             return Err(error.clone());
         }
-        self.receive(data).inspect_err(|error| self.fail(error.clone()))
+        let received = self.receive(data);
+        if let Err(error) = &received {
+            self.fail(error.clone());
+        }
+        received
     }
 
     /// Writes as much pending output as fits into `out` and returns its length.

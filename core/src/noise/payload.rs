@@ -42,7 +42,10 @@ pub(super) struct MuxerList<'a> {
 impl<'a> Payload<'a> {
     /// Skips unknown fields, including the obsolete field 3. The last occurrence of a field wins (proto3).
     pub(super) fn decode(message: &'a [u8]) -> Result<Self, Error> {
-        let (mut identity_key, mut signature, mut muxers) = (None, None, MuxerList::default());
+        let mut identity_key = None;
+        let mut signature = None;
+        let mut muxers = MuxerList::default();
+
         for field in Reader::new(message) {
             match field.map_err(Error::MalformedPayload)? {
                 (IDENTITY_KEY, value) => identity_key = Some(value.bytes().map_err(Error::MalformedPayload)?),
@@ -52,6 +55,7 @@ impl<'a> Payload<'a> {
                 _ => {}
             }
         }
+
         Ok(Self {
             identity_key: identity_key.ok_or(Error::MissingIdentityKey)?,
             signature: signature.ok_or(Error::MissingSignature)?,

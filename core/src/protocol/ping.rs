@@ -246,7 +246,9 @@ impl Listener {
             ListenerState::Reading { received } => {
                 let free = self.payload.get_mut(*received..).unwrap_or_default();
                 let count = free.len().min(data.len());
-                free.iter_mut().zip(data).for_each(|(to, from)| *to = *from);
+                for (to, from) in free.iter_mut().zip(data) {
+                    *to = *from;
+                }
                 *received = received.saturating_add(count);
                 if *received == PAYLOAD_LEN {
                     self.state = ListenerState::Echoing { sent: 0, last: false };
@@ -303,7 +305,9 @@ impl Listener {
 fn copy_rest(payload: &[u8; PAYLOAD_LEN], sent: &mut usize, out: &mut [u8]) -> usize {
     let rest = payload.get(*sent..).unwrap_or_default();
     let count = rest.len().min(out.len());
-    out.iter_mut().zip(rest).for_each(|(to, from)| *to = *from);
+    for (to, from) in out.iter_mut().zip(rest) {
+        *to = *from;
+    }
     *sent = sent.saturating_add(count);
     count
 }

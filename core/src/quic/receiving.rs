@@ -32,7 +32,8 @@ impl Session {
     /// Takes input from the library until the stream's queue has `limit` bytes.
     pub(super) fn fill(&mut self, id: StreamId, limit: usize) {
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.input == Input::Open) else { return };
-        let (occupied, mut taken) = (stream.recv.capacity(), 0_usize);
+        let occupied = stream.recv.capacity();
+        let mut taken = 0_usize;
         let room = if stream.stopped.is_some() { usize::MAX } else { limit.saturating_sub(stream.recv.len()) };
         let next = self.quic.read(to_wire(id), room, &mut |data| {
             taken = taken.saturating_add(data.len());
@@ -41,6 +42,7 @@ impl Session {
                 None => stream.recv.append_received(data, usize::MAX, &mut self.spares),
             }
         });
+
         stream.input = match next {
             Read::More | Read::Blocked => Input::Open,
             Read::Finished => Input::Finished,
@@ -48,13 +50,16 @@ impl Session {
         };
         stream.is_cut_off |= matches!((stream.input, stream.output), (Input::Reset(_), Output::Stopped(_)));
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(taken as u64);
+
         let was_lagging = mem::replace(&mut stream.is_lagging, next == Read::More);
         self.window.lagging =
             self.window.lagging.saturating_add(stream.is_lagging.into()).saturating_sub(was_lagging.into());
         self.account.recount(occupied, stream.recv.capacity());
         if !self.is_over {
             let window = self.window.update(self.now, self.status.rtt, taken, &mut self.account);
-            window.into_iter().for_each(|len| self.quic.set_window(len));
+            if let Some(len) = window {
+                self.quic.set_window(len);
+            }
             self.may_transmit = true;
         }
     }
@@ -139,7 +144,8 @@ impl Session {
             && (stream.released.is_none() || code != 0 || dropped as u64 > MAX_DISCARDED)
         {
             self.quic.stop(to_wire(id), code);
-            (stream.input, self.may_transmit) = (Input::Reset(code), true);
+            stream.input = Input::Reset(code);
+            self.may_transmit = true;
         }
         self.forget_if_done(id);
     }

@@ -78,22 +78,30 @@ impl Session {
         if stream.output == Output::Stopped(codes::stream::NO_ERROR) && !stream.is_cut_off {
             return Ok(());
         }
+
         stream.check_writable()?;
         if stream.queued() == 0 {
             // The library answers this only for an open stream.
             stream.is_acknowledged = self.quic.is_acknowledged(to_wire(id));
         }
-        (stream.output, stream.is_corked, stream.write_armed) = (Output::Finishing, false, false);
+
+        stream.output = Output::Finishing;
+        stream.is_corked = false;
+        stream.write_armed = false;
         self.schedule(id);
         Ok(())
     }
 
     pub(crate) fn cork(&mut self, id: StreamId) {
-        self.held(id).into_iter().for_each(|stream| stream.is_corked = stream.output == Output::Open);
+        if let Some(stream) = self.held(id) {
+            stream.is_corked = stream.output == Output::Open;
+        }
     }
 
     pub(crate) fn uncork(&mut self, id: StreamId) {
-        self.held(id).into_iter().for_each(|stream| stream.is_corked = false);
+        if let Some(stream) = self.held(id) {
+            stream.is_corked = false;
+        }
         self.schedule(id);
     }
 
@@ -117,13 +125,16 @@ impl Session {
         let Some(id) = from_wire(wire) else { return };
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.is_output_over()) else { return };
         self.ready.remove(&stream.place(id));
+
         let is_aborted =
             matches!(output, Output::Stopped(code) if code != 0 || matches!(stream.input, Input::Reset(_)));
         stream.is_cut_off = is_aborted || stream.queued() > 0;
         if stream.has_tracked_queue() {
             self.loss = Some(UndeliveredCause::Broken);
         }
-        (stream.head, stream.send) = Default::default();
+
+        stream.head = Bytes::new();
+        stream.send = SendQueue::default();
         stream.output = output;
         stream.wake_writer(id, &mut self.events);
         self.stop_if_due(id);

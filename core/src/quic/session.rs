@@ -8,6 +8,8 @@ use alloc::{
 };
 use core::{mem, time::Duration};
 
+use bytes::Bytes;
+
 use super::{
     Connection, Event, STREAM_WINDOW, Status,
     stream::{Input, Output, Stream, from_wire, to_wire},
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::{
     Instant,
-    buf::SpareBlocks,
+    buf::{SendQueue, SpareBlocks},
     connection::{CloseReason, codes},
     node::UndeliveredCause,
     time::earlier,
@@ -133,8 +135,16 @@ impl Session {
                 Event::Incoming if mem::take(&mut self.incoming_armed) => self.events.push_back(yamux::Event::Incoming),
                 Event::Incoming => {}
                 Event::MayOpen => self.unblock_open(),
-                Event::Readable(id) => from_wire(id).into_iter().for_each(|id| self.handle_readable(id)),
-                Event::Writable(id) => from_wire(id).into_iter().for_each(|id| self.schedule(id)),
+                Event::Readable(id) => {
+                    if let Some(id) = from_wire(id) {
+                        self.handle_readable(id);
+                    }
+                }
+                Event::Writable(id) => {
+                    if let Some(id) = from_wire(id) {
+                        self.schedule(id);
+                    }
+                }
                 Event::Delivered(id) => self.end_output(id, Output::Delivered),
                 Event::Stopped(id, code) => {
                     // The stream counts against the peer's limit until this end has aborted it (RFC 9000, section 3.5).
@@ -185,7 +195,8 @@ impl Session {
     }
 
     pub(crate) fn refuse_inbound(&mut self, code: u32) {
-        (self.refusing, self.may_transmit) = (Some(code), true);
+        self.refusing = Some(code);
+        self.may_transmit = true;
     }
 
     pub(crate) fn begin_drain(&mut self, now: Instant) {
@@ -207,11 +218,13 @@ impl Session {
     }
 
     pub(crate) fn release(&mut self, id: StreamId) {
-        let (is_over, check_at) = (self.is_over, self.now.saturating_add(self.config.linger_timeout));
+        let is_over = self.is_over;
+        let check_at = self.now.saturating_add(self.config.linger_timeout);
         let Some(stream) = self.held(id) else { return };
         if stream.output == Output::Open || is_over {
             return self.reset(id, codes::stream::NO_ERROR);
         }
+
         stream.released = Some((stream.stats.bytes_sent, 0));
         self.check_released_at.get_or_insert(check_at);
         self.discard_input(id, codes::stream::NO_ERROR);
@@ -278,14 +291,19 @@ impl Session {
         if mem::replace(&mut self.is_over, true) {
             return;
         }
+
         self.check_released_at = None;
         for id in Vec::from_iter(self.streams.keys().copied()) {
             self.fill(id, usize::MAX);
             match self.held(id) {
-                Some(stream) => (stream.head, stream.send) = Default::default(),
+                Some(stream) => {
+                    stream.head = Bytes::new();
+                    stream.send = SendQueue::default();
+                }
                 None => self.forget(id),
             }
         }
+
         self.ready.clear();
         self.account.give_back(usize::MAX);
     }

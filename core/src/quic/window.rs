@@ -36,15 +36,19 @@ impl Window {
         self.taken = self.taken.saturating_add(taken);
         if self.taken >= BASE_WINDOW / 2 {
             self.is_fast = now.saturating_duration_since(self.since) < rtt.saturating_mul(2);
-            (self.taken, self.since) = (0, now);
+            self.taken = 0;
+            self.since = now;
         }
+
         let held = self.lagging.saturating_mul(self.per_stream);
         // The library announces credit only in eighths of the window, so the other streams need that much.
         let spare = (held / 7).saturating_sub(BASE_WINDOW / 2).max(if self.is_fast { self.per_stream } else { 0 });
-        let (wanted, before) = (held.saturating_add(spare), self.loan);
+        let wanted = held.saturating_add(spare);
+        let before = self.loan;
         while self.loan < wanted && account.borrow(self.per_stream, self.max_loan) {
             self.loan = self.loan.saturating_add(self.per_stream);
         }
+
         // Credit cannot be taken back, so a loan is repaid only as the peer uses it.
         let repaid = before.saturating_sub(wanted).min(taken);
         account.give_back(repaid);

@@ -79,7 +79,8 @@ impl Client {
     }
 
     fn check(&self, setup: &Setup, peer: PeerId, len: usize) -> Result<(), RequestError> {
-        let (options, max) = (&setup.options, setup.options.config.max_message_len);
+        let options = &setup.options;
+        let max = setup.options.config.max_message_len;
         match self.peers.get(&peer) {
             _ if len > max => Err(RequestError::TooLong { peer, error: TooLong { len, max } }),
             _ if self.is_closed => Err(RequestError::Closed { protocol: setup.protocol.clone() }),
@@ -161,8 +162,11 @@ impl Client {
             // The time matters only for a response or a timeout.
             self.calls.finish(Instant::EPOCH, id, Err(RequestError::Closed { protocol: setup.protocol.clone() }));
         }
+
         self.peers.clear();
-        self.streams.keys().for_each(|stream| self.due_streams.push(*stream));
+        for stream in self.streams.keys() {
+            self.due_streams.push(*stream);
+        }
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -174,7 +178,11 @@ impl Client {
     }
 
     pub(super) fn handle_ready(&mut self, stream: StreamId) -> bool {
-        self.streams.get(&stream).inspect(|_| self.due_streams.push(stream)).is_some()
+        let is_known = self.streams.contains_key(&stream);
+        if is_known {
+            self.due_streams.push(stream);
+        }
+        is_known
     }
 
     pub(super) fn handle_change(&mut self, id: Option<PeerId>) {
@@ -216,17 +224,20 @@ impl Client {
             // Only for the further changes that this asks for.
             io.connection_to(id);
         }
+
         if peer.current.is_none() && !peer.waiting.is_empty() {
             let connection = io.connection_to(id)?;
             let versions = setup.tracing.as_ref().map(|(_, [plain, traced])| [traced.clone(), plain.clone()]);
             let protocols = versions.as_ref().map_or(slice::from_ref(&setup.protocol), |both| both);
             let stream = io.open((id, connection), protocols, setup.options.priority)?;
-            let (client, takes_contexts) =
-                (rpc::Client::new(&setup.options.config), versions.is_none().then_some(false));
+            let client = rpc::Client::new(&setup.options.config);
+            let takes_contexts = versions.is_none().then_some(false);
             let shared = Multiplexed { client, calls: BTreeMap::new(), takes_contexts };
             self.streams.insert(stream, (id, Outbound::Multiplexed(Box::new(shared))));
-            (peer.current, peer.streams) = (Some(stream), peer.streams.saturating_add(1));
+            peer.current = Some(stream);
+            peer.streams = peer.streams.saturating_add(1);
         }
+
         let stream = peer.current?;
         let (_, Outbound::Multiplexed(shared)) = self.streams.get_mut(&stream)? else { return None };
         if shared.takes_contexts.is_none() {
@@ -234,6 +245,7 @@ impl Client {
             let Poll::Ready(agreed) = io.transport.poll_protocol(stream) else { return None };
             shared.takes_contexts = Some(agreed.is_ok_and(|agreed| agreed != setup.protocol));
         }
+
         let propagator = setup.propagator().filter(|_| shared.takes_contexts == Some(true));
         while shared.client.is_ready() {
             let (id, body) = peer.waiting.pop_first()?;
@@ -253,15 +265,18 @@ impl Client {
         let peer = self.peers.get_mut(&id)?;
         for _ in 0..room {
             let waiting = peer.waiting.first_entry()?;
-            let (call, connection) = (self.calls.open.get_mut(waiting.key())?, io.connection_to(id)?);
+            let call = self.calls.open.get_mut(waiting.key())?;
+            let connection = io.connection_to(id)?;
             let stream = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)?;
             let (call_id, body) = waiting.remove_entry();
             // Its length was checked, and its deadline is kept here.
             let mut requester = Requester::new(&setup.options.config, io.now, &body, Duration::MAX).ok()?;
             requester.set_max_response_len(setup.max_response_len);
             let requester = if setup.has_length_prefix { requester } else { requester.without_length_prefix() };
+
             self.streams.insert(stream, (id, Outbound::Exchange(Box::new(Exchange::new(call_id, requester)))));
-            (call.sent, peer.streams) = (Some((stream, None)), peer.streams.saturating_add(1));
+            call.sent = Some((stream, None));
+            peer.streams = peer.streams.saturating_add(1);
             self.due_streams.push(stream);
         }
         None
@@ -280,8 +295,12 @@ impl Client {
                 return;
             }
         }
+
         let Some((id, outbound)) = self.streams.get_mut(&stream) else { return };
-        let (id, peer, calls, now) = (*id, self.peers.get_mut(id), &mut self.calls, io.now);
+        let id = *id;
+        let peer = self.peers.get_mut(&id);
+        let calls = &mut self.calls;
+        let now = io.now;
         let next = match outbound {
             _ if self.is_closed => Next::Release(Some(NO_ERROR)),
             Outbound::Multiplexed(shared) => {
@@ -295,6 +314,7 @@ impl Client {
             }
         };
         let has_room = matches!(outbound, Outbound::Multiplexed(shared) if shared.client.is_ready());
+
         match next {
             Next::Wait => {}
             Next::Turn => self.due_streams.push(stream),
@@ -303,6 +323,7 @@ impl Client {
                 io.transport.release(stream, reset);
             }
         }
+
         let Some(peer) = peer else { return };
         let has_ended = matches!(next, Next::Release(_));
         if !peer.waiting.is_empty() && (has_ended || (has_room && peer.current == Some(stream))) {

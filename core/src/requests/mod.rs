@@ -93,8 +93,13 @@ impl Requests {
 
     fn new(setup: Setup) -> Result<Self, RequestsError> {
         setup.options.config.validate()?;
-        let (client, inbound_limits) = Default::default();
-        Ok(Self { client, server: Server::new(&setup), setup, inbound_limits, is_closed_reported: false })
+        Ok(Self {
+            client: Client::default(),
+            server: Server::new(&setup),
+            setup,
+            inbound_limits: InboundLimits::default(),
+            is_closed_reported: false,
+        })
     }
 
     /// Continues traces at the peers that do the same; with others, requests work as before.
@@ -113,7 +118,8 @@ impl Requests {
 
     /// Limits how fast peers can ask. Only the application knows what a request costs. Default: no rates.
     pub fn set_inbound_limits(&mut self, limits: InboundLimits) {
-        (self.inbound_limits, self.server.limits) = (limits, limits.resolve(self.setup.options.priority));
+        self.inbound_limits = limits;
+        self.server.limits = limits.resolve(self.setup.options.priority);
     }
 
     /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.

@@ -89,19 +89,18 @@ struct Taken {
 impl Server {
     pub(super) fn new(setup: &Setup) -> Self {
         let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
-        let (streams, parked, taken, cancelled, due, deadlines) = Default::default();
         Self {
             scheduler: if setup.has_length_prefix { scheduler } else { scheduler.without_length_prefix() },
-            streams,
-            parked,
-            taken,
+            streams: BTreeMap::new(),
+            parked: BTreeSet::new(),
+            taken: BTreeMap::new(),
             last_id: 0,
-            cancelled,
+            cancelled: BTreeSet::new(),
             faults: Vec::new(),
             has_request: false,
             is_request_reported: false,
-            due,
-            deadlines,
+            due: UniqueQueue::default(),
+            deadlines: Deadlines::default(),
             limits: InboundLimits::default().resolve(setup.options.priority),
             mode: setup.mode,
             outcomes: Tally::default(),
@@ -112,8 +111,11 @@ impl Server {
         while let Some(stream) = self.scheduler.next_turn() {
             // The scheduler gives no turn to a stream that was removed.
             let inbound = self.streams.get_mut(&stream)?;
-            let (peer, id) = (inbound.requests.key().peer(), InboundId(self.last_id.saturating_add(1)));
-            let request = inbound.requests.take_request().map(|(on_stream, body)| {
+            let peer = inbound.requests.key().peer();
+            let id = InboundId(self.last_id.saturating_add(1));
+
+            let mut request = None;
+            if let Some((on_stream, body)) = inbound.requests.take_request() {
                 self.last_id = id.0;
                 inbound.awaited.insert(on_stream, id);
                 let span = crate::span!(
@@ -125,15 +127,18 @@ impl Server {
                 );
                 span.set_parent(setup.propagator(), inbound.requests.context(on_stream));
                 self.taken.insert(id, Taken { peer, stream, id: on_stream, span });
-                Request { id, peer, body }
-            });
+                request = Some(Request { id, peer, body });
+            }
+
             self.with(stream, |_, _| ());
             if request.is_some() {
                 return request;
             }
             self.scheduler.release(&peer);
         }
-        (self.has_request, self.is_request_reported) = (false, false);
+
+        self.has_request = false;
+        self.is_request_reported = false;
         None
     }
 
@@ -164,12 +169,16 @@ impl Server {
         let inbound = inbound.ok_or(RespondError::Cancelled)?;
         inbound.awaited.remove(&taken.id);
         inbound.has_response |= answer.is_ok();
+
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
                 Err(reason) => requests.refuse(taken.id, reason, wake),
             };
-            answered.inspect_err(|_| _ = requests.refuse(taken.id, DROPPED, wake))
+            if answered.is_err() {
+                let _ = requests.refuse(taken.id, DROPPED, wake);
+            }
+            answered
         });
         match answered {
             Some(Ok(())) => Ok(()),
@@ -234,8 +243,12 @@ impl Server {
     /// Refuses every unanswered request.
     pub(super) fn close(&mut self) {
         let (streams, parked) = self.scheduler.close();
-        parked.into_iter().for_each(|stream| self.due.push(stream));
-        streams.into_iter().for_each(|stream| _ = self.settle(stream, |requests, wake| requests.close(wake)));
+        for stream in parked {
+            self.due.push(stream);
+        }
+        for stream in streams {
+            self.settle(stream, |requests, wake| requests.close(wake));
+        }
     }
 
     /// Counts the streams that have not taken all their responses.
@@ -302,7 +315,9 @@ impl Server {
 
     /// Gives up every stream. The responses that the streams have taken are still sent.
     pub(super) fn release_all(&mut self, io: &mut Io<'_>, setup: &Setup) {
-        mem::take(&mut self.parked).into_iter().for_each(|stream| io.transport.release(stream, None));
+        for stream in mem::take(&mut self.parked) {
+            io.transport.release(stream, None);
+        }
         for stream in self.streams.keys().copied().collect::<Vec<_>>() {
             // Without a length, the peer would take the part that was written for the whole response.
             if setup.has_length_prefix || self.streams.get(&stream).is_some_and(|to| !to.requests.wants_transmit()) {
@@ -315,7 +330,10 @@ impl Server {
     fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId, not_before: Option<Instant>) {
         let store = |mut requests: RequestStream| {
             requests.set_max_response_len(setup.max_response_len);
-            setup.tracing.iter().for_each(|_| requests.accept_contexts());
+            if setup.tracing.is_some() {
+                requests.accept_contexts();
+            }
+
             self.streams.insert(
                 stream,
                 Inbound {
@@ -330,9 +348,11 @@ impl Server {
             );
             stream
         };
+
         let Some(admitted) = self.scheduler.admit(permit, stream.connection, io.now, store) else {
             return io.transport.release(stream, None);
         };
+
         if let Some(replaced) = admitted.replaced {
             self.with(replaced, |requests, wake| requests.end(Ending::Lost, wake));
         }
@@ -471,15 +491,21 @@ impl Server {
             Wake::Stream => self.due.push(stream),
             Wake::Cancelled(id) => self.cancelled.extend(awaited.remove(&id)),
         };
-        let (result, changes, key) = (change(requests, wake), requests.settle(wake), requests.key());
+        let result = change(requests, wake);
+        let changes = requests.settle(wake);
+        let key = requests.key();
+
         if changes.has_request {
             self.has_request |= self.scheduler.announce(&key);
         }
+
         if changes.is_stalled {
             self.scheduler.stall(&key);
         }
         if changes.frees_peer {
-            self.scheduler.streams_of(&key.peer()).into_iter().for_each(|stream| _ = self.settle(stream, unchanged));
+            for stream in self.scheduler.streams_of(&key.peer()) {
+                self.settle(stream, unchanged);
+            }
         }
         Some(result)
     }

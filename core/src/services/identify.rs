@@ -30,7 +30,8 @@ enum TellState {
 impl Tell {
     pub(super) fn set(&mut self, listener: Option<Listener>) {
         let Some(mut listener) = listener else { return self.state = TellState::Undescribable };
-        let (mut message, mut buffer) = (Vec::new(), [0; 1024]);
+        let mut message = Vec::new();
+        let mut buffer = [0; 1024];
         while listener.wants_transmit() {
             let count = listener.poll_transmit(&mut buffer);
             message.extend_from_slice(buffer.get(..count).unwrap_or_default());

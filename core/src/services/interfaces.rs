@@ -36,13 +36,17 @@ impl Interfaces {
         if let Some(known) = self.used.iter_mut().find(|known| known.ip == ip) {
             known.last_used = now;
         }
+
         let is_old = |known: &Interface| now.saturating_duration_since(known.last_used) >= KEEP;
         if self.used.iter().any(is_old) {
             let in_use = in_use();
             let is_used = |ip: IpAddr| in_use.contains(&ip) || in_use.contains(&ip.to_canonical());
-            self.used.iter_mut().filter(|known| is_used(known.ip)).for_each(|known| known.last_used = now);
+            for known in self.used.iter_mut().filter(|known| is_used(known.ip)) {
+                known.last_used = now;
+            }
             self.used.retain(|known| !is_old(known));
         }
+
         if self.used.len() < MAX_INTERFACES && !self.is_lost(ip) && self.used.iter().all(|known| known.ip != ip) {
             self.used.push(Interface { ip, last_used: now });
         }
@@ -50,17 +54,20 @@ impl Interfaces {
 
     /// Handles the list of the machine's addresses. True if it may change those that are announced.
     pub(super) fn handle_list(&mut self, now: Instant, ips: &[IpAddr]) -> bool {
-        let (before, lost_before) = (mem::replace(&mut self.listed, ips.to_vec()), self.lost.clone());
+        let before = mem::replace(&mut self.listed, ips.to_vec());
+        let lost_before = self.lost.clone();
         self.lost.retain(|ip| !ips.contains(ip));
         self.lost.extend(before.iter().filter(|ip| !ips.contains(ip)));
         self.lost.drain(..self.lost.len().saturating_sub(MAX_INTERFACES));
+
         let mut has_changed = self.lost != lost_before;
         // A successor takes the place of a lost address, for the peers whose connections have survived.
         for new in ips.iter().filter(|ip| !before.contains(ip) && !lost_before.contains(ip) && !ip.is_loopback()) {
             let is_known = self.used.iter().any(|known| known.ip == *new);
             let is_replaced = |old: &&mut Interface| self.lost.contains(&old.ip) && old.ip.is_ipv4() == new.is_ipv4();
             if let Some(old) = self.used.iter_mut().find(is_replaced).filter(|_| !is_known) {
-                (*old, has_changed) = (Interface { ip: *new, last_used: now }, true);
+                *old = Interface { ip: *new, last_used: now };
+                has_changed = true;
             }
         }
         has_changed

@@ -27,28 +27,29 @@ impl Echo {
     pub(super) fn advance(&mut self, stream: &mut Stream<'_>) -> Option<Result<(), ()>> {
         let mut buffer = [0; PAYLOAD_LEN];
         loop {
-            let step = if !self.output.is_empty() {
+            if !self.output.is_empty() {
                 match stream.write(&self.output) {
+                    Ok(count) => self.output.advance(count),
                     Err(WriteError::Blocked) => return None,
-                    written => written.map(|count| self.output.advance(count)).map_err(drop),
+                    Err(_) => return Some(Err(())),
                 }
             } else if self.listener.wants_transmit() {
                 let count = self.listener.poll_transmit(&mut buffer);
                 self.output = Bytes::copy_from_slice(buffer.get(..count).unwrap_or_default());
-                Ok(())
             } else if self.listener.is_finished() {
                 return Some(Ok(()));
             } else if !self.input.is_empty() {
-                self.listener.handle_recv(&self.input).map(|count| self.input.advance(count)).map_err(drop)
+                let Ok(count) = self.listener.handle_recv(&self.input) else { return Some(Err(())) };
+                self.input.advance(count);
             } else {
                 match stream.read(&mut buffer) {
-                    Ok(0) => self.listener.handle_eof().map_err(drop),
+                    Ok(0) => {
+                        let Ok(()) = self.listener.handle_eof() else { return Some(Err(())) };
+                    }
+                    Ok(count) => self.input = buffer.into_iter().take(count).collect(),
                     Err(ReadError::Blocked) => return None,
-                    read => read.map(|count| self.input = buffer.into_iter().take(count).collect()).map_err(drop),
+                    Err(_) => return Some(Err(())),
                 }
-            };
-            if step.is_err() {
-                return Some(step);
             }
         }
     }
@@ -85,7 +86,8 @@ impl Ping {
 
     pub(super) fn ask_again(&mut self) {
         if !self.is_wanted() {
-            (self.state, self.deadline) = (State::Wanted, None);
+            self.state = State::Wanted;
+            self.deadline = None;
         }
     }
 
@@ -95,9 +97,11 @@ impl Ping {
             let is_quiet = connection.stream(id).read(&mut [0]) == Err(ReadError::Blocked);
             return (!is_quiet || self.deadline <= Some(now)).then_some(Done::Nothing);
         }
+
         match self.measure(connection, now, id).transpose()? {
             Ok(round_trip) => {
-                (self.state, self.is_reused) = (State::Idle, true);
+                self.state = State::Idle;
+                self.is_reused = true;
                 // Reading once more asks for an event when the peer ends the stream.
                 let is_quiet = connection.stream(id).read(&mut [0]) == Err(ReadError::Blocked);
                 self.deadline = Some(if is_quiet { now.saturating_add(REUSE_LIMIT) } else { now });
@@ -118,17 +122,20 @@ impl Ping {
         now: Instant,
         id: StreamId,
     ) -> Result<Option<Duration>, Failure<Error>> {
-        let (mut stream, mut buffer) = (connection.stream(id), [0; PAYLOAD_LEN]);
+        let mut stream = connection.stream(id);
+        let mut buffer = [0; PAYLOAD_LEN];
         // The clock starts once the protocol is agreed, or the time would include the negotiation.
         if matches!(self.state, State::Wanted) && stream.protocol().is_some() {
             if !self.dialer.is_reusable(now) || self.dialer.start(now).is_err() {
                 return Err(Failure::Protocol(Error::UnexpectedEof));
             }
-            (self.state, self.deadline) = (State::Sent(Delivery::new(now)), self.dialer.poll_timeout());
+            self.state = State::Sent(Delivery::new(now));
+            self.deadline = self.dialer.poll_timeout();
             let count = self.dialer.poll_transmit(&mut buffer);
             // The last payload was echoed, so the stream's quota has room for this one.
             stream.write(buffer.get(..count).unwrap_or_default()).map_err(Failure::Write)?;
         }
+
         loop {
             let received = match stream.read(&mut buffer) {
                 Ok(0) => Err(Error::UnexpectedEof),
@@ -140,6 +147,7 @@ impl Ping {
                 return Ok(Some(round_trip));
             }
         }
+
         if let State::Sent(request) = &mut self.state
             && self.deadline.is_some_and(|deadline| deadline <= now)
         {

@@ -80,10 +80,12 @@ impl Profile {
         in_use: impl FnOnce() -> BTreeSet<IpAddr>,
     ) -> Option<(Listener, usize)> {
         let ip = |addr: &Multiaddr| addr.socket().map(|(_, addr)| addr.ip());
-        let (local, listening) = (own_ip(local, &info.listen_addrs), &info.listen_addrs);
+        let local = own_ip(local, &info.listen_addrs);
+        let listening = &info.listen_addrs;
         if let Some(local) = local.filter(|_| listening.iter().filter_map(ip).any(|ip| ip.is_unspecified())) {
             self.interfaces.note(now, local, in_use);
         }
+
         let (told, signed, is_near) = match self.traversal.as_deref() {
             Some(traversal) => {
                 let is_near = remote.and_then(ip).is_some_and(|remote| traversal.is_near(remote));
@@ -97,13 +99,16 @@ impl Profile {
                 true,
             ),
         };
+
         let mut unsigned = 0;
         if info.signed_peer_record.is_none() {
             let record = self.sign(unix_time, signed.get(..MAX_ADDRS).unwrap_or(&signed), is_near);
             unsigned = signed.len().saturating_sub(record.map_or(0, |record| record.addrs().len()));
             info.signed_peer_record = record.map(|record| record.envelope().to_vec());
         }
-        (info.listen_addrs, info.observed_addr) = (told, remote.cloned());
+
+        info.listen_addrs = told;
+        info.observed_addr = remote.cloned();
         let (message, omitted) = Listener::with_omissions(&info).ok()?;
         let unsigned = if omitted.signed_peer_record { info.listen_addrs.len() } else { unsigned };
         Some((message, omitted.protocols.saturating_add(omitted.listen_addrs.max(unsigned))))

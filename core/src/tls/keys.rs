@@ -72,7 +72,9 @@ impl TrafficKey {
     /// Replaces the key with the next one, and wipes the old secret.
     pub(crate) fn update(&mut self) {
         self.secret = TrafficSecret::from_bytes(&self.secret.expand(b"traffic upd"));
-        (self.iv, self.expanded, self.sequence) = (self.secret.expand(b"iv"), None, 0);
+        self.iv = self.secret.expand(b"iv");
+        self.expanded = None;
+        self.sequence = 0;
     }
 
     /// Frees the expanded key, which is rebuilt on next use.

@@ -60,13 +60,16 @@ impl Decoder {
                 self.frame = self.push_header(*byte).map_err(Stop::Invalid)?;
                 continue;
             };
+
             let piece = at..at.saturating_add(usize::try_from(left).unwrap_or(usize::MAX)).min(data.len());
-            let (len, bytes) = (piece.len(), data.get_mut(piece.clone()).unwrap_or_default());
+            let len = piece.len();
+            let bytes = data.get_mut(piece.clone()).unwrap_or_default();
             at = piece.end;
             if self.expects_mask {
                 apply_mask(bytes, self.mask);
                 self.mask.rotate_left(len % 4);
             }
+
             if opcode >= CLOSE {
                 self.control.extend_from_slice(bytes);
             } else if Range::is_empty(payload) {
@@ -75,10 +78,12 @@ impl Decoder {
                 data.copy_within(piece, payload.end);
                 payload.end = payload.end.saturating_add(len);
             }
+
             self.frame = Some((opcode, left.saturating_sub(len as u64))).filter(|(_, left)| *left > 0);
             if self.frame.is_some() {
                 return Ok(());
             }
+
             match (opcode, mem::take(&mut self.control)) {
                 (CLOSE, body) if body.len() == 1 => return Err(Stop::Invalid("half a close code")),
                 (CLOSE, body) => return Err(Stop::Close(body.first_chunk().copied().map(u16::from_be_bytes))),
@@ -90,10 +95,15 @@ impl Decoder {
 
     /// Adds a byte to the header. Returns the opcode and the length once it is complete.
     fn push_header(&mut self, byte: u8) -> Result<Option<(u8, u64)>, &'static str> {
-        self.header.get_mut(self.header_len).into_iter().for_each(|slot| *slot = byte);
+        if let Some(slot) = self.header.get_mut(self.header_len) {
+            *slot = byte;
+        }
         self.header_len = self.header_len.saturating_add(1);
+
         let Some([first, second, rest @ ..]) = self.header.get(..self.header_len) else { return Ok(None) };
-        let (is_final, opcode, short) = (first & FINAL != 0, first & !FINAL, second & !MASKED);
+        let is_final = first & FINAL != 0;
+        let opcode = first & !FINAL;
+        let short = second & !MASKED;
         let extended = match opcode {
             3..8 | 11.. => return Err("a reserved bit or opcode"),
             _ if (second & MASKED != 0) != self.expects_mask => return Err("only a client masks, and always"),
@@ -104,10 +114,12 @@ impl Decoder {
             _ => 0,
         };
         let Some((len, mask)) = rest.split_at_checked(extended) else { return Ok(None) };
+
         if self.expects_mask {
             let Ok(mask) = mask.try_into() else { return Ok(None) };
             self.mask = mask;
         }
+
         let len = len.iter().map(|byte| u64::from(*byte)).reduce(|sum, byte| (sum << 8) | byte).unwrap_or(short.into());
         i64::try_from(len).map_err(|_| "a length of 64 bits")?;
         if opcode < CLOSE {
@@ -134,14 +146,19 @@ pub(crate) fn encode(out: &mut [u8], opcode: u8, len: usize, mask: Option<[u8; 4
     let end = payload_start(mask.is_some()).saturating_add(len);
     let Some([first, second, high, low, rest @ ..]) = out.get_mut(..end) else { return 0 };
     let short = u8::try_from(len).ok().filter(|len| *len <= MAX_SHORT);
-    (*first, *second, [.., *high, *low]) = (FINAL | opcode, short.unwrap_or(126), len.to_be_bytes());
+    *first = FINAL | opcode;
+    *second = short.unwrap_or(126);
+    [.., *high, *low] = len.to_be_bytes();
     if let Some((mask, (key, payload))) = mask.zip(rest.split_first_chunk_mut()) {
-        (*second, *key) = (*second | MASKED, mask);
+        *second |= MASKED;
+        *key = mask;
         apply_mask(payload, mask);
     }
+
     if short.is_none() {
         return end;
     }
+
     // Browsers refuse a length that is not in its shortest form.
     out.copy_within(4..end, 2);
     end.saturating_sub(2)
@@ -149,6 +166,10 @@ pub(crate) fn encode(out: &mut [u8], opcode: u8, len: usize, mask: Option<[u8; 4
 
 fn apply_mask(data: &mut [u8], mask: [u8; 4]) {
     let (words, rest) = data.as_chunks_mut();
-    words.iter_mut().for_each(|word| *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes());
-    rest.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+    for word in words.iter_mut() {
+        *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes();
+    }
+    for (byte, mask) in rest.iter_mut().zip(mask) {
+        *byte ^= mask;
+    }
 }

@@ -114,7 +114,8 @@ impl Framing {
             let mut nonce = [0; 16];
             framing.masks.insert(Box::new(seed.public_stream())).fill(&mut nonce);
             let (request, proof) = http::request(&location, nonce);
-            (framing.output, framing.state) = (request.into_bytes(), State::Response { proof });
+            framing.output = request.into_bytes();
+            framing.state = State::Response { proof };
             framing.begin(location.transport, |tls| tls.client(&http::server_name(&location)))?;
         }
         Ok(framing)
@@ -236,7 +237,8 @@ impl Framing {
 
     pub(crate) fn admit(&mut self) {
         if let State::Admission { response, .. } = &mut self.state {
-            (self.output, self.state) = (mem::take(response).into_bytes(), State::Open);
+            self.output = mem::take(response).into_bytes();
+            self.state = State::Open;
         }
     }
 
@@ -253,14 +255,20 @@ impl Framing {
             (State::Request, Error::Origin(_)) => self.refuse("403 Forbidden"),
             (State::Request, error) if *error == http::TOO_LONG => self.refuse("431 Request Header Fields Too Large"),
             (State::Request, Error::Upgrade(_) | Error::NotHttp(_)) => self.refuse("426 Upgrade Required"),
-            _ => (self.state, self.output) = (State::Failed, Vec::new()),
+            _ => {
+                self.state = State::Failed;
+                self.output = Vec::new();
+            }
         }
         End::Failed(error)
     }
 
     /// Frees the buffers of a connection that has closed.
     pub(crate) fn release(&mut self) {
-        (self.state, self.tls, self.head, self.output) = (State::Failed, None, Vec::new(), Vec::new());
+        self.state = State::Failed;
+        self.tls = None;
+        self.head = Vec::new();
+        self.output = Vec::new();
     }
 
     /// Whether frames can be sent.
@@ -316,7 +324,9 @@ impl Framing {
     fn queue_control(&mut self, opcode: u8, body: &[u8]) {
         let mask = self.next_mask();
         self.output.resize(body.len().saturating_add(frame::MAX_SENT_HEADER), 0);
-        frame::payload_room(&mut self.output, mask.is_some()).iter_mut().zip(body).for_each(|(to, from)| *to = *from);
+        for (to, from) in frame::payload_room(&mut self.output, mask.is_some()).iter_mut().zip(body) {
+            *to = *from;
+        }
         let len = frame::encode(&mut self.output, opcode, body.len(), mask);
         self.output.truncate(len);
     }

@@ -63,11 +63,13 @@ pub(super) fn server_name(location: &Location<'_>) -> String {
 
 /// Returns a dialer's request, and the proof that the response must have.
 pub(super) fn request(location: &Location<'_>, nonce: [u8; 16]) -> (String, String) {
-    let (key, name) = (Base64::encode_string(&nonce), escaped(&server_name(location)));
+    let key = Base64::encode_string(&nonce);
+    let name = escaped(&server_name(location));
     let mut host = if name.contains(':') { format!("[{name}]") } else { name };
     if location.port != if location.transport == Transport::WebSocket { 80 } else { 443 } {
         let _ = write!(host, ":{}", location.port);
     }
+
     let path = escaped(location.path.unwrap_or_default().trim_start_matches('/'));
     let request = format!(
         "GET /{path} HTTP/1.1\r\nHost: {host}\r\n{UPGRADE}Sec-WebSocket-Key: {key}\r\nSec-WebSocket-Version: 13\r\n\r\n"
@@ -92,7 +94,9 @@ pub(super) fn check_response(head: &[u8], proof: &str) -> Result<(), Error> {
     let mut headers = [EMPTY_HEADER; MAX_HEADERS];
     let mut response = httparse::Response::new(&mut headers);
     response.parse(head).map_err(malformed)?;
-    let (status, headers) = (response.code.ok_or(MALFORMED)?, &*response.headers);
+
+    let status = response.code.ok_or(MALFORMED)?;
+    let headers = &*response.headers;
     let has = |name| values(headers, name).any(|value| !value.is_empty());
     if status != 101 {
         Err(Error::Status(status))

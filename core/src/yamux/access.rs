@@ -73,7 +73,8 @@ impl Session {
         if let Err(error) = check_writable(stream) {
             return error;
         }
-        (stream.write_armed, stream.writable) = (true, false);
+        stream.write_armed = true;
+        stream.writable = false;
         WriteError::Blocked
     }
 
@@ -100,7 +101,8 @@ impl Session {
         check_writable(stream)?;
         stream.send_half = SendHalf::Finishing;
         stream.corked = false;
-        (stream.write_armed, stream.writable) = (false, false);
+        stream.write_armed = false;
+        stream.writable = false;
         self.refresh(id);
         Ok(())
     }
@@ -160,9 +162,11 @@ impl Session {
             return Ok(0);
         }
         if stream.send.len() >= quota {
-            (stream.write_armed, stream.writable) = (true, false);
+            stream.write_armed = true;
+            stream.writable = false;
             return Err(WriteError::Blocked);
         }
+
         let written = write(&mut stream.send, quota, &mut self.spares);
         if core::mem::take(&mut stream.corked) {
             self.refresh(id);
@@ -198,12 +202,14 @@ fn readable(streams: &mut Streams, id: StreamId) -> Result<Option<&mut Stream>, 
     if !stream.recv.is_empty() {
         return Ok(Some(stream));
     }
+
     match stream.recv_half {
         RecvHalf::Finished => Ok(None),
         RecvHalf::Reset(code) => Err(ReadError::Reset(code)),
         RecvHalf::Shed => Err(ReadError::ResourceLimit),
         RecvHalf::Open => {
-            (stream.read_armed, stream.readable) = (true, false);
+            stream.read_armed = true;
+            stream.readable = false;
             Err(ReadError::Blocked)
         }
     }

@@ -163,13 +163,16 @@ impl Session {
     /// [`linger_timeout`](super::Config::linger_timeout) after the remote has received everything, or once more than
     /// [`MAX_DISCARDED`](super::MAX_DISCARDED) bytes were discarded.
     pub fn release(&mut self, id: StreamId) {
-        let (can_flush, due) = (self.can_flush(), self.now.saturating_add(self.config.linger_timeout));
+        let can_flush = self.can_flush();
+        let due = self.now.saturating_add(self.config.linger_timeout);
         let Some(stream) = self.held_stream(id) else { return };
         let is_finished = matches!(stream.send_half, SendHalf::Finishing | SendHalf::Finished);
         if !is_finished || stream.is_closed() || !can_flush {
             return self.reset(id, 0);
         }
-        let (send_half, stats) = (stream.send_half, stream.stats);
+
+        let send_half = stream.send_half;
+        let stats = stream.stats;
         self.discard_received(id);
         self.lingering.insert(id, due, stats.frames_sent, stats.bytes_received);
         self.let_go(id, send_half);
@@ -195,7 +198,8 @@ impl Session {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         stream.send_half = send_half;
         stream.released = true;
-        (stream.readable, stream.writable) = (false, false);
+        stream.readable = false;
+        stream.writable = false;
         self.refresh(id);
     }
 

@@ -97,17 +97,20 @@ impl Lingering {
             let Some(live) = streams.get(id) else { return false };
             let sent = live.stats.frames_sent;
             if sent != stream.frames_sent {
-                (stream.frames_sent, stream.delivery) = (sent, Delivery::Sent);
+                stream.frames_sent = sent;
+                stream.delivery = Delivery::Sent;
                 stream.paused_checks = 0;
                 stream.due = now.saturating_add(timeout);
                 return true;
             }
+
             // A close has its own limits.
             if live.has_tracked_queue() && (is_closing || stream.paused_checks < MAX_PAUSED_CHECKS) {
                 stream.paused_checks = stream.paused_checks.saturating_add(1);
                 stream.due = now.saturating_add(timeout);
                 return true;
             }
+
             match stream.delivery.check(pinger, activity, now) {
                 DeliveryStatus::Arrived => stream.due = now.saturating_add(timeout),
                 DeliveryStatus::Again(at) => stream.due = at,
@@ -118,6 +121,7 @@ impl Lingering {
             }
             true
         });
+
         match table.streams.values().map(|stream| stream.due).min() {
             Some(next) => table.next = next,
             None => self.0 = None,

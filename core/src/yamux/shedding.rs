@@ -26,7 +26,9 @@ impl Session {
     fn shed_largest(&mut self) -> bool {
         let unread = self.streams.iter().filter(|(_, stream)| stream.recv.capacity() > 0);
         let largest = unread.max_by_key(|(_, stream)| stream.recv.capacity()).map(|(id, _)| *id);
-        largest.map(|id| self.shed(id)).is_some()
+        let Some(id) = largest else { return false };
+        self.shed(id);
+        true
     }
 
     /// Resets the stream and drops what it has received. An application that holds it is told why.

@@ -92,8 +92,14 @@ pub fn load_or_create_identity(path: impl AsRef<Path>) -> Result<Identity, Ident
     let path = path.as_ref();
     match load_identity(path) {
         Err(IdentityError::Read { error, .. }) if error.kind() == ErrorKind::NotFound => {}
-        loaded => return loaded.inspect(|_| remove_leftovers(&OperatingSystem, path)),
+        loaded => {
+            if loaded.is_ok() {
+                remove_leftovers(&OperatingSystem, path);
+            }
+            return loaded;
+        }
     }
+
     let identity = new_identity()?;
     match save_identity(path, &identity) {
         Ok(()) => Ok(identity),
@@ -194,7 +200,11 @@ fn name(disk: &dyn Steps, temporary: &Path, path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => {
             // File systems without links, such as FAT: claim the name with an empty file, then replace that.
             disk.create(path)?;
-            disk.rename(temporary, path).inspect_err(|_| _ = disk.remove(path))
+            let renamed = disk.rename(temporary, path);
+            if renamed.is_err() {
+                let _ = disk.remove(path);
+            }
+            renamed
         }
         linked => linked,
     }

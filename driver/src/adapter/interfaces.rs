@@ -22,7 +22,9 @@ fn list() -> io::Result<Vec<InterfaceAddr>> {
             IfAddr::V4(addr) => addr.prefixlen,
             IfAddr::V6(addr) => addr.prefixlen,
         };
-        let (ip, index, is_point_to_point) = (interface.ip(), interface.index?, interface.is_p2p());
+        let ip = interface.ip();
+        let index = interface.index?;
+        let is_point_to_point = interface.is_p2p();
         Some(InterfaceAddr { name: interface.name, index, ip, prefix_len, is_point_to_point })
     };
     Ok(if_addrs::get_if_addrs()?.into_iter().filter(Interface::is_oper_up).filter_map(convert).collect())

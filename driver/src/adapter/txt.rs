@@ -53,7 +53,9 @@ async fn look_up(server: Option<SocketAddr>, name: &str) -> io::Result<Vec<Strin
 
 fn only(server: SocketAddr) -> ResolverConfig {
     let mut config = NameServerConfig::udp_and_tcp(server.ip());
-    config.connections.iter_mut().for_each(|connection| connection.port = server.port());
+    for connection in &mut config.connections {
+        connection.port = server.port();
+    }
     ResolverConfig::from_parts(None, Vec::new(), vec![config])
 }
 

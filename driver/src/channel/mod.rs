@@ -147,7 +147,8 @@ impl Node {
     }
 
     fn open_channel(&self, machine: Machine, options: ChannelOptions) -> Result<Channel, ChannelError> {
-        let (protocol, codecs) = (machine.protocol().clone(), Codecs::new(options));
+        let protocol = machine.protocol().clone();
+        let codecs = Codecs::new(options);
         let machine = HandleOwner::run(self, "channel", machine)?;
         Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs }) })
     }
@@ -186,7 +187,8 @@ impl Channel {
     /// # Errors
     /// See [`SendError`]. It is about the first message that is left.
     pub async fn send_many<M: AsRef<[u8]>>(&self, peer: PeerId, messages: &mut Vec<M>) -> Result<usize, SendError> {
-        let (mut batch, mut queued) = (Batch { messages, sent: 0 }, 0);
+        let mut batch = Batch { messages, sent: 0 };
+        let mut queued = 0;
         while let Some(first) = batch.messages.get(batch.sent).map(M::as_ref) {
             queued += usize::from(self.send(peer, first).await? == Pushed::Queued);
             batch.sent += 1;
@@ -231,7 +233,8 @@ impl Channel {
         max_parallel: usize,
     ) -> BTreeMap<PeerId, Result<Pushed, TrySendError>> {
         let message = message.into_message();
-        let (message, runtime) = (&self.encode(message.payload()), self.shared.machine.runtime());
+        let message = &self.encode(message.payload());
+        let runtime = self.shared.machine.runtime();
         let send_to =
             async |peer| match within(runtime, after(runtime, timeout), self.send_encoded(peer, message)).await {
                 Some(sent) => Ok(sent?),

@@ -68,6 +68,8 @@ impl Batch<'_> {
 
 impl Drop for Batch<'_> {
     fn drop(&mut self) {
-        self.running.by_ref().for_each(|id| self.shared.cancel(id));
+        for id in self.running.by_ref() {
+            self.shared.cancel(id);
+        }
     }
 }

@@ -66,7 +66,8 @@ impl Cache {
         &self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<Vec<Option<V>>, Error> {
-        let (keys, tag) = (Vec::from_iter(keys), V::tag().number());
+        let keys = Vec::from_iter(keys);
+        let tag = V::tag().number();
         let commands = Vec::from_iter(keys.iter().map(|key| Command::Get { key: key.as_ref(), tag }));
         batch::run(&self.0.shared, &self.0.bucket, &commands).await?.into_iter().map(Outcome::into_value).collect()
     }
@@ -81,11 +82,17 @@ impl Cache {
         entries: impl IntoIterator<Item = (impl AsRef<[u8]>, &'v V)>,
     ) -> Result<(), Error> {
         let encoded = entries.into_iter().map(|(key, value)| Ok((key, value.encode().map_err(Error::Encode)?)));
-        let (entries, tag) = (encoded.collect::<Result<Vec<_>, Error>>()?, V::tag().number());
+        let entries = encoded.collect::<Result<Vec<_>, Error>>()?;
+        let tag = V::tag().number();
         // Writes that run at once have no order.
+
         let mut seen = BTreeSet::new();
-        let last = entries.iter().rev().filter(|(key, _)| seen.insert(key.as_ref()));
-        let commands = Vec::from_iter(last.map(|(key, value)| Command::Put { key: key.as_ref(), tag, value }));
+        let mut commands = Vec::new();
+        for (key, value) in entries.iter().rev() {
+            if seen.insert(key.as_ref()) {
+                commands.push(Command::Put { key: key.as_ref(), tag, value });
+            }
+        }
         batch::run(&self.0.shared, &self.0.bucket, &commands).await.map(drop)
     }
 
@@ -122,9 +129,12 @@ impl Cache {
         key: impl AsRef<[u8]>,
         load: impl FnOnce() -> F,
     ) -> Result<V, LoadError<E>> {
-        let (runtime, key) = (&**self.0.shared.node.runtime(), key.as_ref());
+        let runtime = &**self.0.shared.node.runtime();
+        let key = key.as_ref();
         let deadline = after(runtime, self.0.bucket.load_timeout);
-        let (mut call, mut lookup) = (self.call(), Lookup::default());
+        let mut call = self.call();
+        let mut lookup = Lookup::default();
+
         loop {
             let outcome = call.run(lookup.command(key)).await;
             match lookup.handle::<E>(outcome)? {
@@ -133,6 +143,7 @@ impl Cache {
                 LookupStep::Load => break,
             }
         }
+
         let value = match within(runtime, deadline, load()).await {
             Some(Ok(value)) => value,
             failure => {
@@ -141,6 +152,7 @@ impl Cache {
                 return lookup.into_stale().ok_or(error);
             }
         };
+
         let stored = match value.encode() {
             Ok(bytes) => call.fill(&bytes).await,
             Err(reason) => Err(Error::Encode(reason)),

@@ -52,12 +52,14 @@ impl<'a> Call<'a> {
 
     /// Returns the id of the request, and whether it has already ended.
     fn submit(&self, command: Command<'_>) -> Result<(RequestId, bool), Error> {
-        let (mut woken, mut is_local_hit) = (Woken::default(), false);
+        let mut woken = Woken::default();
+        let mut is_local_hit = false;
         let result = self.shared.machine.without_waking(|cluster, now| {
             let mut output = self.shared.output.lock();
             if output.is_closed {
                 return Err(Error::Closed);
             }
+
             let id = cluster.request(now, self.bucket, command)?;
             output.slots.insert(id, Default::default());
             while let Some((id, outcome)) = cluster.instance_mut().poll_outcome() {
@@ -67,6 +69,7 @@ impl<'a> Call<'a> {
             is_local_hit = matches!(outcome, Some(Outcome::Value(_)));
             Ok((id, outcome.is_some()))
         });
+
         woken.wake();
         if !is_local_hit {
             self.shared.machine.wake();

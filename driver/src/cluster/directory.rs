@@ -119,7 +119,8 @@ fn sweep(entry: fs::DirEntry) -> fs::DirEntry {
 
 /// What is too long or no file reads as empty, and so as damaged. A pipe would block for ever.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let (metadata, mut content) = (fs::metadata(path)?, Vec::new());
+    let metadata = fs::metadata(path)?;
+    let mut content = Vec::new();
     if metadata.is_file() && metadata.len() <= MAX_SNAPSHOT_LEN {
         File::open(path)?.take(MAX_SNAPSHOT_LEN).read_to_end(&mut content)?;
     }

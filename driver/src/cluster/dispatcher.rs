@@ -80,7 +80,8 @@ impl Observer<Cluster> for Dispatcher {
     }
 
     fn after_turn(&mut self, carrier: &mut Carrier<Cluster>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
-        let (mut output, mut has_left) = (self.output.lock(), false);
+        let mut output = self.output.lock();
+        let mut has_left = false;
         while let Some(next) = carrier.poll_event() {
             match next {
                 septa_cluster::Output::Event(event) => {
@@ -104,7 +105,8 @@ impl Observer<Cluster> for Dispatcher {
 /// Also runs if the machine panics or the runtime ends, so that no caller waits forever.
 impl Drop for Dispatcher {
     fn drop(&mut self) {
-        let (mut output, mut woken) = (self.output.lock(), Woken::default());
+        let mut output = self.output.lock();
+        let mut woken = Woken::default();
         output.is_closed = true;
         output.events.close(&mut woken);
         woken.extend(output.slots.values_mut().filter_map(|slot| slot.waker.take()));

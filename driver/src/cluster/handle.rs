@@ -38,7 +38,8 @@ impl Cluster {
     /// # Errors
     /// See [`JoinError`].
     pub async fn join(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
-        let (cluster, mut joined) = (Self::start(node, options)?, None);
+        let cluster = Self::start(node, options)?;
+        let mut joined = None;
         let is_decided = |machine: &septa_cluster::Cluster| {
             joined = machine.joined();
             joined.is_some()
@@ -83,7 +84,8 @@ impl Cluster {
     /// # Errors
     /// The labels would be too large, or the instance has stopped. Nothing has changed.
     pub fn set_meta(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         self.0.write(|machine, now| machine.set_meta(now, key, value))?
     }
 
@@ -172,7 +174,8 @@ impl Cluster {
     }
 
     async fn depart(&self, begin: fn(&mut septa_cluster::Cluster, septa_core::Instant)) -> Result<(), LeaveError> {
-        let (has_begun, mut left) = (self.0.write(begin).is_ok(), None);
+        let has_begun = self.0.write(begin).is_ok();
+        let mut left = None;
         let is_decided = |machine: &septa_cluster::Cluster| {
             // A timeout of an earlier call is not this one's.
             left = machine.left().filter(|left| has_begun || *left != Err(LeaveError::TimedOut));

@@ -28,9 +28,13 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn start(node: &Node, options: ClusterOptions) -> Result<Arc<Self>, JoinError> {
-        let (runtime, output) = (node.runtime(), SharedOutput::default());
+        let runtime = node.runtime();
+        let output = SharedOutput::default();
         let mut cluster = Cluster::new(options, node.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time())?;
-        node.propagator().into_iter().for_each(|propagator| cluster.instance_mut().propagate_traces(propagator));
+        if let Some(propagator) = node.propagator() {
+            cluster.instance_mut().propagate_traces(propagator);
+        }
+
         let store = cluster.store();
         let machine = node.run_observed(cluster, Some(Box::new(Dispatcher::new(output.clone(), runtime.clone()))))?;
         let shared = Arc::new(Self { node: node.clone(), machine, output, immediate_calls: AtomicUsize::new(0) });

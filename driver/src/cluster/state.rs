@@ -42,7 +42,8 @@ impl State {
     /// # Errors
     /// There is no store, it has failed, or the instance has stopped. The writes stay, and are saved once that works.
     pub async fn flush(&self) -> Result<(), Error> {
-        let (flush, mut result) = (self.0.write(|cluster, now| cluster.instance_mut().flush(now))?, None);
+        let flush = self.0.write(|cluster, now| cluster.instance_mut().flush(now))?;
+        let mut result = None;
         let is_decided = |cluster: &septa_cluster::Cluster| {
             result = cluster.instance().flushed(flush);
             result.is_some()

@@ -28,9 +28,11 @@ impl Topic {
     /// # Errors
     /// See [`Error`]. Nothing was sent.
     pub async fn publish<V: Encode + ?Sized>(&self, value: &V) -> Result<(), Error> {
-        let (message, runtime) = (Tag::attach(value)?, &**self.shared.node.runtime());
+        let message = Tag::attach(value)?;
+        let runtime = &**self.shared.node.runtime();
         let deadline = after(runtime, MAX_WAIT);
         self.shared.take_turn().await;
+
         loop {
             let sent = self.shared.write(|cluster, now| {
                 let instance = cluster.instance_mut();
@@ -66,7 +68,8 @@ impl Subscription {
         let shared = &self.topic.shared;
         poll_fn(|cx| {
             shared.machine.without_waking(|cluster, _| {
-                let (event, mut output) = (cluster.instance_mut().poll_topic(self.id), shared.output.lock());
+                let event = cluster.instance_mut().poll_topic(self.id);
+                let mut output = shared.output.lock();
                 if event.is_some() || output.is_closed {
                     return Poll::Ready(event);
                 }

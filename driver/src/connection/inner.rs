@@ -179,7 +179,8 @@ impl Inner {
     /// Reports an event to the schedule.
     pub(super) fn with_schedule<T>(&mut self, event: impl FnOnce(&mut Schedule, &CoreView<'_>) -> T) -> T {
         let core = (!self.broken).then_some(&self.core);
-        let (bulk_writers, served) = (self.bulk_writers.as_deref(), self.served.as_deref());
+        let bulk_writers = self.bulk_writers.as_deref();
+        let served = self.served.as_deref();
         event(&mut self.schedule, &CoreView { core, killed: self.killed, bulk_writers, served })
     }
 

@@ -39,9 +39,12 @@ impl QuicTask {
 
     fn drive(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<()> {
         if !self.registered.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
-            self.place.iter().for_each(|place| place.register(cx.waker()));
+            if let Some(place) = &self.place {
+                place.register(cx.waker());
+            }
             self.registered = Some(cx.waker().clone());
         }
+
         let mut has_sent = false;
         for _ in 0..ROUNDS {
             let now = self.shared.now();
@@ -49,6 +52,7 @@ impl QuicTask {
             if !std::mem::take(&mut has_sent) {
                 self.take_input(cx, now);
             }
+
             match self.next_step(now, buffer) {
                 Step::Send(datagrams) => {
                     self.send(&datagrams, buffer);
@@ -64,6 +68,7 @@ impl QuicTask {
                 Step::End => return Poll::Ready(()),
             }
         }
+
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -72,7 +77,9 @@ impl QuicTask {
     fn take_input(&self, cx: &Context<'_>, now: Instant) {
         self.shared.update(|inner| {
             inner.schedule.set_task(cx.waker());
-            inner.core().into_iter().for_each(|core| core.handle_datagrams(now));
+            if let Ok(core) = inner.core() {
+                core.handle_datagrams(now);
+            }
             inner.expire(now);
         });
     }
@@ -94,9 +101,16 @@ impl QuicTask {
     }
 
     fn send(&self, datagrams: &Datagrams, buffer: &[u8]) {
-        if let Some(Err(error)) = self.place.as_ref().map(|place| place.send(datagrams, buffer)) {
-            let (now, cause) = (self.shared.now(), explain_connect(&error));
-            self.shared.update(|inner| inner.core().map(|core| core.handle_send_failed(now, &cause)).ok());
+        if let Some(place) = &self.place
+            && let Err(error) = place.send(datagrams, buffer)
+        {
+            let now = self.shared.now();
+            let cause = explain_connect(&error);
+            self.shared.update(|inner| {
+                if let Ok(core) = inner.core() {
+                    core.handle_send_failed(now, &cause);
+                }
+            });
         }
     }
 }
@@ -115,13 +129,17 @@ impl Future for QuicTask {
 impl Drop for QuicTask {
     fn drop(&mut self) {
         // Closing a UDP socket tells the peer nothing.
-        let (now, buffer) = (self.shared.now(), &mut [0; septa_core::quic::MAX_DATAGRAM_LEN]);
+        let now = self.shared.now();
+        let buffer = &mut [0; septa_core::quic::MAX_DATAGRAM_LEN];
         let last = self.shared.update(|inner| {
             let core = inner.core().ok()?;
             core.handle_io_error(now);
             core.poll_datagrams(now, buffer)
         });
-        last.iter().for_each(|last| self.send(last, buffer));
+        if let Some(last) = &last {
+            self.send(last, buffer);
+        }
+
         self.place = None;
         self.shared.task_ended();
     }

@@ -44,7 +44,10 @@ struct Pings {
 
 impl Shared {
     pub(crate) async fn ping(self: &Arc<Self>) -> Result<Duration, PingError> {
-        let (now, seeds, response) = (self.now(), self.runtime().seed(), Response::default());
+        let now = self.now();
+        let seeds = self.runtime().seed();
+        let response = Response::default();
+
         self.update_and_wake(|inner| {
             let (served, _) = inner.served().map_err(OpenStreamError::ConnectionLost)?;
             let new = || Box::new(Pings { seeds, current: None, waiting: VecDeque::new() });
@@ -55,6 +58,7 @@ impl Shared {
             if waiting.len() >= MAX_WAITING_PINGS {
                 return Err(PingError::TooManyWaiting { max: MAX_WAITING_PINGS });
             }
+
             waiting.push_back((now, response.clone()));
             Ok(())
         })?;
@@ -87,7 +91,10 @@ impl Shared {
         let now = self.now();
         self.update_and_wake(|inner| {
             let (polled, stream) = poll(inner.core()?, now);
-            if let Some(state) = stream.filter(|_| polled.is_pending()).map(|id| inner.stream_state(id)) {
+            if polled.is_pending()
+                && let Some(id) = stream
+            {
+                let state = inner.stream_state(id);
                 state.wait_to_read(cx.waker());
                 state.wait_to_write(cx.waker());
             }
@@ -176,8 +183,11 @@ impl Served {
         ) = outcome
         {
             let expired = pings.waiting.partition_point(|(asked_at, _)| *asked_at <= started);
-            pings.waiting.drain(..expired).for_each(|(_, response)| _ = response.set(Err(ping::Error::Timeout.into())));
+            for (_, response) in pings.waiting.drain(..expired) {
+                let _ = response.set(Err(ping::Error::Timeout.into()));
+            }
         }
+
         let _ = response.set(outcome.map_err(|failure| match failure {
             Failure::Open(error) => PingError::Open(error.into()),
             Failure::Read(ReadError::Refused(reason)) => OpenStreamError::Refused(reason).into(),

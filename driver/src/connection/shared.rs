@@ -2,7 +2,7 @@
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
-    task::{Context, Poll, Waker},
+    task::{Context, Poll},
 };
 
 use septa_core::{Connection as Core, Instant, Role};
@@ -313,7 +313,9 @@ impl Drop for WakeOnPanic<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let task = self.0.lock().schedule.take_task();
-            task.into_iter().for_each(Waker::wake);
+            if let Some(waker) = task {
+                waker.wake();
+            }
         }
     }
 }

@@ -62,12 +62,14 @@ impl Wire {
         tasks: &Arc<Tasks>,
         prepare: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        let (ends, now) = (self.ends(), tasks.runtime.now());
+        let ends = self.ends();
+        let now = tasks.runtime.now();
         let share = |core, writer| {
             let shared = Shared::new(owner, tasks.clone(), ends, core, writer);
             prepare(&shared);
             shared
         };
+
         match self {
             Self::Stream(socket, _) => {
                 let shared = share(Core::new(link, config, credentials, now), Some(socket.writer));

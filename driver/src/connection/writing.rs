@@ -44,7 +44,12 @@ impl Shared {
         } else {
             None
         };
-        let sent = framed.map(|(count, framed)| (count, output.send_framed(self, framed)));
+
+        let mut sent = None;
+        if let Some((count, framed)) = framed {
+            sent = Some((count, output.send_framed(self, framed)));
+        }
+
         worker.put_back();
         self.release_output(output);
         if let Some((_, false)) = sent {
@@ -63,7 +68,11 @@ impl Shared {
         let allowed = ready!(self.update(|inner| inner.poll_turn(id, cx)))?;
         let written = self.poll_send(id, cx, data.get(..allowed.max(LARGE_WRITE)).unwrap_or(data));
         let len = if let Poll::Ready(Ok(len)) = written { len } else { 0 };
-        self.update(|inner| inner.bulk_writers.iter_mut().for_each(|bulk_writers| bulk_writers.wrote(id, len)));
+        self.update(|inner| {
+            if let Some(bulk_writers) = &mut inner.bulk_writers {
+                bulk_writers.wrote(id, len);
+            }
+        });
         written
     }
 }

@@ -86,22 +86,30 @@ impl Content {
     }
 
     async fn hash(&self, files: Unhashed, mut report: impl FnMut(Progress)) -> Result<Source, ContentError> {
-        let (shared, kind, layout, body) = (self.shared(), files.kind, files.layout, files.body.clone());
+        let shared = self.shared();
+        let kind = files.kind;
+        let layout = files.layout;
+        let body = files.body.clone();
         let mut report = |done| report(Progress { done, total: layout.size(), resumed: 0 });
         report(0);
+
         let mut starts = (0..layout.pieces()).step_by(PIECES_PER_STEP as usize);
-        let (mut running, mut hashes) = (VecDeque::new(), Vec::new());
+        let mut running = VecDeque::new();
+        let mut hashes = Vec::new();
         loop {
             for start in starts.by_ref().take(PARALLEL_STEPS - running.len()) {
-                let (body, pieces) = (body.clone(), start..layout.pieces().min(start + PIECES_PER_STEP));
+                let body = body.clone();
+                let pieces = start..layout.pieces().min(start + PIECES_PER_STEP);
                 running.push_back(shared.start(move |shared| hash_pieces(shared.files(), &body, layout, pieces))?);
             }
+
             let Some(step) = running.pop_front() else { break };
             hashes.extend(step.done().await.ok_or(ContentError::Closed)??);
             report(layout.offset(u32::try_from(hashes.len()).unwrap_or(u32::MAX)));
             // In the simulator, blocking work can end at once.
             yield_now().await;
         }
+
         let fold = move |shared: &Shared| {
             Held::new(shared.files(), HashList::new(kind, layout, hashes).ok_or_else(|| body.changed())?, kind, body)
         };
@@ -126,7 +134,8 @@ impl Content {
     }
 
     async fn serve(&self, held: Arc<Held>, copies: bool) -> Result<ContentId, ContentError> {
-        let (shared, id) = (self.shared(), held.list.id());
+        let shared = self.shared();
+        let id = held.list.id();
         let claim = shared.table.claim(id, false).await?;
         if copies {
             let download =

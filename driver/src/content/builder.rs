@@ -30,8 +30,14 @@ impl Content {
 
     /// Starts configuring content on `node`.
     pub fn builder(node: &Node) -> ContentBuilder {
-        let (store, group, config, volume) = Default::default();
-        ContentBuilder { node: node.clone(), store, keep: ContentBuilder::DEFAULT_KEEP, group, config, volume }
+        ContentBuilder {
+            node: node.clone(),
+            store: None,
+            keep: ContentBuilder::DEFAULT_KEEP,
+            group: None,
+            config: Config::default(),
+            volume: Volume::default(),
+        }
     }
 }
 
@@ -108,14 +114,19 @@ impl ContentBuilder {
             let why = "this host has a simulated disk, and content would use real files; call ContentBuilder::disk";
             return Err(io::Error::other(why)).at(store.as_deref().unwrap_or(Path::new(".")));
         }
-        let (runtime, table, for_store) = (node.runtime().clone(), Table::default(), volume.clone());
+
+        let runtime = node.runtime().clone();
+        let table = Table::default();
+        let for_store = volume.clone();
         let opening = volume.files.blocking(&*runtime, || store.map(|path| Store::open(for_store, &path)).transpose());
         let (store, found) = opening.done().await.ok_or(ContentError::Closed)??.unzip();
         let store_path = store.as_ref().map(|store| store.root.clone());
         config.max_fetches = config.max_fetches.max(1);
+
         let mut machine = Transfers::new(config.clone(), node.peer_id(), runtime.seed());
         table.with(|state| {
-            (state.store, state.free_slots) = (store.map(Arc::new), config.max_fetches);
+            state.store = store.map(Arc::new);
+            state.free_slots = config.max_fetches;
             for Found { id, held, standing, size } in found.into_iter().flatten() {
                 state.usage.insert(id, standing, size);
                 if let Some(held) = held {
@@ -123,11 +134,15 @@ impl ContentBuilder {
                 }
             }
         });
+
         let machine =
             node.run_observed(ExchangeGate::new(machine, group)?, Some(Box::new(Dispatcher(table.clone()))))?;
         let buffers = READ_BUFFERS.into();
         let content = Content::new(Arc::new(Shared { runtime, machine, table, volume, store_path, keep, buffers }));
-        (0..worker::WORKERS).for_each(|_| node.spawn("content disk", worker::run(content.shared().clone())));
+        for _ in 0..worker::WORKERS {
+            node.spawn("content disk", worker::run(content.shared().clone()));
+        }
+
         let trim = |shared: &Shared| {
             shared.trim();
             Ok(())

@@ -78,10 +78,12 @@ impl Shared {
             let (standing, reserved) = state.usage.get(id);
             let limit = self.keep.checked_sub(size.saturating_sub(reserved));
             let (victims, suffices) = state.usage.victims(limit.unwrap_or(0), |id| state.claimed.contains(id));
-            (to.is_own || standing.is_own || (suffices && limit.is_some())).then(|| {
+            if to.is_own || standing.is_own || (suffices && limit.is_some()) {
                 state.usage.renew(id, false, size);
-                self.evict(state, machine, victims)
-            })
+                Some(self.evict(state, machine, victims))
+            } else {
+                None
+            }
         });
         evicted.map(|claims| self.delete(claims)).ok_or(ContentError::NoRoom(size))
     }

@@ -153,10 +153,12 @@ impl Download {
 
     /// Completes the content. It relies on its own count of the pieces, not on the machine's.
     pub(super) fn finish(&self, list: HashList) -> Result<Held> {
-        let (kind, layout) = (self.kind()?, list.layout());
+        let kind = self.kind()?;
+        let layout = list.layout();
         if self.status().progress.done != layout.size() {
             return Err(FetchError::Disk.into());
         }
+
         let body = match &self.sink {
             Sink::Memory => {
                 let pieces: Vec<_> = self.status().in_memory.values().cloned().collect();

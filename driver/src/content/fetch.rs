@@ -36,8 +36,7 @@ impl Content {
     ///
     /// Content that this node has is copied, and needs no peer. Each verified piece is served at once.
     pub fn fetch<'a>(&self, id: ContentId) -> Fetch<'a> {
-        let (request, max_size, reporter) = Default::default();
-        Fetch { content: self.clone(), id, request, max_size, reporter }
+        Fetch { content: self.clone(), id, request: Request::default(), max_size: None, reporter: Reporter::default() }
     }
 }
 
@@ -129,13 +128,18 @@ impl<'a> Fetch<'a> {
     }
 
     async fn run(mut self, target: Target, default_max_size: u64) -> Result<Arc<Held>, ContentError> {
-        let (shared, id, max) = (self.content.shared().clone(), self.id, self.max_size.unwrap_or(default_max_size));
+        let shared = self.content.shared().clone();
+        let id = self.id;
+        let max = self.max_size.unwrap_or(default_max_size);
         self.request.max_size = max;
+
         // It repeats if this machine's copy turns out to be lost.
         loop {
-            let (claim, to) = (shared.table.claim(id, true).await?, target.clone());
+            let claim = shared.table.claim(id, true).await?;
+            let to = target.clone();
             let open = move |shared: &Shared| Ok(Writing { download: to.open(shared, id)?, claim, is_own: false });
             let writing = shared.blocking(open).await?;
+
             if writing.claim.has_slot {
                 return self.download(Arc::new(writing)).await;
             }
@@ -144,11 +148,13 @@ impl<'a> Fetch<'a> {
             if size > max {
                 return Err(FetchError::TooLarge { size, max }.into());
             }
+
             let mut report = |done| self.reporter.0(Progress { done, total: size, resumed: done });
             if matches!((&target, &held.body), (Target::Store, Body::Stored(_)) | (Target::Memory, Body::Memory(_))) {
                 report(size);
                 return Ok(held);
             }
+
             let result = shared.copy(held, writing, report).await;
             if result.is_ok() || self.content.has(id) {
                 return result;
@@ -203,7 +209,9 @@ impl Fetching<'_> {
         let mut lookup = None;
         poll_fn(|cx| {
             let updates = self.writing.download.take_updates(cx.waker());
-            updates.progress.into_iter().for_each(&mut reporter.0);
+            if let Some(progress) = updates.progress {
+                (reporter.0)(progress);
+            }
             if updates.wants_providers {
                 lookup.get_or_insert_with(|| Box::pin(self.look_up()));
             }
@@ -225,7 +233,11 @@ impl Fetching<'_> {
 
 impl Drop for Fetching<'_> {
     fn drop(&mut self) {
-        self.shared
-            .with(|state, machine, _| state.fetching.remove(&self.id).inspect(|_| state.update(machine, self.id)));
+        self.shared.with(|state, machine, _| {
+            let removed = state.fetching.remove(&self.id)?;
+            state.update(machine, self.id);
+            // Returned, so that it is dropped outside the lock.
+            Some(removed)
+        });
     }
 }

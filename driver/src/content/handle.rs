@@ -93,7 +93,9 @@ impl Content {
     pub fn use_dht(&self, dht: &Dht) {
         self.shared().table.with(|state| {
             state.dht = (!state.is_closed).then(|| dht.clone());
-            state.on_disk.values().for_each(|held| state.announce(held, true));
+            for held in state.on_disk.values() {
+                state.announce(held, true);
+            }
         });
     }
 
@@ -170,7 +172,12 @@ impl Content {
 
     /// Frees the memory of [`add_bytes`](Self::add_bytes) or [`Fetch::bytes`](super::Fetch::bytes). Other copies stay.
     pub fn remove_bytes(&self, id: ContentId) {
-        self.shared().with(|state, machine, _| state.in_memory.remove(&id).inspect(|_| state.update(machine, id)));
+        self.shared().with(|state, machine, _| {
+            let removed = state.in_memory.remove(&id)?;
+            state.update(machine, id);
+            // Returned, so that it is dropped outside the lock.
+            Some(removed)
+        });
     }
 
     /// Stops serving, ends all calls with [`ContentError::Closed`], and waits until the store can be opened again.

@@ -92,7 +92,13 @@ impl Shared {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<Blocking<T>> {
-        self.table.with(|state| (!state.is_closed).then(|| state.blocking += 1)).ok_or(ContentError::Closed)?;
+        self.table.with(|state| {
+            if state.is_closed {
+                return Err(ContentError::Closed);
+            }
+            state.blocking += 1;
+            Ok(())
+        })?;
         let busy = Busy(self.clone());
         Ok(self.files().blocking(&*self.runtime, move || work(&busy.0)))
     }
@@ -129,7 +135,9 @@ impl Drop for Busy {
             if state.is_closed {
                 state.notify();
             }
-            state.take_idle_store().inspect(|_| state.blocking += 1)
+            let store = state.take_idle_store()?;
+            state.blocking += 1;
+            Some(store)
         }) {
             drop(store);
         }

@@ -107,10 +107,11 @@ impl Table {
 
     pub(super) fn try_claim(&self, state: &mut State, id: ContentId, has_slot: bool) -> Option<Claim> {
         let free_slots = state.free_slots.checked_sub(has_slot.into())?;
-        state.claimed.insert(id).then(|| {
-            state.free_slots = free_slots;
-            Claim { id, has_slot, table: self.clone() }
-        })
+        if !state.claimed.insert(id) {
+            return None;
+        }
+        state.free_slots = free_slots;
+        Some(Claim { id, has_slot, table: self.clone() })
     }
 
     /// Ends every call, and unlocks the store once no blocking work is left.
@@ -121,7 +122,9 @@ impl Table {
             for writing in state.fetching.values() {
                 writing.download.end(&mut state.woken, Err(ContentError::Closed));
             }
-            state.on_disk.values().for_each(|held| state.announce(held, false));
+            for held in state.on_disk.values() {
+                state.announce(held, false);
+            }
             (mem::take(&mut state.fetching), state.dht.take(), state.take_idle_store())
         }));
     }

@@ -53,17 +53,23 @@ impl Usage {
     /// Notes a use, and returns its number if the order has changed.
     pub(super) fn touch(&mut self, id: ContentId) -> Option<u64> {
         let (standing, _) = *self.items.get(&id)?;
-        (!standing.is_own && standing.used != self.last_use).then(|| self.renew(id, false, 0).used)
+        if standing.is_own || standing.used == self.last_use {
+            return None;
+        }
+        Some(self.renew(id, false, 0).used)
     }
 
     /// Returns the content to evict so that at most `limit` bytes remain, and whether that suffices.
     pub(super) fn victims(&self, limit: u64, is_busy: impl Fn(&ContentId) -> bool) -> (Vec<ContentId>, bool) {
-        let (mut victims, mut bytes) = (Vec::new(), self.bytes);
+        let mut victims = Vec::new();
+        let mut bytes = self.bytes;
         for &(_, id) in self.evictable.iter().filter(|(_, id)| !is_busy(id)) {
-            let (are_too_many, size) = (self.evictable.len() - victims.len() > MAX_FETCHED, self.get(id).1);
+            let are_too_many = self.evictable.len() - victims.len() > MAX_FETCHED;
+            let size = self.get(id).1;
             if !are_too_many && bytes <= limit {
                 break;
             }
+
             if are_too_many || size > 0 {
                 victims.push(id);
                 bytes -= size;

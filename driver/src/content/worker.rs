@@ -35,11 +35,12 @@ pub(super) async fn run(shared: Arc<Shared>) {
 
 /// Takes each job straight from the machine, so that a busy worker never waits for a task.
 fn run_batch(shared: &Shared) -> Result<()> {
-    let (mut next, mut left) = (shared.without_turn(|state, machine, _| take(state, machine)), JOBS_PER_BATCH);
+    let mut next = shared.without_turn(|state, machine, _| take(state, machine));
+    let mut left = JOBS_PER_BATCH;
     while let Some((Job { id, piece, action }, subject)) = next {
         let result = perform(shared, &subject, &piece, action);
         left -= 1;
-        let mut wakes = left % JOBS_PER_WAKE == 0;
+        let mut wakes = left.is_multiple_of(JOBS_PER_WAKE);
         next = shared.without_turn(|state, machine, now| {
             wakes |= !machine.has_jobs();
             match (&subject, &result) {
@@ -50,6 +51,7 @@ fn run_batch(shared: &Shared) -> Result<()> {
             machine.handle_disk(now, id, result.unwrap_or(Outcome::Failed));
             if left == 0 || state.is_closed { None } else { take(state, machine) }
         });
+
         if wakes || next.is_none() {
             shared.machine.wake();
         }

@@ -42,7 +42,8 @@ impl FailingDisk {
 
     fn step(&self, name: &'static str) -> io::Result<()> {
         let mut failure = self.0.lock().unwrap();
-        let (index, at) = (failure.done.len(), failure.at.unwrap_or(usize::MAX));
+        let index = failure.done.len();
+        let at = failure.at.unwrap_or(usize::MAX);
         failure.done.push(name);
         match failure.kind {
             Some(kind) if index == at => Err(kind.into()),

@@ -45,6 +45,7 @@ pub(crate) async fn listen(
     if endpoint.is_shut_down() {
         return Err(ListenError::ShutDown);
     }
+
     let (local, socket) = match endpoint.ports.as_ref().filter(|_| transport == Transport::Quic) {
         Some(ports) => {
             let port = ports.listen(&endpoint.tasks, socket_addr).await.map_err(io_error)?;
@@ -55,11 +56,14 @@ pub(crate) async fn listen(
             (acceptor.local_addr().map_err(io_error)?, ListeningSocket::new(acceptor))
         }
     };
-    let (limits, bound) = (&endpoint.limits, addr.with_socket(local).unwrap_or_else(|| transport.at(local)));
+
+    let limits = &endpoint.limits;
+    let bound = addr.with_socket(local).unwrap_or_else(|| transport.at(local));
     let shared = Arc::new(ListenerShared::new(socket, bound, limits.max_pending_upgrades, limits.accept_backlog));
     let id = endpoint.add_listener(&shared)?;
     let backoff = MIN_BACKOFF;
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
+
     // The task of an earlier listener on this address may have died.
     task.set_status(ListenerStatus::Working);
     septa_core::log!(DEBUG, "listening", addr = local);

@@ -210,7 +210,8 @@ impl EndpointBuilder {
         self.config = self.effective_config();
         self.check().finish(ConfigErrors)?;
         let provider = self.provider.unwrap_or_else(|| runtime.provider());
-        let (identity, mut seed) = (Arc::new(self.identity), runtime.seed());
+        let identity = Arc::new(self.identity);
+        let mut seed = runtime.seed();
         let tls = Tls::new(identity.clone(), provider.clone(), seed.child("tls"));
         let mut credentials = Credentials::new(&identity, provider.clone(), seed);
         let mut ports = None;
@@ -220,17 +221,20 @@ impl EndpointBuilder {
             ports = Ports::new(tls.clone()).filter(|_| self.has_quic && self.key_log.is_none());
             credentials = credentials.with_tls(tls);
         }
+
         let credentials = match self.key_log {
             Some(log) => credentials.dangerous_key_log(log),
             None => credentials,
         };
         let profile = Profile::new(identity, provider, self.agent_version, self.max_perf_download);
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
+
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
         #[cfg(feature = "wss")]
         if self.websocket.tls().is_none() {
             self.websocket = self.websocket.with_tls(Arc::new(self.system_tls));
         }
+
         let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports, self.websocket);
         Ok(Endpoint::new(inner))
     }
@@ -243,15 +247,18 @@ impl EndpointBuilder {
 
     /// Collects the invalid values.
     pub(crate) fn check(&self) -> Checker<ConfigError> {
-        let (limits, zero) = (&self.limits, |name| ConfigError::Zero { name });
+        let limits = &self.limits;
+        let zero = |name| ConfigError::Zero { name };
         let counts = [
             ("max_connections", limits.max_connections),
             ("max_pending_upgrades", limits.max_pending_upgrades),
             ("accept_backlog", limits.accept_backlog),
         ];
+
         let mut check = Checker::default();
         check.nonzero(counts, zero);
         check.nonzero([("connect_timeout", limits.connect_timeout)], zero);
+
         let config = self.effective_config();
         check.include(config.validate().map_err(ConfigError::Connection).err());
         let speaks_tls = self.has_tls && self.key_log.is_none();

@@ -125,7 +125,11 @@ impl EndpointInner {
 
     /// Opens this end's NAT for a QUIC dial from `remote`.
     pub(crate) fn punch_udp(&self, remote: SocketAddr) {
-        self.ports.iter().filter_map(|ports| ports.find(remote)).for_each(|port| port.punch(remote));
+        if let Some(ports) = &self.ports
+            && let Some(port) = ports.find(remote)
+        {
+            port.punch(remote);
+        }
     }
 
     /// Reserves a slot for a new connection.
@@ -155,7 +159,8 @@ impl EndpointInner {
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        let (key, owner) = (slot.id, Box::new(Membership { slot, origin }));
+        let key = slot.id;
+        let owner = Box::new(Membership { slot, origin });
         socket.start((link, self.config.clone(), self.credentials.clone()), owner, &self.tasks, |shared| {
             register(shared);
             let shut_down = self.state(|state| {
@@ -220,7 +225,9 @@ impl EndpointInner {
 
     pub(crate) fn share_listening_ports(&self) {
         let listeners: Vec<_> = self.state(|state| state.listeners.values().cloned().collect());
-        listeners.iter().for_each(|listener| listener.socket.share_port());
+        for listener in listeners.iter() {
+            listener.socket.share_port();
+        }
     }
 
     pub(crate) fn count_refused(&self) {
@@ -234,9 +241,11 @@ impl EndpointInner {
     /// Encodes the identify message for the peer of a connection.
     /// `None` if it cannot be encoded.
     pub(super) fn describe(&self, ends: Ends, path: Path) -> Option<identify::Listener> {
-        let (local, remote) = (ends.local_addr(), (path == Path::Direct).then(|| ends.endpoints(path).remote));
-        let (now, unix_time, info) =
-            (self.runtime.now(), self.runtime.unix_time(), self.profile.info(self.listen_addrs()));
+        let local = ends.local_addr();
+        let remote = (path == Path::Direct).then(|| ends.endpoints(path).remote);
+        let now = self.runtime.now();
+        let unix_time = self.runtime.unix_time();
+        let info = self.profile.info(self.listen_addrs());
         let in_use = || self.live_connections().iter().map(|connection| connection.ends().local.ip()).collect();
         let (message, unannounced) =
             self.profile.addrs().describe(now, unix_time, info, (&local, remote.as_ref()), in_use)?;
@@ -252,7 +261,8 @@ impl EndpointInner {
     }
 
     pub(crate) fn stats(&self) -> EndpointStats {
-        let (live_tasks, panicked_tasks) = (self.tasks.live(), self.tasks.panicked());
+        let live_tasks = self.tasks.live();
+        let panicked_tasks = self.tasks.panicked();
         self.state(|state| EndpointStats {
             connections: state.connections.len(),
             live_tasks,
@@ -274,7 +284,9 @@ impl EndpointInner {
     /// See [`super::Endpoint::serve`].
     pub(crate) fn serve(&self, protocols: impl IntoIterator<Item = ProtocolId>) {
         if self.profile.serve(protocols) {
-            self.live_connections().iter().for_each(|connection| self.serve_on(connection));
+            for connection in &self.live_connections() {
+                self.serve_on(connection);
+            }
             self.identify_changed();
         }
     }
@@ -282,7 +294,10 @@ impl EndpointInner {
     /// See [`super::Endpoint::shutdown`].
     pub(crate) async fn shutdown(&self, deadline: Duration) {
         let (listeners, connections) = self.begin_shutdown();
-        listeners.iter().for_each(|listener| listener.close());
+        for listener in listeners.iter() {
+            listener.close();
+        }
+
         let until = self.runtime.now().saturating_add(deadline);
         for connection in connections {
             connection.close_by(until);
@@ -296,7 +311,9 @@ impl EndpointInner {
         let runtime = &*self.runtime;
         if within(runtime, after(runtime, deadline), self.tasks.idle()).await.is_none() {
             cut();
-            self.live_connections().iter().for_each(Shared::kill);
+            for connection in &self.live_connections() {
+                connection.kill();
+            }
             self.tasks.idle().await;
         }
     }

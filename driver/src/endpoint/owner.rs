@@ -72,9 +72,11 @@ impl Owner for Membership {
     fn notify(&self, connection: &Arc<Shared>, report: Report) {
         let endpoint = &self.slot.endpoint;
         for id in &report.to_describe {
-            let (now, message) = (self.now(), endpoint.describe(connection.ends(), self.path()));
+            let now = self.now();
+            let message = endpoint.describe(connection.ends(), self.path());
             connection.with_services(|services, core| services.handle_description(core, now, *id, message));
         }
+
         match &self.origin {
             Origin::Dialer => {}
             Origin::Listener(upgrade) => {

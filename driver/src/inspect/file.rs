@@ -72,14 +72,17 @@ pub fn claim(path: &Path) -> io::Result<(UnixListener, Claim)> {
 }
 
 fn bind(path: &Path) -> io::Result<(UnixListener, Claim)> {
-    let (lock, address) = (lock(path)?, SockAddr::unix(path)?);
+    let lock = lock(path)?;
+    let address = SockAddr::unix(path)?;
     if fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
         && socket()?.connect(&address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     {
         fs::remove_file(path)?;
     }
+
     let socket = socket()?;
     socket.bind(&address)?;
+
     // The process can change its working directory before the claim is dropped.
     let claim = Claim { path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), lock };
     // No client can connect before `listen`, so the umask never matters.

@@ -23,8 +23,10 @@ const QUEUES: [(&str, &str, &str); 7] = [
 ];
 
 pub(super) fn report(node: &Node, cluster_problems: Option<Vec<String>>) -> Value {
-    let (snapshot, mut totals) = (node.debug_snapshot(), node.peer_totals());
-    let (metrics, health) = (node.metrics(), node.health());
+    let snapshot = node.debug_snapshot();
+    let mut totals = node.peer_totals();
+    let metrics = node.metrics();
+    let health = node.health();
     let peers = Vec::from_iter(snapshot.peers.iter().map(|info| peer(info, totals.remove(&info.peer))));
     let left = Vec::from_iter(totals.iter().map(|(peer, totals)| {
         json!({
@@ -35,8 +37,10 @@ pub(super) fn report(node: &Node, cluster_problems: Option<Vec<String>>) -> Valu
             "bytes_sent": totals.bytes_sent,
         })
     }));
+
     let limits = snapshot.limits_near.iter();
     let limits = limits.map(|near| json!({ "limit": near.name.to_string(), "used": near.used, "max": near.limit }));
+
     let mut problems = problems(&health);
     problems.extend(cluster_problems.unwrap_or_else(|| match count(&metrics, "septa_cluster_problems", &[]) {
         None | Some(0) => Vec::new(),
@@ -59,7 +63,9 @@ pub(super) fn report(node: &Node, cluster_problems: Option<Vec<String>>) -> Valu
 
 fn peer(info: &PeerInfo, totals: Option<PeerTotals>) -> Value {
     let open = info.connections.iter().filter(|it| matches!(it.phase, ConnectionPhase::Open | ConnectionPhase::Ready));
-    let (best, totals) = (open.max_by_key(|it| (it.phase, it.path == Path::Direct)), totals.unwrap_or_default());
+    let best = open.max_by_key(|it| (it.phase, it.path == Path::Direct));
+    let totals = totals.unwrap_or_default();
+
     json!({
         "peer": info.peer.to_string(),
         "state": info.state,
@@ -79,8 +85,11 @@ fn protocols(peers: &[PeerInfo]) -> Value {
     for stats in peers.iter().flat_map(|peer| &peer.connections).flat_map(|connection| &connection.protocols) {
         let counts = [stats.open_streams, stats.streams, stats.bytes_received, stats.bytes_sent];
         let sum = sums.entry(stats.protocol.as_str()).or_default();
-        sum.iter_mut().zip(counts).for_each(|(sum, count)| *sum = sum.saturating_add(count));
+        for (sum, count) in sum.iter_mut().zip(counts) {
+            *sum = sum.saturating_add(count);
+        }
     }
+
     let describe = |(protocol, [open, streams, received, sent]): (&str, [u64; 4])| json!({ "protocol": protocol, "open": open, "streams": streams, "bytes_received": received, "bytes_sent": sent });
     sums.into_iter().map(describe).collect()
 }
@@ -119,7 +128,8 @@ fn problems(health: &Health) -> Vec<String> {
     let listeners = listeners.map(|listener| {
         format!("the listener on {} fails: {}", listener.addr, listener.error.as_deref().unwrap_or("it has stopped"))
     });
-    let (storing, panicked) = (health.storing_for.filter(|time| *time >= MAX_STORE_TIME), health.panicked_tasks);
+    let storing = health.storing_for.filter(|time| *time >= MAX_STORE_TIME);
+    let panicked = health.panicked_tasks;
     let others = [
         (!health.is_running).then(|| "the node has shut down".to_owned()),
         health.storage_error.as_ref().map(|error| format!("the address book is not stored: {error}")),

@@ -49,7 +49,8 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn start(node: Node, path: &Path) -> io::Result<Self> {
-        let ((listener, claim), (stop, stopped)) = (claim(path)?, UnixStream::pair()?);
+        let (listener, claim) = claim(path)?;
+        let (stop, stopped) = UnixStream::pair()?;
         thread::Builder::new().name("septa-inspect".to_owned()).spawn(move || serve(&node, &listener, &stopped))?;
         Ok(Self { _claim: claim, _stop: stop })
     }

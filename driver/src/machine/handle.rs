@@ -241,9 +241,12 @@ impl<M: Handled> Waiting<M> {
                 Effect::None | Effect::Wakes(_) => {}
             }
         }
+
         if carrier.machine().is_closed() && (!self.knows_close || self.has_ended) {
             self.knows_close = true;
-            std::mem::take(&mut self.wakers).into_values().for_each(|mut waiters| waiters.wake_into(woken));
+            for mut waiters in std::mem::take(&mut self.wakers).into_values() {
+                waiters.wake_into(woken);
+            }
         }
         self.has_ended
     }

@@ -105,7 +105,11 @@ impl<M: Protocol> Running<M> {
         const ROUNDS: usize = 32;
         let shared = &self.owner.0;
         if let State { carrier, transport: Some(transport), should_stop: false, .. } = &mut *shared.lock() {
-            let _ = (0..ROUNDS).all(|_| carrier.drive(shared.runtime.now(), transport));
+            for _ in 0..ROUNDS {
+                if !carrier.drive(shared.runtime.now(), transport) {
+                    break;
+                }
+            }
         }
         shared.wakeups.wake(Source::Application);
     }

@@ -41,7 +41,9 @@ impl Wakeups {
         pending.sources.insert(source);
         let task = pending.task.take();
         drop(pending);
-        task.into_iter().for_each(Waker::wake);
+        if let Some(waker) = task {
+            waker.wake();
+        }
     }
 
     /// Takes the sources, and registers `task` for the next one.

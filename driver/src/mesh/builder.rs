@@ -64,10 +64,12 @@ impl MeshBuilder {
     /// See [`BuildError`]. Nothing keeps running.
     pub fn build(self) -> Result<Mesh, BuildError> {
         let Self { node, gossip, group, discovery } = self;
-        let (runtime, (identity, provider)) = (node.runtime(), node.signer());
+        let runtime = node.runtime();
+        let (identity, provider) = node.signer();
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
-        let (mesh, mailboxes) = (topics::Mesh::new(Gate::new(gossip, group)?), Mailboxes::new());
+        let mesh = topics::Mesh::new(Gate::new(gossip, group)?);
+        let mailboxes = Mailboxes::new();
         let machine = node.run_observed(mesh, Some(Box::new(Dispatcher(mailboxes.clone()))))?;
         let discovery = Discovery::start(&node, discovery)?;
         Ok(Mesh::new(node, machine, mailboxes, discovery))

@@ -49,9 +49,11 @@ impl Drop for Discovery {
 }
 
 async fn run(node: Node, machine: Machine) {
-    let (mut sockets, mut failed) = (Sockets::new(node.runtime().clone()), Vec::new());
+    let mut sockets = Sockets::new(node.runtime().clone());
+    let mut failed = Vec::new();
     // Not tasks of their own, because a shutdown would wait for those.
     let mut lookups: Vec<BoxFuture<'_, ()>> = Vec::new();
+
     loop {
         let mut next = pin!(machine.next());
         let event = poll_fn(|cx| {
@@ -77,7 +79,12 @@ async fn run(node: Node, machine: Machine) {
             }
             // The node was shut down, and the goodbyes of mDNS are still to be sent.
             None if machine.with(|machine, _| machine.close()) => {}
-            None => return failed.iter().for_each(|component| node.component_ended(component)),
+            None => {
+                for component in &failed {
+                    node.component_ended(component);
+                }
+                return;
+            }
         }
     }
 }

@@ -50,13 +50,17 @@ impl Mesh {
         discovery: Discovery,
     ) -> Self {
         node.extension::<Sources>().add(&mailboxes);
-        let (sender, closer) = (machine.clone(), Closer(machine.clone(), mailboxes.clone()));
+        let sender = machine.clone();
+        let closer = Closer(machine.clone(), mailboxes.clone());
         let hook = node.before_closing(move |_| sender.send_now());
+
         // Keeps the machine and the hook while queued messages leave, which can be after the last handle is dropped.
         node.spawn("mesh", async move {
-            let (closer, _hook) = (closer, hook);
+            let closer = closer;
+            let _hook = hook;
             closer.1.ended.next().await;
         });
+
         let owner = Arc::new(Owner { node, machine, mailboxes, discovery, publications: AtomicUsize::new(0) });
         *owner.node.extension::<Latest>().lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&owner);
         Self(owner)
@@ -78,16 +82,19 @@ impl Mesh {
     /// # Errors
     /// See [`PublishError`]. Nothing was sent.
     pub async fn publish(&self, topic: &str, data: impl AsRef<[u8]>) -> Result<usize, PublishError> {
-        let (machine, data) = (&self.0.machine, data.as_ref());
+        let machine = &self.0.machine;
+        let data = data.as_ref();
         // Without subscribers a loop would never wait, and keep the node's tasks from finding any.
         if self.0.publications.fetch_add(1, Relaxed) % MESSAGES_PER_TURN == MESSAGES_PER_TURN - 1 {
             yield_now().await;
         }
+
         loop {
             match machine.with(|mesh, now| mesh.publish(now, topic, data)) {
                 Err(PublishError::Refused(gossip::PublishError::QueuesFull)) => {}
                 result => return result,
             }
+
             if !machine
                 .until(|mesh| mesh.is_leaving() || mesh.is_closed() || mesh.gossip().can_publish(topic, data.len()))
                 .await

@@ -66,7 +66,9 @@ impl Mailboxes {
 
 impl Source for Mailboxes {
     fn collect(&self, metrics: &mut Metrics) {
-        self.topics().iter().for_each(|(name, joined)| joined.messages.lock().0.collect_metrics(name, metrics));
+        for (name, joined) in self.topics().iter() {
+            joined.messages.lock().0.collect_metrics(name, metrics);
+        }
     }
 }
 
@@ -89,7 +91,9 @@ impl Observer<Mesh> for Dispatcher {
         while let Some(event) = next_event(carrier) {
             match event {
                 Event::Readable(name) => {
-                    topics.get(&name).into_iter().for_each(|joined| joined.deliver(carrier.machine_mut(), &name, woken))
+                    if let Some(joined) = topics.get(&name) {
+                        joined.deliver(carrier.machine_mut(), &name, woken);
+                    }
                 }
                 Event::Validate { topic, ticket, message, deadline } => {
                     let Some(joined) = topics.get(&topic) else { continue };
@@ -99,6 +103,7 @@ impl Observer<Mesh> for Dispatcher {
                 _ => {}
             }
         }
+
         if carrier.machine().is_closed() {
             carrier.close();
         }

@@ -35,8 +35,15 @@ impl Sockets {
 
     /// Passes the current interfaces to the machine, and closes the sockets that it no longer needs.
     pub(super) async fn scan(&mut self, node: &Node, machine: &Running<Discovery>) {
-        let scanned = self.runtime.interfaces().await.map(|addrs| self.addrs = addrs);
+        let scanned = match self.runtime.interfaces().await {
+            Ok(addrs) => {
+                self.addrs = addrs;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        };
         self.addrs.retain(|addr| !addr.is_point_to_point);
+
         let interfaces: Vec<Interface> = self.addrs.iter().map(interface_of).collect();
         let interfaces = scanned.map(|()| &*interfaces).map_err(|error| error.to_string());
         let listen_addrs = node.listen_addrs();

@@ -21,16 +21,23 @@ impl Mesh {
     /// # Errors
     /// See [`SubscribeError`]. Nothing has changed.
     pub fn subscribe_with(&self, name: &str, options: TopicOptions) -> Result<Topic, SubscribeError> {
-        let (owner, name) = (&self.0, Arc::<str>::from(name));
+        let owner = &self.0;
+        let name = Arc::<str>::from(name);
         let joined = Arc::new(Joined { messages: options.pure.queue().into(), calls: Inbox::new(usize::MAX, 0) });
+
         owner.machine.with(|mesh, now| {
             // The mailbox has the limits. The machine's queue is emptied into it after each turn.
             let subscribed =
                 mesh.subscribe_with(now, &name, options.pure.capacity(usize::MAX).capacity_bytes(usize::MAX));
-            subscribed.map(|()| _ = owner.mailboxes.topics().insert(name.clone(), joined.clone()))
+            if subscribed.is_ok() {
+                owner.mailboxes.topics().insert(name.clone(), joined.clone());
+            }
+            subscribed
         })?;
+
         if let Some(validator) = options.validator {
-            let (runtime, machine) = (owner.node.runtime().clone(), owner.machine.clone());
+            let runtime = owner.node.runtime().clone();
+            let machine = owner.machine.clone();
             owner.node.spawn("validator", Validation { runtime, machine, validator }.run(joined.clone()));
         }
         Ok(Topic(Arc::new(Membership { mesh: self.clone(), name, joined })))
@@ -107,7 +114,8 @@ impl Topic {
     /// # Errors
     /// The mesh or its node was shut down.
     pub async fn wait_for_peers(&self, count: usize) -> Result<(), Closed> {
-        let (machine, mut result) = (&self.0.mesh.0.machine, Ok(false));
+        let machine = &self.0.mesh.0.machine;
+        let mut result = Ok(false);
         machine
             .until(|mesh| {
                 result = mesh.has_peers(self.name(), count);
@@ -120,7 +128,8 @@ impl Topic {
     /// Explains why messages may not arrive. Print the result.
     pub fn diagnose(&self) -> Diagnosis {
         let Membership { mesh, name, joined } = &*self.0;
-        let (discovery, lagged) = (mesh.0.discovery.problems(), joined.messages.dropped());
+        let discovery = mesh.0.discovery.problems();
+        let lagged = joined.messages.dropped();
         mesh.0.machine.without_waking(|mesh, _| mesh.diagnose_with(name, discovery, lagged))
     }
 }

@@ -26,7 +26,8 @@ pub(super) struct Validation {
 impl Validation {
     /// Runs until the topic is left. Does not wait for a call that blocks.
     pub(super) async fn run(self, topic: Arc<Joined>) {
-        let (mut calls, mut next) = (Vec::new(), pin!(topic.calls.next()));
+        let mut calls = Vec::new();
+        let mut next = pin!(topic.calls.next());
         poll_fn(|cx| {
             while let Poll::Ready(call) = next.as_mut().poll(cx) {
                 let Some(call) = call else { return Poll::Ready(()) };

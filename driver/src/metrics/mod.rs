@@ -32,6 +32,8 @@ impl Sources {
 impl Source for Sources {
     fn collect(&self, metrics: &mut Metrics) {
         let sources = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        sources.iter().filter_map(Weak::upgrade).for_each(|source| source.collect(metrics));
+        for source in sources.iter().filter_map(Weak::upgrade) {
+            source.collect(metrics);
+        }
     }
 }

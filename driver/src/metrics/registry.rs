@@ -71,7 +71,8 @@ fn encode(mut encoder: MetricEncoder<'_>, kind: MetricType, value: &Value) -> fm
         (Value::Histogram(histogram), _) => {
             let buckets =
                 histogram.buckets().map(|(bound, count)| (bound.map_or(f64::INFINITY, |it| it.as_secs_f64()), count));
-            let (sum, buckets) = (histogram.sum().as_secs_f64(), Vec::from_iter(buckets));
+            let sum = histogram.sum().as_secs_f64();
+            let buckets = Vec::from_iter(buckets);
             encoder.encode_histogram::<NoLabelSet>(sum, histogram.count(), &buckets, None)
         }
     }

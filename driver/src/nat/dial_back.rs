@@ -18,7 +18,8 @@ const GOODBYE: Duration = Duration::from_secs(1);
 
 /// Tests an address from an endpoint with a new identity, and reports the outcome.
 pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) {
-    let (runtime, id) = (node.runtime(), request.id);
+    let runtime = node.runtime();
+    let id = request.id;
     let report = |outcome| nat.with(|nat, now| nat.handle_dialed_back(now, id, outcome));
     let run = match node.with_core(|core| DialBackRun::begin(runtime.now(), request, core)) {
         Ok(run) => run,
@@ -27,7 +28,8 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
     let builder = Endpoint::builder(Identity::generate(runtime.seed()));
     let Ok(endpoint) = builder.build(runtime.clone()) else { return report(DialBackOutcome::NotDialed) };
 
-    let (mut delivery, mut end) = (pin!(deliver(&endpoint, run)), pin!(nat.until(|_| false)));
+    let mut delivery = pin!(deliver(&endpoint, run));
+    let mut end = pin!(nat.until(|_| false));
     let outcome = poll_fn(|cx| match delivery.as_mut().poll(cx) {
         Poll::Pending => end.as_mut().poll(cx).map(|_| None),
         ready => ready,
@@ -38,7 +40,8 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
 
 /// `None` if the connection has panicked.
 async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOutcome> {
-    let (runtime, addr) = (&**endpoint.runtime(), run.request().transport().at(run.request().addr));
+    let runtime = &**endpoint.runtime();
+    let addr = run.request().transport().at(run.request().addr);
     let dial = endpoint.connect(&addr, ExpectedPeer::Exactly(run.request().peer));
     let dialed = within(runtime, run.poll_timeout(), dial).await;
     match &dialed {
@@ -47,6 +50,7 @@ async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOu
         Some(Err(ConnectError::System { .. })) => run.handle_dial_failed(&DialFailure::Other),
         Some(Err(_)) | None => run.handle_closed(),
     }
+
     let Some(Ok(connection)) = dialed else { return run.poll(runtime.now(), None) };
     let mut timer = runtime.timer();
     poll_fn(|cx| {

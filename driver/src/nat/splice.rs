@@ -50,6 +50,8 @@ impl Ends for Streams<'_, '_> {
     }
 
     fn reset(&mut self) {
-        self.0.iter().for_each(|stream| stream.cut_off(NO_ERROR));
+        for stream in self.0 {
+            stream.cut_off(NO_ERROR);
+        }
     }
 }

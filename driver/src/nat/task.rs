@@ -27,7 +27,9 @@ pub(super) async fn run(node: Node, nat: Running<Nat>) {
                 }
             }
             Event::Splice { id, streams: ends, budget, deadline } => {
-                let (ends, nat, runtime) = (ends.map(|end| streams.remove(&end)), nat.clone(), node.runtime().clone());
+                let ends = ends.map(|end| streams.remove(&end));
+                let nat = nat.clone();
+                let runtime = node.runtime().clone();
                 node.spawn("circuit", async move {
                     if let [Some(source), Some(target)] = ends {
                         splice(&*runtime, [source, target], budget, deadline).await;

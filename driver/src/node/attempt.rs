@@ -40,7 +40,9 @@ impl Abort {
             state.aborted = true;
             state.task.take()
         };
-        task.into_iter().for_each(Waker::wake);
+        if let Some(waker) = task {
+            waker.wake();
+        }
     }
 
     fn poll_aborted(&self, cx: &mut Context<'_>) -> Poll<()> {
@@ -96,8 +98,8 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 }
 
 async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
-    let (route, handle) =
-        (node.with_lock(|state| state.core.route(id)), || Node::new(node.clone(), Recollection::default()));
+    let route = node.with_lock(|state| state.core.route(id));
+    let handle = || Node::new(node.clone(), Recollection::default());
     // Boxed, so that the many plain dials stay small.
     let connected = match (route, Target::of(addr)) {
         (Route::Circuit { peer, scope, is_manual }, _) => {
@@ -113,6 +115,7 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
         }
         _ => return node.dial_failed(id, DialFailure::Unsupported),
     };
+
     match connected {
         Ok(socket) => node.dialed(id, socket),
         Err(error) => node.dial_failed(id, connect_failure(&error)),

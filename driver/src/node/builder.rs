@@ -276,7 +276,8 @@ impl NodeBuilder {
     }
 
     fn prepare(self, runtime: Arc<dyn Runtime>) -> Result<Prepared, BuildError> {
-        let (config, limits) = (self.config, self.limits);
+        let config = self.config;
+        let limits = self.limits;
         // The core alone limits the number of connections.
         let endpoint = self.endpoint.limits(Limits { max_connections: usize::MAX, ..Limits::default() });
         let mut check = endpoint.check();
@@ -284,6 +285,7 @@ impl NodeBuilder {
         limits.check(&mut check);
         check.include(self.nat.validate().map_err(ConfigError::Relays).err());
         check.finish(ConfigErrors)?;
+
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
         let endpoint = endpoint.build(runtime.clone())?;
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
@@ -292,6 +294,7 @@ impl NodeBuilder {
         if endpoint.has(Transport::Quic) {
             core.enable_quic();
         }
+
         core.enable_websocket(endpoint.websocket.clone());
         core.enable_circuits();
         core.report_failed_handshakes();
@@ -346,7 +349,8 @@ fn restore(
     runtime: &dyn Runtime,
     Recovered { snapshot, damage }: Recovered,
 ) -> Result<(Core, Recollection), ConfigErrors> {
-    let (now, wall) = (runtime.now(), wall_time_of(runtime));
+    let now = runtime.now();
+    let wall = wall_time_of(runtime);
     let restored = Core::restored(config, endpoint.peer_id(), now, runtime.seed(), snapshot, wall);
     let (core, restored) = restored.map_err(|errors| ConfigErrors(ConfigError::Node(errors).into()))?;
     let Damage { set_aside, why, unread } = match damage {

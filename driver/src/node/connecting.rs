@@ -69,6 +69,8 @@ impl Connecting {
     }
 
     pub(super) fn wake_all(&mut self, woken: &mut Woken) {
-        self.0.values_mut().for_each(|waiting| waiting.waiters.wake_into(woken));
+        for waiting in self.0.values_mut() {
+            waiting.waiters.wake_into(woken);
+        }
     }
 }

@@ -111,7 +111,9 @@ impl Node {
     /// peer.
     pub fn peer_info(&self, peer: &PeerId) -> Option<PeerInfo> {
         let mut info = self.shared.with_lock(|state| state.core.peer_info(peer))?;
-        info.connections.iter_mut().for_each(|connection| self.refresh(connection));
+        for connection in &mut info.connections {
+            self.refresh(connection);
+        }
         Some(info)
     }
 
@@ -121,7 +123,9 @@ impl Node {
     pub fn debug_snapshot(&self) -> DebugSnapshot {
         let mut snapshot = self.shared.with_lock(|state| state.core.debug_snapshot());
         let peers = snapshot.peers.iter_mut().flat_map(|peer| &mut peer.connections);
-        peers.chain(&mut snapshot.others).for_each(|connection| self.refresh(connection));
+        for connection in peers.chain(&mut snapshot.others) {
+            self.refresh(connection);
+        }
         snapshot
     }
 
@@ -131,7 +135,9 @@ impl Node {
         if let Some(handle) = handle {
             handle.shared().update(|inner| {
                 if let Ok(core) = inner.core() {
-                    (info.rtt, info.stats, info.protocols) = (core.rtt(), core.stats(), core.protocol_stats());
+                    info.rtt = core.rtt();
+                    info.stats = core.stats();
+                    info.protocols = core.protocol_stats();
                 }
             });
         }
@@ -141,7 +147,8 @@ impl Node {
 impl ListenerHealth {
     /// One for each address of the listener.
     fn of(listener: &Listener) -> Vec<Self> {
-        let (is_listening, error) = (listener.is_listening(), listener.trouble());
+        let is_listening = listener.is_listening();
+        let error = listener.trouble();
         listener
             .addrs()
             .iter()

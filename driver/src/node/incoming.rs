@@ -146,7 +146,11 @@ impl Incoming {
             }
         };
         match refused {
-            Ok(waker) => waker.into_iter().for_each(Waker::wake),
+            Ok(waker) => {
+                if let Some(waker) = waker {
+                    waker.wake();
+                }
+            }
             Err(refused) => {
                 stream = refused;
                 stream.reset(codes::stream::RESOURCE_LIMIT);
@@ -164,12 +168,15 @@ impl Incoming {
         if !backlogs.held.remove(&connection) {
             return;
         }
+
         let has_stream =
             |backlog: &&mut Backlog| backlog.waiting.iter().any(|inbound| inbound.connection == connection);
         let wakers: Vec<Waker> =
             backlogs.of.values_mut().filter(has_stream).filter_map(|backlog| backlog.waker.take()).collect();
         drop(backlogs);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     fn has_room(&self, backlog: &Backlog, connection: ConnectionId) -> bool {
@@ -183,7 +190,9 @@ impl Incoming {
         backlogs.closed = true;
         let wakers: Vec<Waker> = backlogs.of.values_mut().filter_map(|backlog| backlog.waker.take()).collect();
         drop(backlogs);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Backlogs> {

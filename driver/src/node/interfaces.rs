@@ -37,7 +37,11 @@ fn fail_lost(node: &NodeShared, ips: &[IpAddr]) {
     let lost = node.update(|state, now| state.core.handle_interfaces(now, ips));
     for (connection, cause) in lost.into_iter().filter_map(|(id, cause)| Some((node.connection(id)?, cause))) {
         let now = node.now();
-        connection.update_and_wake(|inner| inner.core().map(|core| core.handle_failure(now, &cause)).ok());
+        connection.update_and_wake(|inner| {
+            if let Ok(core) = inner.core() {
+                core.handle_failure(now, &cause);
+            }
+        });
         connection.wake_task();
     }
 }

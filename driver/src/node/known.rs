@@ -25,7 +25,8 @@ impl Node {
     /// metadata and intent, and when it was last seen. [`peer_info`](Self::peer_info) returns what the node is doing
     /// about the peer.
     pub fn known_peer(&self, peer: &PeerId) -> Option<KnownPeer> {
-        let (now, wall) = (self.shared.now(), wall_time(&self.shared));
+        let now = self.shared.now();
+        let wall = wall_time(&self.shared);
         self.shared.with_lock(|state| state.core.book().get(peer, now, wall))
     }
 }

@@ -29,7 +29,8 @@ impl Lag {
         let age = now.saturating_duration_since(*self.since.get_or_insert(now));
         if age >= PERIOD {
             let before = if age < PERIOD * 2 { self.worst[1] } else { Duration::ZERO };
-            (self.worst, self.since) = ([before, Duration::ZERO], Some(now));
+            self.worst = [before, Duration::ZERO];
+            self.since = Some(now);
         }
     }
 }

@@ -60,9 +60,11 @@ impl Source for Node {
 
 fn collect_health(health: &Health, metrics: &mut Metrics) {
     for listener in &health.listeners {
-        let (labels, is_up) = ([("address", &*listener.addr)], listener.is_listening && listener.error.is_none());
+        let labels = [("address", &*listener.addr)];
+        let is_up = listener.is_listening && listener.error.is_none();
         metrics.add("septa_listener_up", "1 if the listener accepts connections.", &labels, is_up);
     }
+
     let mut add = |name, help, value: Value| metrics.add(name, help, &[], value);
     add("septa_healthy", "1 if the listeners, the storage and all tasks work.", health.is_healthy.into());
     add("septa_running", "1 until the node shuts down.", health.is_running.into());

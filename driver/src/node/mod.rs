@@ -159,7 +159,9 @@ impl Node {
         Ok(self.shared.with_lock(|state| {
             let mut ports = state.listeners.iter().filter(|it| it.is_listening()).map(|it| it.addrs());
             let mut addrs = ports.find(|addrs| addrs.iter().filter_map(Multiaddr::socket).all(can_share))?;
-            addr.with_socket(socket).inspect(|local| addrs.push(local.clone()))
+            let local = addr.with_socket(socket)?;
+            addrs.push(local.clone());
+            Some(local)
         }))
     }
 
@@ -180,7 +182,8 @@ impl Node {
             let index = state.listeners.iter().position(|listener| listener.addrs().iter().any(is_it))?;
             state.listeners[index].addrs().retain(|own| !is_it(own));
             let is_unused = state.listeners[index].addrs().is_empty();
-            Some(is_unused.then(|| state.listeners.remove(index)))
+            let removed = if is_unused { Some(state.listeners.remove(index)) } else { None };
+            Some(removed)
         });
         match stopped {
             Some(None) => self.shared_listener_changed(),

@@ -139,6 +139,7 @@ impl Persister {
         let (revision, bans, awaited) =
             node.with_lock(|state| (state.core.revision(), state.core.stats().bans, state.awaited_revision));
         self.ages = bans > 0;
+
         match &self.state {
             State::Clean if revision != self.revision => {
                 self.state = State::Dirty { due: now.saturating_add(self.interval) };
@@ -151,10 +152,14 @@ impl Persister {
             State::Clean => false,
             State::Dirty { due } if *due > now && !ends && awaited <= self.revision => false,
             State::Dirty { .. } => {
-                (self.revision, self.stored, self.is_last) = (revision, now, ends);
+                self.revision = revision;
+                self.stored = now;
+                self.is_last = ends;
+
                 let wall = wall_time(node);
                 let changes = node.with_lock(|state| state.core.changes(now, wall));
-                let (node_left, changes) = (Arc::downgrade(node), changes.filter(|_| !self.needs_snapshot));
+                let node_left = Arc::downgrade(node);
+                let changes = changes.filter(|_| !self.needs_snapshot);
                 let work = move || store(&node_left, &*storage, changes.as_ref());
                 self.state = State::Storing(Blocking::new(&*node.endpoint.runtime, work));
                 self.tell_health(node);
@@ -171,6 +176,7 @@ impl Persister {
                         node.component_works(&Component::Storage);
                     }
                 }
+
                 self.state = match &self.error {
                     Some(_) if !ends => State::Dirty { due: now.saturating_add(self.interval) },
                     _ => State::Clean,
@@ -213,8 +219,10 @@ fn store(node: &Weak<NodeShared>, storage: &dyn Storage, changes: Option<&Change
     {
         return Ok(());
     }
+
     let node = node.upgrade().ok_or(StorageError::Interrupted)?;
-    let (now, wall) = (node.now(), wall_time(&node));
+    let now = node.now();
+    let wall = wall_time(&node);
     let snapshot = node.with_lock(|state| {
         // The snapshot includes all changes up to here.
         let _ = state.core.changes(now, wall);

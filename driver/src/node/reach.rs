@@ -299,9 +299,12 @@ impl<'a> Reaching<'a> {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ReachError>> {
-        let (peer, dial) = (self.peer, self.dial);
+        let peer = self.peer;
+        let dial = self.dial;
         let now = self.shared.now();
-        let (shared, key) = (self.shared, &mut self.key);
+        let shared = self.shared;
+        let key = &mut self.key;
+
         shared.with_lock(|state: &mut State| {
             if state.shut_down {
                 return Poll::Ready(Err(ShutDown.into()));
@@ -309,6 +312,7 @@ impl<'a> Reaching<'a> {
             if let Some(circuit) = state.core.only_limited_relay(&peer) {
                 return Poll::Ready(Err(ReachError::OnlyLimitedRelay { peer, relay: circuit.relay }));
             }
+
             let failure = dial.and_then(|dial| state.connecting.failure(&peer, dial));
             match (state.core.state(&peer), failure) {
                 (PeerState::Established, _) => return Poll::Ready(Ok(())),
@@ -319,6 +323,7 @@ impl<'a> Reaching<'a> {
                 (PeerState::Connecting | PeerState::Connected, None) => {}
                 (state, None) => return Poll::Ready(Err(ReachError::Ended { peer, state })),
             }
+
             state.connecting.wait(peer, key, cx.waker());
             Poll::Pending
         })

@@ -122,8 +122,8 @@ impl NodeShared {
             broken: false,
             is_cut: false,
         };
-        let (state, mail) = (Mutex::new(state), Mutex::default());
-        Self { endpoint, incoming: Incoming::new(limits), retries: Retries::default(), state, mail }
+        let state = Mutex::new(state);
+        Self { endpoint, incoming: Incoming::new(limits), retries: Retries::default(), state, mail: Mutex::default() }
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -201,7 +201,9 @@ impl NodeShared {
         });
         let now = self.now();
         let early = early.into_iter().flat_map(|mut early| std::iter::from_fn(move || early.take()));
-        early.for_each(|message| shared.update_and_wake(|inner| inner.handle_node(now, message)));
+        for message in early {
+            shared.update_and_wake(|inner| inner.handle_node(now, message));
+        }
     }
 
     /// Publishes an event that does not come from the core.
@@ -243,7 +245,9 @@ impl NodeShared {
             mail.woken = Some(now);
             mail.task.clone()
         };
-        task.into_iter().for_each(Waker::wake);
+        if let Some(waker) = task {
+            waker.wake();
+        }
     }
 
     /// When the task was woken, if it has not run yet.
@@ -274,7 +278,8 @@ impl NodeShared {
         self.state.lock().unwrap_or_else(|poisoned| {
             // The core panicked, so its state cannot be trusted.
             let mut state = PoisonError::into_inner(poisoned);
-            (state.shut_down, state.broken) = (true, true);
+            state.shut_down = true;
+            state.broken = true;
             state
         })
     }
@@ -349,6 +354,8 @@ impl NodeShared {
             Closing::Peer => state.before_closing.clone(),
             Closing::Node => std::mem::take(&mut state.before_closing),
         });
-        hooks.iter().filter_map(Weak::upgrade).for_each(|hook| hook(closing));
+        for hook in hooks.iter().filter_map(Weak::upgrade) {
+            hook(closing);
+        }
     }
 }

@@ -69,11 +69,15 @@ impl NodeTask {
             let (calls, since) = self.node.take_calls(cx.waker());
             self.note_lag(now, since);
             let mut is_busy = !calls.is_empty();
-            calls.into_iter().for_each(|id| self.handle_messages(id));
+            for id in calls {
+                self.handle_messages(id);
+            }
             is_busy |= self.expire();
+
             let has_stopped = self.node.advance_shutdown();
             self.watch_interfaces(cx);
             is_busy |= self.act();
+
             let (ends, is_broken) = self.node.with_lock(|state| (has_stopped && state.core.is_idle(), state.broken));
             is_busy |= self.persister.poll(cx, &self.node, now, ends);
             if is_broken || (ends && !is_busy && self.is_done()) {
@@ -83,6 +87,7 @@ impl NodeTask {
                 return Poll::Pending;
             }
         }
+
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -92,11 +97,14 @@ impl NodeTask {
         let Fetched { is_last, is_settled, needs_handshake } = self.node.fetch(id, &mut self.messages);
         let messages = &mut self.messages;
         self.node.update(|state, now| {
-            messages.drain(..).for_each(|message| state.core.handle_connection(now, id, message));
+            for message in messages.drain(..) {
+                state.core.handle_connection(now, id, message);
+            }
             if is_last {
                 state.core.handle_connection_lost(now, id);
             }
         });
+
         // Only now, because the application looks the peer up in the core when it gets a handshake or a stream.
         if needs_handshake {
             self.node.begin_handshake(id);
@@ -104,10 +112,12 @@ impl NodeTask {
         if is_settled {
             self.node.incoming.release(id);
         }
+
         // Removed only after the events were published, because they need the connection's address.
-        let forgotten =
-            is_last.then(|| self.node.with_lock(|state| (state.take_handshake(id), state.connections.remove(&id))));
-        drop(forgotten);
+        if is_last {
+            let forgotten = self.node.with_lock(|state| (state.take_handshake(id), state.connections.remove(&id)));
+            drop(forgotten);
+        }
     }
 
     fn expire(&self) -> bool {
@@ -240,7 +250,10 @@ impl Future for NodeTask {
 impl Drop for NodeTask {
     fn drop(&mut self) {
         let (listeners, _) = self.node.endpoint.begin_shutdown();
-        listeners.iter().for_each(|listener| listener.close());
+        for listener in listeners.iter() {
+            listener.close();
+        }
+
         let mut woken = Woken::default();
         let (connections, attempts, handshakes, listeners) = self.node.with_lock(|state| {
             state.close(&mut woken);
@@ -248,8 +261,13 @@ impl Drop for NodeTask {
             let listeners = std::mem::take(&mut state.listeners);
             (std::mem::take(&mut state.connections), std::mem::take(&mut state.attempts), handshakes, listeners)
         });
-        connections.values().for_each(|handle| handle.shared().kill());
-        attempts.values().for_each(|attempt| attempt.abort());
+        for handle in connections.values() {
+            handle.shared().kill();
+        }
+
+        for attempt in attempts.values() {
+            attempt.abort();
+        }
         drop((connections, handshakes, listeners));
         self.node.incoming.close();
         woken.wake();

@@ -60,7 +60,11 @@ impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
     /// Waits until `take` returns something.
     pub(super) async fn wait<T>(&self, take: impl Fn(&M) -> Option<T>) -> Result<T, ContentError> {
         let mut taken = None;
-        self.gate.until(|gate| take(gate.inner()).map(|value| taken = Some(value)).is_some()).await;
+        let waiting = self.gate.until(|gate| {
+            taken = take(gate.inner());
+            taken.is_some()
+        });
+        waiting.await;
         taken.ok_or(ContentError::Closed)
     }
 }
@@ -85,7 +89,8 @@ impl<M: Protocol> Observer<M> for Discard {
 
 /// Returns the output of the future that ends first.
 pub(super) async fn race<T>(preferred: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
-    let (mut preferred, mut other) = (pin!(preferred), pin!(other));
+    let mut preferred = pin!(preferred);
+    let mut other = pin!(other);
     poll_fn(|cx| match preferred.as_mut().poll(cx) {
         Poll::Pending => other.as_mut().poll(cx),
         ready => ready,

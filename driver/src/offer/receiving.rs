@@ -145,7 +145,8 @@ impl Receiving {
     /// See [`save`](Self::save).
     pub async fn receive(&self, destination: Destination<'_>) -> Result<Saved, OfferError> {
         let failure = async {
-            let (error, Progress { done, total, .. }) = (self.failure().await, self.progress());
+            let error = self.failure().await;
+            let Progress { done, total, .. } = self.progress();
             // The last step needs no sender.
             if done > 0 && done == total { pending().await } else { Err(error) }
         };
@@ -166,8 +167,10 @@ impl Receiving {
         if let Some(manifest) = self.manifest.get() {
             return Ok(manifest.clone());
         }
+
         let announced = |receiver: &Receiver| {
-            let ((sender, offer), manifest) = (receiver.offer()?, receiver.manifest());
+            let (sender, offer) = receiver.offer()?;
+            let manifest = receiver.manifest();
             (manifest.is_some() || matches!(offer.stage, Stage::Ready { .. })).then_some((*sender, manifest))
         };
         let manifest = match self.end.wait(announced).await? {
@@ -193,7 +196,8 @@ impl Receiving {
             *self.progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
             self.end.with(|receiver| receiver.set_progress(progress.done, progress.resumed));
         };
-        let (manifest, (sender, id, size)) = (self.manifest().await?, self.end.wait(ready).await?);
+        let manifest = self.manifest().await?;
+        let (sender, id, size) = self.end.wait(ready).await?;
         let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
         let (path, is_inside) = match destination {
             Destination::As(path) => (path.to_owned(), false),
@@ -202,6 +206,7 @@ impl Receiving {
         };
         let restoring = manifest.map(|manifest| Arc::new(Restoring { manifest, is_inside, outcome: OnceLock::new() }));
         let info = fetch.progress(report).restore(&path, restoring.clone()).await?;
+
         Ok(match restoring.as_deref().and_then(|it| Some((root_kind(&it.manifest), it.outcome.get()?.clone()))) {
             Some((kind, (paths, differences))) => Saved { info: Info { kind, ..info }, paths, differences },
             None => Saved {

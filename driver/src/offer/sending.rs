@@ -108,13 +108,19 @@ impl Sending {
 
     /// Serves the manifest, and then the files.
     async fn serve(&self, selection: Selection) -> Result<Info, OfferError> {
-        let (content, path) = (&self.end.content, selection.path().to_owned());
-        let (files, changed) = (content.scan(selection).await?, || ContentError::Changed(path.clone()));
-        let (manifest, is_file) = (files.scanned.manifest.clone(), files.kind == Kind::File);
+        let content = &self.end.content;
+        let path = selection.path().to_owned();
+        let files = content.scan(selection).await?;
+        let changed = || ContentError::Changed(path.clone());
+        let manifest = files.scanned.manifest.clone();
+        let is_file = files.kind == Kind::File;
         let special = manifest.items().iter().filter(|item| item.kind == ItemKind::Special);
         self.left_out.get_or_init(|| special.map(|item| String::from_utf8_lossy(&item.path).into()).collect());
-        let (kind, encoded) = (root_kind(&manifest), manifest.encode());
-        let (size, manifest_id) = (encoded.len() as u64, content.add_bytes(encoded).await?);
+
+        let kind = root_kind(&manifest);
+        let encoded = manifest.encode();
+        let size = encoded.len() as u64;
+        let manifest_id = content.add_bytes(encoded).await?;
         content.add_in_memory(UPDATE_NOTICE.into(), Kind::Folder).await?;
         self.end.with(|sender| sender.set_manifest(manifest_id, size, is_file && kind == Kind::Folder));
 
@@ -123,6 +129,7 @@ impl Sending {
         let id = source.id();
         let info = Info { kind, ..content.info(id).ok_or_else(changed)? };
         self.set_stage(Stage::Ready { id, size: info.size });
+
         // Serving finds only changes in the pieces that are read, and so misses a new file or a resumed part.
         let outdated = async {
             // Hashing has just looked, so a receiver that has waited for it needs no second look.
@@ -138,6 +145,7 @@ impl Sending {
             // The first error is the cause.
             let _ = content.remove(id).await;
         }
+
         match outcome? {
             Outcome::Delivered => Ok(content.confirm(source).await.map(|_| info)?),
             Outcome::Expired => Err(OfferError::Expired),

@@ -38,8 +38,9 @@ impl Registry {
 
     /// Starts configuring the registry of `owner`. It uses the store, the group and the DHT of `files`.
     pub fn builder(node: &Node, files: &Content, owner: PeerId) -> RegistryBuilder {
-        let (node, files, identity) = (node.clone(), files.clone(), None);
-        RegistryBuilder { node, files, owner, identity, config: Config::default(), mirror: false }
+        let node = node.clone();
+        let files = files.clone();
+        RegistryBuilder { node, files, owner, identity: None, config: Config::default(), mirror: false }
     }
 }
 
@@ -86,13 +87,16 @@ impl RegistryBuilder {
     /// See [`RegistryError`]. Nothing keeps running.
     pub async fn follow(self) -> Result<Registry, RegistryError> {
         let Self { node, files, owner, identity, config, mirror } = self;
-        let (root, place) = (files.store_path().map(Path::to_owned), node.extension::<Places>());
+        let root = files.store_path().map(Path::to_owned);
+        let place = node.extension::<Places>();
         if Arc::strong_count(&place) > MAX_REGISTRIES + 1 {
             return Err(RegistryError::TooMany);
         } else if mirror && root.is_none() {
             return Err(ContentError::NoStore.into());
         }
-        let ((own, provider), seed) = (node.signer(), node.runtime().seed());
+
+        let (own, provider) = node.signer();
+        let seed = node.runtime().seed();
         let identity = identity.unwrap_or(own);
         let disk = files.disk();
         let loading = files.disk().blocking(&**node.runtime(), move || {
@@ -100,7 +104,8 @@ impl RegistryBuilder {
             Ok::<_, RegistryError>((store, Follower::new(config, owner, identity, provider, seed, saved)?))
         });
         let (store, follower) = loading.done().await.ok_or(RegistryError::Closed)??;
-        let (name, restored) = (follower.topic().clone(), follower.catalogue().log().len());
+        let name = follower.topic().clone();
+        let restored = follower.catalogue().log().len();
 
         let mesh = mesh_of(&node, files.group()).await?;
         let machine = node.run(Gate::new(follower, files.group()).map_err(BuildError::from)?).map_err(|e| match e {
@@ -121,6 +126,7 @@ impl RegistryBuilder {
         if shared.read(Follower::key) == owner {
             shared.spawn("registry owners", tasks::confirm_owners(shared.clone()));
         }
+
         if mirror {
             mirror::start(&shared, restored);
         }

@@ -153,9 +153,13 @@ impl Subscription {
     pub async fn next(&self) -> Option<Arc<Release>> {
         let take = |follower: &Follower| {
             let all = follower.catalogue();
-            let mut unread =
-                all.log()[self.next.load(Relaxed)..].iter().inspect(|_| _ = self.next.fetch_add(1, Relaxed));
-            unread.find(|new| !all.is_removed(&new.key) && !all.is_yanked(&new.name, &new.version)).cloned()
+            for new in &all.log()[self.next.load(Relaxed)..] {
+                self.next.fetch_add(1, Relaxed);
+                if !all.is_removed(&new.key) && !all.is_yanked(&new.name, &new.version) {
+                    return Some(new.clone());
+                }
+            }
+            None
         };
         self.shared.wait(take).await
     }

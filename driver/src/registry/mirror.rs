@@ -33,9 +33,12 @@ struct Job {
 }
 
 pub(super) fn start(shared: &Arc<Shared>, restored: usize) {
-    let (untried, failed) = (Mutex::default(), Inbox::new(usize::MAX, 0));
-    let mirror = Arc::new(Mirror { shared: shared.clone(), restored, untried, failed, full: Once::new() });
-    (0..WORKERS).for_each(|_| shared.spawn("mirror", mirror.clone().attempt()));
+    let failed = Inbox::new(usize::MAX, 0);
+    let mirror =
+        Arc::new(Mirror { shared: shared.clone(), restored, untried: Mutex::default(), failed, full: Once::new() });
+    for _ in 0..WORKERS {
+        shared.spawn("mirror", mirror.clone().attempt());
+    }
     shared.spawn("mirror", mirror.retry());
 }
 

@@ -66,7 +66,8 @@ impl Registry {
         package: Package,
         details: &[u8],
     ) -> Result<Arc<Release>, RegistryError> {
-        let (files, path) = (&self.shared().files, path.as_ref());
+        let files = &self.shared().files;
+        let path = path.as_ref();
         // Refuse before copying, because the copy would stay in the store.
         Record::details(ContentId::of(&[]), details)?;
         self.check(path, &package).await?;

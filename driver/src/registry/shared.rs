@@ -46,7 +46,8 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn new(node: Node, files: Content, machine: Running<Gate<Follower>>, store: Store) -> Arc<Self> {
-        let (notices, sought) = (Inbox::new(MAX_QUEUED, 0), Inbox::new(MAX_QUEUED, 0));
+        let notices = Inbox::new(MAX_QUEUED, 0);
+        let sought = Inbox::new(MAX_QUEUED, 0);
         let [lonely, stopped, ended] = [(); 3].map(|()| Inbox::new(1, 0));
         let shared = Self {
             node,
@@ -75,13 +76,18 @@ impl Shared {
     /// Waits until `take` returns something. `None` if the machine has stopped first.
     pub(super) async fn wait<T>(&self, mut take: impl FnMut(&Follower) -> Option<T>) -> Option<T> {
         let mut taken = None;
-        self.machine.until(|gate| take(gate.inner()).map(|value| taken = Some(value)).is_some()).await;
+        let waiting = self.machine.until(|gate| {
+            taken = take(gate.inner());
+            taken.is_some()
+        });
+        waiting.await;
         taken
     }
 
     /// Runs `work`, unless the machine stops first.
     pub(super) async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Result<T, RegistryError> {
-        let (mut stopped, mut work) = (pin!(self.stopped.next()), pin!(work));
+        let mut stopped = pin!(self.stopped.next());
+        let mut work = pin!(work);
         poll_fn(|cx| match stopped.as_mut().poll(cx) {
             Poll::Ready(_) => Poll::Ready(Err(RegistryError::Closed)),
             Poll::Pending => work.as_mut().poll(cx).map(Ok),
@@ -101,7 +107,8 @@ impl Shared {
 
     /// Returns once all changes so far are on the disk.
     pub(super) async fn save(self: &Arc<Self>) -> Result<(), RegistryError> {
-        let (shared, mut store) = (self.clone(), self.store.next().await.ok_or(RegistryError::Closed)?);
+        let shared = self.clone();
+        let mut store = self.store.next().await.ok_or(RegistryError::Closed)?;
         let changes = self.with(|follower, _| iter::from_fn(|| follower.poll_unsaved()).collect());
         let saving = self.files.disk().blocking(&**self.node.runtime(), move || {
             let result = store.write(changes);

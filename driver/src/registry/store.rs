@@ -36,7 +36,8 @@ impl Store {
         owner: PeerId,
         max_kept_len: usize,
     ) -> Result<(Self, Vec<Saved>), RegistryError> {
-        let (folder, mut all) = (root.map(|root| root.join("registries").join(owner.to_string())), Vec::new());
+        let folder = root.map(|root| root.join("registries").join(owner.to_string()));
+        let mut all = Vec::new();
         if let Some(folder) = &folder {
             for entry in files.create_dir_all(folder).and_then(|()| files.children(folder)).map_err(at(folder))? {
                 let path = folder.join(entry.map_err(at(folder))?.name);

@@ -42,11 +42,14 @@ impl Dispatcher {
                 _ => {}
             }
         }
+
         shared.stopped.close();
         if let Err(error) = shared.save().await {
             shared.notify(Notice::NotSaved(error));
         }
-        shared.files.dht().inspect(|dht| dht.withdraw(&dht_key(shared)));
+        if let Some(dht) = shared.files.dht() {
+            dht.withdraw(&dht_key(shared));
+        }
         drop((shared.store.next().await, topic, place));
     }
 }
@@ -82,7 +85,8 @@ pub(super) async fn confirm_owners(shared: Arc<Shared>) {
 
 /// A failed lookup is no error: the machine asks again, and other ways of discovery go on.
 pub(super) async fn find_followers(shared: Arc<Shared>) {
-    let (key, mut is_announced) = (dht_key(&shared), false);
+    let key = dht_key(&shared);
+    let mut is_announced = false;
     loop {
         if let Some(dht) = shared.files.dht() {
             is_announced = is_announced || dht.announce(key.clone()).is_ok();

@@ -94,7 +94,9 @@ impl RecvMeta {
     /// Describes it for QUIC, as it has arrived at the socket that is bound to `socket`.
     pub(crate) fn at(self, socket: SocketAddr) -> Datagrams {
         let mut datagrams = Datagrams::new(socket, self.from, self.len);
-        (datagrams.segment_len, datagrams.local_ip, datagrams.ecn) = (self.segment_len, self.to, self.ecn);
+        datagrams.segment_len = self.segment_len;
+        datagrams.local_ip = self.to;
+        datagrams.ecn = self.ecn;
         datagrams
     }
 }

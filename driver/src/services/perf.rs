@@ -23,8 +23,11 @@ pub(super) async fn perf(
     download: u64,
     mut progress: impl FnMut(Progress),
 ) -> Result<Report, PerfError> {
-    let (shared, stream) = (connection.handle().shared(), connection.open_stream(&[PROTOCOL]).await?);
-    let (mut run, mut timer) = (Measurement::new(stream.id(), upload, download), shared.runtime().timer());
+    let shared = connection.handle().shared();
+    let stream = connection.open_stream(&[PROTOCOL]).await?;
+    let mut run = Measurement::new(stream.id(), upload, download);
+    let mut timer = shared.runtime().timer();
+
     poll_fn(|cx| {
         loop {
             match shared.poll_core(cx, |core, now| (run.poll(core, now), Some(stream.id()))) {

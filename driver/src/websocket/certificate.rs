@@ -56,26 +56,31 @@ impl Certificate {
 
     /// Reads the files. Returns whether they have changed.
     pub(super) fn load(&mut self) -> Result<bool, String> {
-        let (pems, chain_file, key_file) =
-            ([read(&self.chain)?, read(&self.key)?], self.chain.display(), self.key.display());
+        let pems = [read(&self.chain)?, read(&self.key)?];
+        let chain_file = self.chain.display();
+        let key_file = self.key.display();
         if self.loaded.as_ref().is_some_and(|(known, _)| *known == pems) {
             return Ok(false);
         }
+
         let chain: Vec<_> =
             CertificateDer::pem_slice_iter(pems[0].as_bytes()).collect::<Result<_, _>>().unwrap_or_default();
         if chain.is_empty() {
             return Err(format!("{chain_file} has no complete PEM certificate, which begins with BEGIN CERTIFICATE"));
         }
+
         if chain.first().is_some_and(has_expired) {
             return Err(format!(
                 "the certificate in {chain_file} has expired; renew it, or check this machine's clock"
             ));
         }
+
         let key =
             PrivateKeyDer::from_pem_slice(pems[1].as_bytes()).map_err(|_| match pems[1].contains("ENCRYPTED") {
                 true => format!("the key in {key_file} has a password; remove that with `openssl pkey`"),
                 false => format!("{key_file} has no complete PEM private key"),
             })?;
+
         let builder =
             ServerConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions();
         let config = builder.and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));

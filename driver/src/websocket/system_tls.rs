@@ -42,7 +42,9 @@ impl SystemTls {
     /// Calls `report` when changed files were loaded, or with the reason why not. Default: an event in the log.
     #[must_use]
     pub fn on_reload(self, report: fn(Result<(), &str>)) -> Self {
-        self.certificate().into_iter().for_each(|mut certificate| certificate.report = report);
+        if let Ok(mut certificate) = self.certificate() {
+            certificate.report = report;
+        }
         self
     }
 
@@ -75,12 +77,14 @@ impl fmt::Debug for SystemTls {
 }
 
 fn client_config() -> Result<Arc<ClientConfig>, String> {
-    let (found, mut roots) = (rustls_native_certs::load_native_certs(), RootCertStore::empty());
+    let found = rustls_native_certs::load_native_certs();
+    let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
         let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
         return Err(format!("no root certificates{cause}; install ca-certificates, or check SSL_CERT_FILE"));
     }
+
     let builder = ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions();
     Ok(Arc::new(builder.map_err(explain)?.with_root_certificates(roots).with_no_client_auth()))
 }

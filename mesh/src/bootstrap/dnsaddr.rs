@@ -82,8 +82,11 @@ impl Lookups {
         asked.is_open = false;
         let records = answer.map_err(|why| asked.fails(why))?;
         let useless = asked.fails("its TXT records lead to no further address (check the name and the peer id)");
-        let (peer, depth) = (asked.peer, asked.depth.saturating_add(1));
-        let (mut addrs, mut has_names) = (Vec::new(), false);
+        let peer = asked.peer;
+        let depth = asked.depth.saturating_add(1);
+        let mut addrs = Vec::new();
+        let mut has_names = false;
+
         for addr in records.iter().filter_map(|record| parse(record)) {
             let is_wanted = peer.is_none() || addr.peer_id() == peer;
             if let Some(name) = name_of(&addr) {

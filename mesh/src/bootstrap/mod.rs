@@ -182,7 +182,8 @@ impl Protocol for Bootstrap {
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         self.neighbours.insert(connection_info.id);
         self.lost.remove(&connection_info.id);
-        (self.is_alone, self.report_at) = (false, None);
+        self.is_alone = false;
+        self.report_at = None;
         self.end_dial(&connection_info.id);
         self.advance(now);
     }
@@ -192,13 +193,15 @@ impl Protocol for Bootstrap {
         if !self.needs_peers() {
             return;
         }
+
         let soon = self.after_backoff(now, 0);
         if self.lost.len() < MAX_DIALS {
             self.lost.insert(*peer, (soon, REDIALS));
         }
         if self.next_reset <= now {
             self.next_reset = now.saturating_add(self.config.backoff.reset_after);
-            (self.retries, self.next_round) = (0, soon);
+            self.retries = 0;
+            self.next_round = soon;
         }
     }
 
@@ -225,9 +228,12 @@ impl Protocol for Bootstrap {
         let Some(round) = &mut self.round else { return };
         round.dialing.remove(addr);
         round.reached = round.reached.saturating_add(reached.len());
+
         // Causes are shown only while no peer is connected, so by then those that were reached have dropped out.
         let causes = failed.iter().cloned().map(Cause::Dial).chain(reached.iter().copied().map(Cause::Dropped));
-        causes.for_each(|cause| round.problem.add(cause));
+        for cause in causes {
+            round.problem.add(cause);
+        }
         self.advance(now);
     }
 
@@ -254,10 +260,12 @@ impl Protocol for Bootstrap {
         if self.round_due().is_some_and(|due| due <= now) {
             self.begin_round(now);
         }
+
         let soon = self.after_backoff(now, 0);
         self.lost.retain(|peer, (at, left)| {
             if *at <= now {
-                (*at, *left) = (soon, left.saturating_sub(1));
+                *at = soon;
+                *left = left.saturating_sub(1);
                 self.commands.push_back(Wish::Connect(*peer));
             }
             *left > 0

@@ -69,20 +69,27 @@ impl Bootstrap {
                 self.round = Some(round);
                 return;
             }
+
             match round.stage {
                 Stage::Book => {
                     let plain = self.addrs.iter().filter(|addr| name_of(addr).is_none());
                     round.queue.extend(plain.map(|addr| (addr.clone(), Scope::Machine)));
-                    (round.stage, round.deadline) = (Stage::Static, Some(now.saturating_add(STAGGER)));
+                    round.stage = Stage::Static;
+                    round.deadline = Some(now.saturating_add(STAGGER));
                 }
                 Stage::Static => {
                     for (name, addr) in self.addrs.iter().filter_map(|addr| Some((name_of(addr)?, addr))) {
                         round.lookups.add(name, addr.peer_id(), 1);
                     }
-                    (round.stage, round.deadline) = (Stage::Dnsaddr, Some(now.saturating_add(LOOKUP_TIMEOUT)));
+                    round.stage = Stage::Dnsaddr;
+                    round.deadline = Some(now.saturating_add(LOOKUP_TIMEOUT));
                 }
                 Stage::Dnsaddr if round.is_idle() => break,
-                Stage::Dnsaddr => round.lookups.expire().for_each(|cause| round.problem.add(cause)),
+                Stage::Dnsaddr => {
+                    for cause in round.lookups.expire() {
+                        round.problem.add(cause);
+                    }
+                }
             }
         }
         self.end_round(now, round.problem);
@@ -110,7 +117,8 @@ impl Bootstrap {
 
     fn end_round(&mut self, now: Instant, problem: Problem) {
         self.next_round = self.after_backoff(now, self.retries);
-        (self.rounds, self.retries) = (self.rounds.saturating_add(1), self.retries.saturating_add(1));
+        self.rounds = self.rounds.saturating_add(1);
+        self.retries = self.retries.saturating_add(1);
         self.problem = problem;
         if self.neighbours.is_empty() && !self.is_alone {
             self.report_at.get_or_insert(now.saturating_add(GRACE));

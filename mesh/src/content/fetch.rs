@@ -111,7 +111,8 @@ impl Fetch {
         let (index, part) = data.or_else(|| self.choose_probe())?;
         let wants_peers = self.sources.wants_referrals();
         let source = self.sources.active.get_mut(index)?;
-        let (peer, mut timeout) = (source.peer, config.answer_timeout);
+        let peer = source.peer;
+        let mut timeout = config.answer_timeout;
         let layout = data.and(source.offer.as_ref()).map(|offer| offer.layout);
         if let Some(layout) = layout {
             self.claims.get_mut(&layout)?.begin_request(now, peer, part);
@@ -120,6 +121,7 @@ impl Fetch {
             source.is_probed = true;
             timeout = timeout.min(PROBE_TIMEOUT.saturating_mul(1 << source.failures.min(4)));
         }
+
         let by_others = if self.latest.0 == Some(peer) { self.latest_other } else { self.latest.1 };
         let insists = now.saturating_duration_since(by_others) >= TICK;
         let query = Query { content: self.id, part, wants_peers: wants_peers && source.referrals_left > 0, insists };

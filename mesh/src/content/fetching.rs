@@ -29,18 +29,22 @@ impl Transfers {
             free if free <= max / 8 => Room::Reserve,
             _ => Room::Plenty,
         };
+
         let halves = [(Bound::Excluded(self.turn), Bound::Unbounded), (Bound::Unbounded, Bound::Included(self.turn))];
         let open = halves.into_iter().find_map(|half| {
             self.fetches.range_mut(half).find_map(|(_, fetch)| fetch.ask(now, &self.config, room, &mut self.rng))
         })?;
+
         if open.layout.is_some() {
-            (self.turn, self.in_flight) = (open.query.content, self.in_flight.saturating_add(1));
+            self.turn = open.query.content;
+            self.in_flight = self.in_flight.saturating_add(1);
         }
         Some(open)
     }
 
     pub(super) fn take_response(&mut self, now: Instant, open: &Open, response: Result<(Header, Bytes), Failure>) {
-        let (id, peer) = (open.query.content, open.peer);
+        let id = open.query.content;
+        let peer = open.peer;
         let Some(fetch) = self.fetches.get_mut(&id) else { return };
         let (mut header, data) = match response {
             Ok(response) => response,
@@ -49,7 +53,9 @@ impl Transfers {
                 return;
             }
         };
-        let (referrals, is_provider) = (mem::take(&mut header.peers), header.layout.is_some());
+        let referrals = mem::take(&mut header.peers);
+        let is_provider = header.layout.is_some();
+
         match fetch.handle_answer(now, open, Ok((header, &data))) {
             Some(Verdict::Write(piece)) => {
                 let bytes = piece.layout.piece_len(piece.number).saturating_mul(open.depth.max(1));
@@ -84,6 +90,7 @@ impl Transfers {
         if from.is_some() && matches!(outcome, Outcome::Good | Outcome::Listing { .. }) {
             self.fetched = self.fetched.saturating_add(piece.layout.piece_len(piece.number) as u64);
         }
+
         match outcome {
             Outcome::Good => fetch.accept(piece, from, 0),
             Outcome::Listing { pieces } => fetch.accept(piece, from, *pieces),
@@ -91,7 +98,9 @@ impl Transfers {
                 // Pieces that were in flight together count once.
                 let culprit = from.filter(|peer| !fetch.sources.is_excluded(peer));
                 fetch.reject(piece, from);
-                culprit.into_iter().for_each(|peer| self.strike(now, peer));
+                if let Some(peer) = culprit {
+                    self.strike(now, peer);
+                }
             }
             Outcome::Failed | Outcome::Read(_) => return self.fail(piece.content, FetchError::Disk),
         }
@@ -126,8 +135,11 @@ impl Transfers {
                     // A neighbour may have got the content since it was asked.
                     if !fetch.sources.has_candidates() {
                         let ranked = self.neighbours.ranked(&mut self.rng);
-                        ranked.into_iter().for_each(|peer| fetch.sources.add_neighbour(peer));
+                        for peer in ranked {
+                            fetch.sources.add_neighbour(peer);
+                        }
                     }
+
                     if fetch.starved % SEARCH_INTERVAL == 1 && !self.events.contains(&Event::HoldersWanted(*id)) {
                         self.events.push_back(Event::HoldersWanted(*id));
                     }
@@ -135,7 +147,10 @@ impl Transfers {
                 Err(error) => failed.push((*id, error)),
             }
         }
-        failed.into_iter().for_each(|(id, error)| self.fail(id, error));
+
+        for (id, error) in failed {
+            self.fail(id, error);
+        }
     }
 
     fn fail(&mut self, id: ContentId, error: FetchError) {

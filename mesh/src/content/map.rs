@@ -36,12 +36,16 @@ impl Map {
     pub fn insert(&mut self, piece: u32) {
         let (index, bit) = locate(piece);
         self.words.resize(self.words.len().max(index.saturating_add(1)), 0);
-        self.words.get_mut(index).into_iter().for_each(|word| *word |= bit);
+        if let Some(word) = self.words.get_mut(index) {
+            *word |= bit;
+        }
     }
 
     pub(super) fn remove(&mut self, piece: u32) {
         let (index, bit) = locate(piece);
-        self.words.get_mut(index).into_iter().for_each(|word| *word &= !bit);
+        if let Some(word) = self.words.get_mut(index) {
+            *word &= !bit;
+        }
         self.trim();
     }
 

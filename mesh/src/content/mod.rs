@@ -152,7 +152,8 @@ impl Transfers {
             self.events.push_back(Event::Fetched(list.clone()));
         }
         let entry = self.contents.entry(list.id()).or_default();
-        (entry.list, entry.since) = (Some(list), self.serial);
+        entry.list = Some(list);
+        entry.since = self.serial;
     }
 
     /// Whether all of the content is served.
@@ -186,12 +187,17 @@ impl Transfers {
         if self.fetches.len() >= self.config.max_fetches {
             return Err(FetchError::TooManyFetches);
         }
+
         let named = mem::take(&mut request.from);
         let mut fetch = Fetch::new(now, id, request);
-        self.neighbours.ranked(&mut self.rng).into_iter().for_each(|peer| fetch.sources.add_neighbour(peer));
+        for peer in self.neighbours.ranked(&mut self.rng) {
+            fetch.sources.add_neighbour(peer);
+        }
         self.fetches.insert(id, fetch);
         self.contents.insert(id, Entry { since: self.serial, ..Entry::default() });
-        named.into_iter().rev().for_each(|peer| self.add_holder(now, &id, peer, &[]));
+        for peer in named.into_iter().rev() {
+            self.add_holder(now, &id, peer, &[]);
+        }
         Ok(())
     }
 
@@ -215,7 +221,9 @@ impl Transfers {
 
     /// Asks each neighbour once whether it has all of the content. The responses update [`copies`](Self::copies).
     pub fn ask_copies(&mut self, id: &ContentId) {
-        self.neighbours.peers().for_each(|peer| self.copy_counter.push(*id, peer));
+        for peer in self.neighbours.peers() {
+            self.copy_counter.push(*id, peer);
+        }
     }
 
     /// Works like [`ask_copies`](Self::ask_copies), but at most once in 250 ms, so it can be called in every turn.

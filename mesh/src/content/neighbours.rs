@@ -83,7 +83,9 @@ impl Neighbours {
         let all = self.connected.iter().map(|(peer, neighbour)| (Reverse(neighbour.speed), *peer));
         let (mut known, unknown): (Vec<_>, _) = all.partition(|(speed, _)| speed.0.is_some());
         known.sort_unstable();
-        let (mut ranked, mut unknown) = (Vec::new(), shuffled(unknown, rng));
+
+        let mut ranked = Vec::new();
+        let mut unknown = shuffled(unknown, rng);
         for three in known.chunks(3) {
             ranked.extend(three.iter().copied().chain(unknown.next()));
         }

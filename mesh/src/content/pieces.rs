@@ -56,9 +56,19 @@ struct Asked {
 
 impl Pieces {
     pub(super) fn new(id: ContentId, layout: Layout) -> Self {
-        let (top, pages, wanted, asked, on_disk) = Default::default();
-        let mut pieces =
-            Self { id, layout, kind: Kind::File, top, pages, wanted, asked, on_disk, cursor: 0, barrier: 0, held: 0 };
+        let mut pieces = Self {
+            id,
+            layout,
+            kind: Kind::File,
+            top: Vec::new(),
+            pages: BTreeMap::new(),
+            wanted: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            on_disk: BTreeSet::new(),
+            cursor: 0,
+            barrier: 0,
+            held: 0,
+        };
         if layout.pieces() == 1 {
             pieces.add_hashes(Part::Top, id.as_bytes());
         }

@@ -67,7 +67,9 @@ impl Protocol for Transfers {
 
     fn handle_connected(&mut self, _: Instant, connection_info: &Arrival) {
         self.neighbours.insert(connection_info);
-        self.fetches.values_mut().for_each(|fetch| fetch.sources.add_neighbour(connection_info.id));
+        for fetch in self.fetches.values_mut() {
+            fetch.sources.add_neighbour(connection_info.id);
+        }
     }
 
     fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {

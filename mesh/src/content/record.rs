@@ -52,7 +52,8 @@ impl<'a> Record<'a> {
         let is_own = rest.try_get_u8().ok()? != 0;
         let kind = *[Kind::File, Kind::Folder].get(usize::from(rest.try_get_u8().ok()?))?;
         let layout = Layout::new(rest.try_get_u64().ok()?)?;
-        let (files, path_len) = (rest.try_get_u32().ok()?, rest.try_get_u32().ok()?);
+        let files = rest.try_get_u32().ok()?;
+        let path_len = rest.try_get_u32().ok()?;
         let path = rest.split_off(..path_len as usize)?;
         let hashes = rest.split_off(..(layout.pieces() as usize).checked_mul(size_of::<Hash>())?)?.as_chunks().0;
         let list = HashList::single(id, layout).or_else(|| HashList::new(kind, layout, hashes.to_vec()))?;

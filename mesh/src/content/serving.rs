@@ -104,11 +104,13 @@ impl Transfers {
             self.end_fetch(&id, Err("failed"));
             self.remove(&id);
         }
+
         let Some(upload) = self.uploads.awaited(request_id) else { return self.end_upload(request_id) };
         let response = match (outcome, self.contents.get_mut(&id)) {
             (Outcome::Read(response), Some(entry)) => {
                 let len = piece.layout.piece_len(piece.number) as u64;
-                (entry.served, self.served) = (entry.served.saturating_add(len), self.served.saturating_add(len));
+                entry.served = entry.served.saturating_add(len);
+                self.served = self.served.saturating_add(len);
                 response
             }
             _ => self.header(&upload.peer, &upload.query, Status::NoData).into(),

@@ -36,7 +36,8 @@ pub(super) struct Offer {
 impl Offer {
     /// A peer that states a size has the last piece and the hashes above it.
     pub(super) fn has(&self, part: Part) -> bool {
-        let (Some(map), last) = (&self.map, self.layout.last_piece()) else { return true };
+        let last = self.layout.last_piece();
+        let Some(map) = &self.map else { return true };
         match part {
             Part::Have(_) | Part::Top => true,
             Part::Hashes(page) => page == page_of(last) || (page == self.page && !map.is_empty()),
@@ -110,7 +111,8 @@ impl Source {
     }
 
     pub(super) fn delivered(&mut self, took: Duration) {
-        (self.pause, self.paused_until) = (Duration::ZERO, None);
+        self.pause = Duration::ZERO;
+        self.paused_until = None;
         if took <= FAST {
             self.window = self.window.saturating_add(1).min(MAX_WINDOW);
         } else if took > SLOW {
@@ -127,7 +129,9 @@ impl Source {
     }
 
     pub(super) fn fail(&mut self, now: Instant) {
-        (self.offer, self.window, self.failures) = (None, 1, self.failures.saturating_add(1));
+        self.offer = None;
+        self.window = 1;
+        self.failures = self.failures.saturating_add(1);
         self.back_off(now, RETRY_PAUSE);
     }
 }

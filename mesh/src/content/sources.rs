@@ -84,7 +84,9 @@ impl Sources {
             self.excluded.pop_first();
         }
         self.excluded.insert(peer);
-        self.get_mut(&peer).into_iter().for_each(|source| source.offer = None);
+        if let Some(source) = self.get_mut(&peer) {
+            source.offer = None;
+        }
         self.remove_if_idle(&peer);
     }
 
@@ -111,7 +113,9 @@ impl Sources {
 
     /// Makes the fetch look at every offer again, because it wants other parts than before.
     pub(super) fn reconsider(&mut self) {
-        self.active.iter_mut().for_each(|source| source.is_exhausted = false);
+        for source in &mut self.active {
+            source.is_exhausted = false;
+        }
     }
 
     fn insert(&mut self, peer: PeerId, is_kept: bool) -> bool {

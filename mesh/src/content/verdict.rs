@@ -52,18 +52,23 @@ impl Fetch {
     }
 
     fn handle_offer(&mut self, now: Instant, open: &Open, header: Header, data: &[u8]) -> Option<Verdict> {
-        let (peer, part, took) = (open.peer, open.query.part, now.saturating_duration_since(open.since));
+        let peer = open.peer;
+        let part = open.query.part;
+        let took = now.saturating_duration_since(open.since);
         if let Some(layout) = header.layout
             && let Err(cause) = self.admit_size(open, layout)
         {
             self.exclude(peer, cause);
             return None;
         }
+
         self.explain(if header.layout.is_some() { FetchError::Stalled } else { FetchError::NotFound });
         let source = self.sources.get_mut(&peer)?;
         source.offer = header.layout.map(|layout| Offer { layout, page: part.page(), map: header.map });
         source.is_kept |= source.is_complete();
-        (source.is_exhausted, source.failures) = (false, 0);
+        source.is_exhausted = false;
+        source.failures = 0;
+
         let has_data =
             |layout: &Layout| header.status == Status::Data && (open.layout.is_some() || layout.pieces() == 1);
         let Some(layout) = header.layout.filter(has_data) else {
@@ -76,6 +81,7 @@ impl Fetch {
             }
             return None;
         };
+
         let pieces = self.claims.get_mut(&layout)?;
         match part {
             Part::Have(_) => pieces.begin_job(0).map(Verdict::Write),

@@ -101,7 +101,12 @@ impl Query {
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let (mut content, mut part, mut number, mut wants_peers, mut insists) = (None, 0, 0, false, false);
+        let mut content = None;
+        let mut part = 0;
+        let mut number = 0;
+        let mut wants_peers = false;
+        let mut insists = false;
+
         for field in Reader::new(bytes) {
             match field.ok()? {
                 (QUERY_CONTENT, value) => content = Some(ContentId::from_bytes(value.bytes().ok()?.try_into().ok()?)),
@@ -112,6 +117,7 @@ impl Query {
                 _ => {}
             }
         }
+
         let part = *[Part::Have(number), Part::Top, Part::Hashes(number), Part::Piece(number)].get(part)?;
         Some(Self { content: content?, part, wants_peers, insists })
     }
@@ -195,7 +201,8 @@ impl Header {
 
 /// A failure is no violation: the sender may support a transport that this node does not.
 fn parse_peer(entry: &[u8]) -> Option<(PeerId, Multiaddr)> {
-    let (mut peer, mut addr) = (None, None);
+    let mut peer = None;
+    let mut addr = None;
     for field in Reader::new(entry) {
         match field.ok()? {
             (PEER_ID, value) => peer = PeerId::from_bytes(value.bytes().ok()?).ok(),

@@ -59,7 +59,13 @@ impl Local {
         scan: Result<&[Interface], String>,
         listeners: &[SocketAddr],
     ) {
-        let error = scan.map(|interfaces| self.mdns.handle_interfaces(now, interfaces, listeners)).err();
+        let error = match scan {
+            Ok(interfaces) => {
+                self.mdns.handle_interfaces(now, interfaces, listeners);
+                None
+            }
+            Err(error) => Some(error),
+        };
         self.scan_error = error.filter(|_| self.mdns.interfaces().next().is_none());
         self.next_scan = Some(now.saturating_add(SCAN_INTERVAL));
         self.packets.retain(|(interface, _)| self.mdns.interfaces().any(|needed| needed == *interface));

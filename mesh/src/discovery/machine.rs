@@ -86,7 +86,9 @@ impl Discovery {
 
     /// Handles a packet that the socket of `interface` has received.
     pub fn handle_packet(&mut self, now: Instant, interface: Interface, from: IpAddr, packet: &[u8]) {
-        self.local.iter_mut().for_each(|local| local.mdns.handle_packet(now, interface, from, packet));
+        if let Some(local) = &mut self.local {
+            local.mdns.handle_packet(now, interface, from, packet);
+        }
     }
 
     /// Handles a socket that could not be opened or used. Close it: a new packet follows soon.
@@ -108,7 +110,9 @@ impl Discovery {
     /// The addresses that mDNS has found leave the book, and the last events are its goodbyes.
     pub fn close(&mut self) -> bool {
         let was_open = !mem::replace(&mut self.is_closed, true);
-        self.local.iter_mut().filter(|_| was_open).for_each(Local::close);
+        if was_open && let Some(local) = &mut self.local {
+            local.close();
+        }
         was_open
     }
 
@@ -143,18 +147,28 @@ impl Protocol for Discovery {
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         self.bootstrap.handle_connected(now, connection_info);
-        self.exchange.iter_mut().for_each(|exchange| exchange.handle_connected(now, connection_info));
-        self.local.iter_mut().for_each(|local| _ = local.connected.insert(connection_info.id));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.handle_connected(now, connection_info);
+        }
+        if let Some(local) = &mut self.local {
+            local.connected.insert(connection_info.id);
+        }
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
-        self.exchange.iter_mut().for_each(|exchange| exchange.handle_identified(now, peer, info));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.handle_identified(now, peer, info);
+        }
     }
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
         self.bootstrap.handle_disconnected(now, peer);
-        self.exchange.iter_mut().for_each(|exchange| exchange.handle_disconnected(now, peer));
-        self.local.iter_mut().for_each(|local| _ = local.connected.remove(peer));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.handle_disconnected(now, peer);
+        }
+        if let Some(local) = &mut self.local {
+            local.connected.remove(peer);
+        }
     }
 
     fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
@@ -165,8 +179,16 @@ impl Protocol for Discovery {
         for way in self.dials.remove(&outcome.addr).unwrap_or_default() {
             match way {
                 Way::Bootstrap => self.bootstrap.handle_dialed(now, outcome),
-                Way::Exchange => self.exchange.iter_mut().for_each(|exchange| exchange.handle_dialed(now, outcome)),
-                Way::Mdns => self.local.iter_mut().for_each(|local| local.mdns.handle_dialed(now, &outcome.addr)),
+                Way::Exchange => {
+                    if let Some(exchange) = &mut self.exchange {
+                        exchange.handle_dialed(now, outcome);
+                    }
+                }
+                Way::Mdns => {
+                    if let Some(local) = &mut self.local {
+                        local.mdns.handle_dialed(now, &outcome.addr);
+                    }
+                }
             }
         }
     }
@@ -208,8 +230,12 @@ impl Protocol for Discovery {
         if self.bootstrap.poll_timeout().is_some_and(|deadline| deadline <= now) {
             self.bootstrap.handle_timeout(now);
         }
-        self.exchange.iter_mut().for_each(|exchange| exchange.handle_timeout(now));
-        self.local.iter_mut().for_each(|local| local.handle_timeout(now));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.handle_timeout(now);
+        }
+        if let Some(local) = &mut self.local {
+            local.handle_timeout(now);
+        }
     }
 }
 
@@ -239,6 +265,8 @@ impl Exchange for Discovery {
     }
 
     fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
-        self.exchange.iter_mut().for_each(|exchange| exchange.handle_abandoned(now, request_id));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.handle_abandoned(now, request_id);
+        }
     }
 }

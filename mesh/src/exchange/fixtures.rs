@@ -20,8 +20,10 @@ pub(crate) fn record(signer: u8, addrs: &[Multiaddr]) -> SignedPeerRecord {
 
 /// The identify information of a peer that serves the exchange.
 pub(crate) fn info(record: SignedPeerRecord) -> RemoteInfo {
-    let (info, mut remote) = (Info { protocols: [PROTOCOL].into(), ..Info::default() }, RemoteInfo::default());
-    let (ticket, peer_record) = (remote.ticket(), ClaimedRecord::Valid(record));
+    let info = Info { protocols: [PROTOCOL].into(), ..Info::default() };
+    let mut remote = RemoteInfo::default();
+    let ticket = remote.ticket();
+    let peer_record = ClaimedRecord::Valid(record);
     remote.identified(ticket, &Received { info, claimed_key: ClaimedKey::Absent, peer_record, dropped: 0 });
     remote
 }

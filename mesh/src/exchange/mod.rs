@@ -168,7 +168,9 @@ impl Protocol for PeerExchange {
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         let mut neighbour = Neighbour::new(now, connection_info);
-        connection_info.info.iter().for_each(|info| neighbour.update(info));
+        if let Some(info) = &connection_info.info {
+            neighbour.update(info);
+        }
         self.neighbours.insert(connection_info.id, neighbour);
         self.classify(connection_info.id);
         self.problem = None;

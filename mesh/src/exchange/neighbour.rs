@@ -58,7 +58,8 @@ impl Neighbour {
 
     /// The peer's entry in a response to `requester`.
     pub(super) fn offer(&self, requester: &Self) -> Option<Offer<'_>> {
-        let (record, addr) = (self.record.as_ref()?, self.proven().filter(|addr| requester.scope.allows(addr))?);
+        let record = self.record.as_ref()?;
+        let addr = self.proven().filter(|addr| requester.scope.allows(addr))?;
         // Not every requester has QUIC, and one on a WebSocket may have nothing else. The dial has proved the IP, so
         // another port on it aims at no victim.
         let mut wanted =

@@ -83,7 +83,8 @@ pub(crate) fn decode_request(request: &[u8]) -> Result<Option<ProtocolId>, Viola
 pub(crate) fn encode_response<'a>(offers: impl IntoIterator<Item = Offer<'a>>) -> Bytes {
     let mut response = Vec::new();
     for offer in offers.into_iter().take(MAX_RECORDS) {
-        let (mut encoded, before) = (Vec::new(), response.len());
+        let mut encoded = Vec::new();
+        let before = response.len();
         Writer::new(&mut encoded).bytes(OFFER_RECORD, offer.record).bytes(OFFER_ADDR, offer.addr);
         Writer::new(&mut response).bytes(RESPONSE_OFFER, &encoded);
         if response.len() > MAX_ANSWER_LEN {

@@ -105,8 +105,10 @@ impl Listing {
         if files > MAX_FILES || encoded_len > MAX_LISTING_SIZE {
             return Err(ListingError::TooMany);
         }
+
         entries.sort_unstable_by(|a, b| a.path.cmp(&b.path));
-        let (mut size, mut ends) = (encoded_len as u64, Vec::with_capacity(entries.len()));
+        let mut size = encoded_len as u64;
+        let mut ends = Vec::with_capacity(entries.len());
         for entry in &entries {
             check_path(&entry.path).map_err(|error| ListingError::Path(entry.path.clone(), error))?;
             if entry.kind == EntryKind::EmptyFolder && entry.size > 0 {
@@ -115,6 +117,7 @@ impl Listing {
             size = size.saturating_add(entry.size);
             ends.push(size);
         }
+
         let layout = Layout::new(size).ok_or(ListingError::TooLarge)?;
         if count_names(&entries)?.saturating_sub(files) > MAX_FOLDERS {
             return Err(ListingError::TooMany);
@@ -201,7 +204,8 @@ fn decode_entry(rest: &mut &[u8]) -> Option<Entry> {
     let tag = rest.try_get_u8().ok()?;
     let kinds = [EntryKind::File, EntryKind::Executable, EntryKind::EmptyFolder];
     let kind = kinds.into_iter().find(|&kind| kind as u8 == tag)?;
-    let (size, len) = (rest.try_get_u64().ok()?, rest.try_get_u16().ok()?);
+    let size = rest.try_get_u64().ok()?;
+    let len = rest.try_get_u16().ok()?;
     let path = str::from_utf8(rest.split_off(..usize::from(len))?).ok()?.into();
     Some(Entry { path, kind, size })
 }
@@ -212,14 +216,18 @@ fn count_names(entries: &[Entry]) -> Result<usize, ListingError> {
     sorted.sort_unstable();
     let common = |a: &str, b: &str, by| a.split(by).zip(b.split(by)).take_while(|(a, b)| a == b).count();
     let depth = |path: &str| path.split('/').count();
-    let (mut names, mut previous_key, mut previous) = (0usize, "", "");
+    let mut names = 0usize;
+    let mut previous_key = "";
+    let mut previous = "";
+
     for (key, path) in &sorted {
         let shared = common(previous_key, key, '\0');
         if shared != common(previous, path, '/') || shared == depth(previous) {
             return Err(ListingError::Collision(previous.into(), (*path).into()));
         }
         names = names.saturating_add(depth(path).saturating_sub(shared));
-        (previous_key, previous) = (key, path);
+        previous_key = key;
+        previous = path;
     }
     Ok(names)
 }

@@ -99,7 +99,9 @@ impl Manifest {
             Ok(VERSION) => {}
             version => return Err(version.map_or(ListingError::Malformed, ListingError::Version)),
         }
-        let (name, mut items) = (take_text(&mut bytes).ok_or(ListingError::Malformed)?, Vec::new());
+
+        let name = take_text(&mut bytes).ok_or(ListingError::Malformed)?;
+        let mut items = Vec::new();
         while !bytes.is_empty() {
             if items.len() == Self::MAX_ITEMS {
                 return Err(ListingError::TooLarge);
@@ -113,7 +115,9 @@ impl Manifest {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::from([VERSION]);
         put_text(&mut bytes, &self.name);
-        self.items.iter().for_each(|item| item.encode(&mut bytes));
+        for item in &self.items {
+            item.encode(&mut bytes);
+        }
         bytes
     }
 
@@ -142,8 +146,11 @@ impl Manifest {
     pub fn listing(&self) -> Result<Listing, ListingError> {
         let mut is_empty = alloc::vec![true; self.items.len()];
         for parent in self.items.iter().filter_map(|item| self.parent(item)) {
-            is_empty.get_mut(parent).into_iter().for_each(|is_empty| *is_empty = false);
+            if let Some(is_empty) = is_empty.get_mut(parent) {
+                *is_empty = false;
+            }
         }
+
         let mut entries = Vec::new();
         for (item, is_empty) in self.items.iter().zip(is_empty) {
             let kind = match item.kind {
@@ -207,7 +214,8 @@ impl Item {
     }
 
     fn decode(rest: &mut &[u8]) -> Option<Self> {
-        let (path, mode) = (take_text(rest)?, rest.try_get_u16().ok()?);
+        let path = take_text(rest)?;
+        let mode = rest.try_get_u16().ok()?;
         let modified = (rest.try_get_i64().ok()?, rest.try_get_u32().ok()?);
         let kind = match rest.try_get_u8().ok()? {
             0 => ItemKind::File { size: rest.try_get_u64().ok()?, holes: rest.try_get_u64().ok()? },

@@ -30,24 +30,37 @@ const MAX_OF_GROUP: usize = 3;
 impl Kademlia {
     pub(super) fn start(&mut self, now: Instant, origin: Origin, goal: Goal, key: Key, enough: usize) -> QueryId {
         self.last_query = self.last_query.wrapping_add(1);
-        let (id, point) = (QueryId(self.last_query), key.point());
+        let id = QueryId(self.last_query);
+        let point = key.point();
         let mut query = Query::new(now, id, origin, goal, key, enough);
-        (query.lookup.transports, query.deferred.transports) = (self.transports, self.transports);
+        query.lookup.transports = self.transports;
+        query.deferred.transports = self.transports;
+
         // More than are asked, in case the closest have all left.
-        self.table.closest(point, 2 * K).for_each(|contact| query.lookup.add(contact, None));
+        for contact in self.table.closest(point, 2 * K) {
+            query.lookup.add(contact, None);
+        }
         if self.table.len() < K {
             let servers = self.neighbours.values().filter(|neighbour| neighbour.may_serve);
-            servers.for_each(|neighbour| query.lookup.add(&neighbour.contact, None));
+            for neighbour in servers {
+                query.lookup.add(&neighbour.contact, None);
+            }
         }
+
         self.providers.expire(now);
         match goal {
             Goal::Peer(peer) if peer == self.local.id => _ = query.report(&self.local, &mut self.events),
             Goal::Peer(peer) => match self.neighbours.get(&peer) {
                 Some(neighbour) => _ = query.report(&neighbour.contact, &mut self.events),
-                None => self.providers.contact(&peer).into_iter().for_each(|provider| query.lookup.add(provider, None)),
+                None => {
+                    if let Some(provider) = self.providers.contact(&peer) {
+                        query.lookup.add(provider, None);
+                    }
+                }
             },
             Goal::Providers | Goal::Closest | Goal::Provide => {}
         }
+
         self.queries.insert(id, query);
         if goal == Goal::Providers {
             for provider in shuffled(self.providers.of(point).cloned().collect(), &mut self.rng).collect::<Vec<_>>() {
@@ -229,7 +242,9 @@ impl Kademlia {
             // A live peer does these when it is busy or has too many connections.
             (None | Some(Failure::Reset | Failure::Closed | Failure::Disconnected), _) => {}
             (Some(failure), neighbour) => {
-                neighbour.into_iter().for_each(|neighbour| neighbour.may_serve &= failure != Failure::Unsupported);
+                if let Some(neighbour) = neighbour {
+                    neighbour.may_serve &= failure != Failure::Unsupported;
+                }
                 self.table.remove(Point::of(peer.as_bytes()));
             }
         }
@@ -240,6 +255,7 @@ impl Kademlia {
         let Some(candidate) = query.lookup.get_mut(&peer) else { return };
         let local = self.local.id;
         let is_other = |contact: &&Contact| contact.id != local;
+
         candidate.state = match &response {
             Ok(message) => {
                 let mut others = message.providers.iter().filter(is_other);
@@ -250,10 +266,12 @@ impl Kademlia {
             }
             Err(_) => State::Failed,
         };
+
         // A client can refuse the request before it has identified itself.
         if query.goal == Goal::Peer(peer) && response == Err(Failure::Unsupported) {
             query.report_candidate(&peer, &mut self.events);
         }
+
         let Ok(Message { closer, providers, .. }) = response else { return };
         let mut groups = Vec::new();
         for contact in closer.iter().filter(is_other) {
@@ -264,8 +282,11 @@ impl Kademlia {
                 query.lookup.add(contact, Some(peer));
             }
         }
+
         if query.goal == Goal::Providers {
-            providers.iter().filter(is_other).for_each(|provider| self.handle_provider(id, provider, Some(peer)));
+            for provider in providers.iter().filter(is_other) {
+                self.handle_provider(id, provider, Some(peer));
+            }
         }
     }
 

@@ -28,7 +28,8 @@ impl Contact {
     pub(super) fn new(id: PeerId, mut claimed: Vec<Multiaddr>, scope: Scope) -> Self {
         // Other transports are kept for the peers that can dial them, but must not displace those of this node.
         claimed.sort_by_key(|addr| (addr.socket_addr().is_none(), !has_ip(addr) && !is_name(addr)));
-        let (mut addrs, mut room) = (Vec::with_capacity(claimed.len().min(MAX_ADDRS)), MAX_ADDRS_LEN);
+        let mut addrs = Vec::with_capacity(claimed.len().min(MAX_ADDRS));
+        let mut room = MAX_ADDRS_LEN;
         for addr in claimed.iter().filter_map(Multiaddr::without_peer) {
             if let Some(left) = room.checked_sub(addr.as_bytes().len())
                 && addrs.len() < MAX_ADDRS

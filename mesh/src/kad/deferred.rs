@@ -37,7 +37,10 @@ impl Deferred {
 
     /// Returns a provider to look up.
     pub(super) fn poll_lookup(&mut self) -> Option<(Contact, Option<PeerId>)> {
-        self.next().cloned().inspect(|(provider, _)| _ = self.lookups.insert(provider.id, true))
+        let next = self.next()?.clone();
+        let (provider, _) = &next;
+        self.lookups.insert(provider.id, true);
+        Some(next)
     }
 
     pub(super) fn handle_looked_up(&mut self, peer: PeerId) {

@@ -70,7 +70,9 @@ impl Candidate {
 
     /// Returns a name that was not dialed yet, with the peer that has told it.
     pub(super) fn next_name(&mut self) -> Option<(Multiaddr, Option<PeerId>)> {
-        self.names.get(self.names_tried).cloned().inspect(|_| self.names_tried = self.names_tried.saturating_add(1))
+        let name = self.names.get(self.names_tried)?.clone();
+        self.names_tried = self.names_tried.saturating_add(1);
+        Some(name)
     }
 
     /// The commands that let the node dial the peer.
@@ -110,20 +112,29 @@ impl Lookup {
 
     /// Adds a candidate, or further addresses of a known one.
     pub(super) fn add(&mut self, contact: &Contact, source: Option<PeerId>) {
-        let (addrs, names) = Default::default();
-        let new = Candidate { id: contact.id, state: State::New, addrs, tried: 0, names, names_tried: 0 };
+        let new = Candidate {
+            id: contact.id,
+            state: State::New,
+            addrs: Vec::new(),
+            tried: 0,
+            names: Vec::new(),
+            names_tried: 0,
+        };
+
         let Candidate { addrs, names, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
         for addr in contact.usable(self.transports) {
             let is_new = addrs.iter().all(|(known, _)| known != addr);
             if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && has_ip(addr) {
                 addrs.push((addr.clone(), source));
             }
+
             // Without a source, a name is dialed only if it is public.
             let is_new = names.iter().all(|(known, by)| known != addr || by.is_none() && source.is_some());
             if is_new && names.len() < MAX_NAMES && is_name(addr) {
                 names.push((addr.clone(), source));
             }
         }
+
         if self.candidates.len() > MAX_CANDIDATES
             && let Some((&farthest, _)) = self.candidates.iter().rfind(|(_, known)| known.state == State::New)
         {
@@ -143,9 +154,11 @@ impl Lookup {
         if awaited >= ALPHA || self.requests >= MAX_QUESTIONS_PER_LOOKUP {
             return None;
         }
+
         self.requests = self.requests.saturating_add(1);
         let candidate = self.candidates.get_mut(&next)?;
-        (candidate.state, candidate.tried) = (State::Asked, candidate.addrs.len());
+        candidate.state = State::Asked;
+        candidate.tried = candidate.addrs.len();
         Some(candidate)
     }
 

@@ -230,13 +230,16 @@ impl Kademlia {
 
     fn update_neighbour(&mut self, now: Instant, peer: PeerId, info: Option<&RemoteInfo>) {
         let Some(neighbour) = self.neighbours.get_mut(&peer) else { return };
-        info.into_iter().for_each(|info| neighbour.update(info, &self.config.protocol));
+        if let Some(info) = info {
+            neighbour.update(info, &self.config.protocol);
+        }
         self.table.update(neighbour);
         self.unprobed.insert(peer);
         if self.table.len() == 0 && neighbour.may_serve {
             // The probe can fail, and nothing else would ask this peer again.
             self.refresh = Refresh::joining(now.saturating_add(HARD_DEADLINE));
         }
+
         for query in self.queries.values_mut() {
             if query.goal == Goal::Peer(peer) {
                 query.report(&neighbour.contact, &mut self.events);
@@ -323,7 +326,7 @@ impl Protocol for Kademlia {
 
     fn poll_event(&mut self) -> Option<Event> {
         // The application may dial a provider as soon as it hears of it, so its address has to be in the book.
-        self.commands.is_empty().then(|| self.events.pop_front())?
+        if self.commands.is_empty() { self.events.pop_front() } else { None }
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

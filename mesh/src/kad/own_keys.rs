@@ -56,7 +56,10 @@ impl OwnKeys {
     }
 
     pub(super) fn make_all_due(&mut self, now: Instant) {
-        self.keys.values_mut().for_each(|schedule| (schedule.due, schedule.retry) = (Some(now), FIRST_RETRY));
+        for schedule in self.keys.values_mut() {
+            schedule.due = Some(now);
+            schedule.retry = FIRST_RETRY;
+        }
         self.by_time = self.keys.keys().map(|key| (now, key.clone())).collect();
     }
 

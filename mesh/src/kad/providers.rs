@@ -51,9 +51,11 @@ impl Providers {
         provider: Contact,
         group: Option<Prefix>,
     ) -> bool {
-        let (peer, expires) = (provider.id, now.saturating_add(LIFETIME));
+        let peer = provider.id;
+        let expires = now.saturating_add(LIFETIME);
         // First, so that a full store still renews its records.
         self.remove(key, peer);
+
         let others = self.by_key.get(&key).map_or(&[][..], Vec::as_slice);
         let held = self.by_peer.get(&peer).map_or(0, |(_, held)| *held);
         let fits = self.len() < config.max_records

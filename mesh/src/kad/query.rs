@@ -68,7 +68,7 @@ pub(super) struct Query {
 
 impl Query {
     pub(super) fn new(now: Instant, id: QueryId, origin: Origin, goal: Goal, key: Key, enough: usize) -> Self {
-        let (lookup, found) = (Lookup::new(key.point()), BTreeSet::new());
+        let lookup = Lookup::new(key.point());
         // Not the key, which leads to the content that it stands for.
         let span =
             if origin == Origin::Application { span!("lookup", "client", goal = goal.name()) } else { Span::default() };
@@ -81,7 +81,7 @@ impl Query {
             announcement: None,
             deferred: Deferred::default(),
             enough,
-            found,
+            found: BTreeSet::new(),
             started: now,
             span,
         }
@@ -128,15 +128,20 @@ impl Query {
         if self.found.len() >= self.enough {
             return Some(true);
         }
+
         let has_converged = self.has_converged(pending);
         if !has_converged && self.deadline() > Some(now) && !self.lookup.is_exhausted(pending) {
             return None;
         }
+
         self.deferred.wanted = self.enough.saturating_sub(self.found.len());
         if self.deferred.is_busy() && self.deadline() > Some(now) {
             return None;
         }
-        mem::take(&mut self.deferred).into_contacts().for_each(|provider| _ = self.report(&provider, events));
+        for provider in mem::take(&mut self.deferred).into_contacts() {
+            self.report(&provider, events);
+        }
+
         let closest = Vec::from_iter(self.lookup.answered().take(K).map(|peer| peer.id));
         match self.goal {
             _ if closest.is_empty() => return Some(false),
@@ -144,7 +149,11 @@ impl Query {
                 self.announcement = Some(Announcement::new(closest, has_converged));
                 return None;
             }
-            Goal::Closest => closest.iter().take(self.enough).for_each(|peer| self.report_candidate(peer, events)),
+            Goal::Closest => {
+                for peer in closest.iter().take(self.enough) {
+                    self.report_candidate(peer, events);
+                }
+            }
             Goal::Peer(_) | Goal::Providers => {}
         }
         Some(has_converged)

@@ -88,7 +88,9 @@ impl Table {
     }
 
     pub(super) fn remove(&mut self, point: Point) -> bool {
-        self.search(point).map(|index| self.entries.remove(index)).is_ok()
+        let Ok(index) = self.search(point) else { return false };
+        self.entries.remove(index);
+        true
     }
 
     /// The `count` peers that are closest to `target`, in that order.

@@ -64,8 +64,12 @@ pub(crate) struct Message<'a> {
 ///
 /// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
 pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
-    let (mut kind, mut key, mut closer, mut providers) = (0, [].as_slice(), Vec::new(), Vec::new());
-    let (mut without_tcp, mut others) = (Vec::new(), Vec::new());
+    let mut kind = 0;
+    let mut key = [].as_slice();
+    let mut closer = Vec::new();
+    let mut providers = Vec::new();
+    let mut without_tcp = Vec::new();
+    let mut others = Vec::new();
     let read = Reader::new(bytes).try_for_each(|field| {
         match field? {
             (TYPE, value) => kind = value.uint64()?,
@@ -85,6 +89,7 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
     });
     let is_truncated = read.is_err() && bytes.len() == MAX_RECEIVED_LEN;
     read.or_else(|_: protobuf::Error| is_truncated.then_some(()).ok_or(Violation))?;
+
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
     let closer = closer.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
     providers.extend(without_tcp.into_iter().chain(others));
@@ -96,7 +101,9 @@ fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {
     if entry.len() > MAX_PEER_LEN {
         return None;
     }
-    let (mut id, mut addrs) = (None, Vec::new());
+
+    let mut id = None;
+    let mut addrs = Vec::new();
     for field in Reader::new(entry) {
         match field.ok()? {
             (PEER_ID, value) => id = PeerId::from_bytes(value.bytes().ok()?).ok(),
@@ -116,11 +123,13 @@ pub(crate) fn encode_bare(kind: Kind, key: &[u8]) -> Bytes {
 ///
 /// Each contact gets an equal share of [`MAX_SENT_LEN`], so that one with long addresses displaces no other.
 pub(crate) fn encode(kind: Kind, key: &[u8], closer: &[&Contact], providers: &[&Contact], scope: Scope) -> Bytes {
-    let (mut message, mut entry) = (Vec::new(), Vec::new());
+    let mut message = Vec::new();
+    let mut entry = Vec::new();
     Writer::new(&mut message).uint64(TYPE, kind as u64);
     if !key.is_empty() {
         Writer::new(&mut message).bytes(KEY, key);
     }
+
     let share = MAX_SENT_LEN.saturating_sub(message.len()).checked_div(closer.len().saturating_add(providers.len()));
     let max_len = share.unwrap_or(0).saturating_sub(FIELD_OVERHEAD);
     for (field, contacts) in [(CLOSER, closer), (PROVIDER, providers)] {

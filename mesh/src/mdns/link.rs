@@ -98,7 +98,8 @@ impl LinkState {
     }
 
     pub(super) fn handle_packet(&mut self, now: Instant, contents: &Contents, rng: &mut SeedStream) {
-        (self.has_heard, self.unheard_queries) = (true, 0);
+        self.has_heard = true;
+        self.unheard_queries = 0;
         if contents.asks_for_peers {
             self.answer.request(now, rng);
         }
@@ -113,7 +114,9 @@ impl LinkState {
     pub(super) fn handle_io(&mut self, now: Instant, result: Result<(), String>) {
         self.error = result.err();
         if self.error.is_some() {
-            (self.has_heard, self.unheard_queries, self.since) = (false, 0, now);
+            self.has_heard = false;
+            self.unheard_queries = 0;
+            self.since = now;
             self.next_query = now.saturating_add(RETRY);
         }
     }

@@ -35,8 +35,15 @@ impl Mdns {
     /// Creates the machine of the node `local`, without interfaces.
     pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
         let peers = Peers::new(config, local);
-        let (service, links, quic_listeners) = Default::default();
-        Self { service, local, rng: seed.public_stream(), links, quic_listeners, peers, problem: None }
+        Self {
+            service: Service::default(),
+            local,
+            rng: seed.public_stream(),
+            links: BTreeMap::new(),
+            quic_listeners: Vec::new(),
+            peers,
+            problem: None,
+        }
     }
 
     /// Sets the service to ask for and to announce.

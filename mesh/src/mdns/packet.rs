@@ -127,11 +127,13 @@ pub(super) fn answer(
     ttl: Duration,
 ) -> Option<Vec<u8>> {
     let (_, first) = addrs.first()?;
-    let (instance, host) = (format!("{name:032x}.{service}"), format!("{name:032x}.local"));
+    let instance = format!("{name:032x}.{service}");
+    let host = format!("{name:032x}.local");
     let mut txt = TXT::new();
     for (transport, addr) in addrs {
         txt.add_char_string(format!("dnsaddr={}/p2p/{peer}", transport.at(*addr)).try_into().ok()?);
     }
+
     let srv = SRV { priority: 0, weight: 0, port: first.port(), target: Name::new_unchecked(&host) };
     let ip = match first.ip() {
         IpAddr::V4(ip) => RData::A(ip.into()),

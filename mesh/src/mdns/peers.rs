@@ -98,21 +98,26 @@ impl Peers {
     }
 
     pub(super) fn handle_claim(&mut self, now: Instant, sender: IpAddr, claim: &Claim, rng: &mut SeedStream) {
-        let (Claim { peer, ttl, .. }, addr) = (*claim, claim.transport.at(claim.addr));
+        let Claim { peer, ttl, .. } = *claim;
+        let addr = claim.transport.at(claim.addr);
         if peer == self.local || self.events.len() >= MAX_EVENTS {
             return;
         }
         if ttl.is_zero() {
             return self.remove(peer, |known| known.addr == addr);
         }
+
         if !self.entries.contains_key(&peer) && self.make_room(sender) {
             self.shares.insert(sender, self.share(sender).saturating_add(1));
             self.entries.insert(peer, Entry { sender, rank: rng.next_u64(), addrs: Vec::new() });
         }
+
         let Some(Entry { addrs, .. }) = self.entries.get_mut(&peer) else { return };
         let until = now.saturating_add(ttl);
         if let Some(known) = addrs.iter_mut().find(|known| known.addr == addr) {
-            (known.heard, known.until, known.is_fresh) = (now, until, true);
+            known.heard = now;
+            known.until = until;
+            known.is_fresh = true;
         } else {
             let dial_from = if self.local < peer { now } else { now.saturating_add(HEAD_START) };
             let new = Address { addr: addr.clone(), heard: now, until, is_fresh: true, dials: 0, dial_from };
@@ -124,9 +129,11 @@ impl Peers {
                 let Some(oldest) = older.min_by_key(|known| known.heard) else { return };
                 self.events.push_back(core::mem::replace(oldest, new).expired(peer));
             }
+
             septa_core::log!(DEBUG, "found a peer by mDNS", peer = peer, addr = addr);
             self.events.push_back(Event::Found { peer, addr });
         }
+
         self.next_expiry = self.next_expiry.min(until);
         self.next_dial = now;
     }
@@ -178,17 +185,22 @@ impl Peers {
         if now < self.dial_deadline() {
             return None;
         }
-        (self.next_dial, self.paused_until) = (Instant::NEVER, now.saturating_add(DIAL_INTERVAL));
+
+        self.next_dial = Instant::NEVER;
+        self.paused_until = now.saturating_add(DIAL_INTERVAL);
         let mut connected = self.dialing.len();
         for (_, entry) in self.entries.iter_mut().filter(|(peer, _)| is_connected(peer)) {
             connected = connected.saturating_add(1);
             for known in entry.addrs.iter_mut().filter(|known| known.is_fresh) {
-                (known.is_fresh, known.dials) = (false, 0);
+                known.is_fresh = false;
+                known.dials = 0;
             }
         }
+
         if connected >= self.config.max_connected || self.dialing.len() >= self.config.max_dials {
             return None;
         }
+
         let mut candidates = Vec::new();
         for (peer, entry) in self.entries.iter_mut().filter(|(peer, _)| !self.dialing.contains(peer)) {
             // Peers from a host that announces many come last.
@@ -200,9 +212,11 @@ impl Peers {
                 }
             }
         }
+
         let (_, peer, known) = candidates.into_iter().min_by_key(|(order, ..)| *order)?;
         known.dial_from = now.saturating_add(Duration::from_secs(2_u64.pow(known.dials.min(MAX_DOUBLINGS))));
-        (known.is_fresh, known.dials) = (false, known.dials.saturating_add(1));
+        known.is_fresh = false;
+        known.dials = known.dials.saturating_add(1);
         self.dialing.insert(peer);
         known.addr.with_peer(peer).ok()
     }

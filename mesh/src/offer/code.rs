@@ -60,7 +60,8 @@ impl FromStr for Code {
     type Err = InvalidCode;
 
     fn from_str(text: &str) -> Result<Self, InvalidCode> {
-        let (mut code, mut len) = ([0; LEN], 0_usize);
+        let mut code = [0; LEN];
+        let mut len = 0_usize;
         for typed in text.chars().filter(|typed| typed.is_alphanumeric() || matches!(typed, '/' | ':')) {
             let meant = match typed.to_ascii_lowercase() {
                 'o' => '0',
@@ -70,6 +71,7 @@ impl FromStr for Code {
             };
             let digit = ALPHABET.iter().find(|digit| char::from(**digit) == meant);
             let digit = digit.ok_or(InvalidCode::Character(typed))?;
+
             if let Some(place) = code.get_mut(len) {
                 *place = *digit;
             }

@@ -204,7 +204,8 @@ impl Receiver {
         self.done = done;
         // New bytes are a sign of life: on a slow link, responses wait behind them.
         if mem::replace(&mut self.fetched, done.saturating_sub(resumed)) < self.fetched {
-            (self.silence, self.is_cut) = (Duration::ZERO, false);
+            self.silence = Duration::ZERO;
+            self.is_cut = false;
         }
     }
 
@@ -249,7 +250,9 @@ impl Receiver {
             Stage::Changed => self.outcome = Some(Err(SenderError::Changed)),
             Stage::Hashing { .. } | Stage::Ready { .. } => {
                 self.candidates = [peer].into();
-                (self.offer, self.silence, self.is_cut) = (Some((peer, offer)), Duration::ZERO, false);
+                self.offer = Some((peer, offer));
+                self.silence = Duration::ZERO;
+                self.is_cut = false;
                 self.next_tick = self.next_tick.min(now.saturating_add(self.interval()));
                 match manifest {
                     Some(manifest) => self.manifest = manifest.filter(|_| self.reads_manifests),
@@ -257,6 +260,7 @@ impl Receiver {
                     None if mem::take(&mut self.reads_manifests) => _ = self.due.insert(peer),
                     None => {}
                 }
+
                 if self.last_report.is_some() {
                     self.due.insert(peer);
                 }
@@ -283,7 +287,8 @@ impl Exchange for Receiver {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         self.begin_farewell(now);
         while self.outcome.is_none() {
-            let (id, to) = (self.next_id, self.due.pop_first()?);
+            let id = self.next_id;
+            let to = self.due.pop_first()?;
             if self.candidates.contains(&to) && self.asked.values().all(|(peer, _)| *peer != to) {
                 self.next_id = id.wrapping_add(1);
                 self.asked.insert(id, (to, self.report()));

@@ -205,7 +205,9 @@ impl Exchange for Sender {
         if known.is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
             return Ok(Reply::Never);
         }
-        let (mut offer, reads_manifests) = (self.offer.clone(), matches!(report, Report::Asks(_)));
+
+        let mut offer = self.offer.clone();
+        let reads_manifests = matches!(report, Report::Asks(_));
         match (report, offer.stage) {
             (Report::Saved, Stage::Ready { .. }) => {
                 self.is_delivered = true;

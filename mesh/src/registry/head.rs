@@ -38,7 +38,8 @@ impl Head {
         time: u64,
         index: &[u8],
     ) -> Self {
-        let (key, id) = (signer.0.peer_id(), ContentId::of(index));
+        let key = signer.0.peer_id();
+        let id = ContentId::of(index);
         let head = Self { key, number, time, id, size: index.len(), signature: [0; 64] };
         Self { signature: signer.0.sign(signer.1, &head.signed_bytes(owner)), ..head }
     }
@@ -62,10 +63,12 @@ impl Head {
     /// Does not check the signature.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (signature, mut rest) = bytes.split_first_chunk()?;
-        let (number, time) = (rest.try_get_u64().ok()?, rest.try_get_u64().ok()?);
+        let number = rest.try_get_u64().ok()?;
+        let time = rest.try_get_u64().ok()?;
         let size = Some(rest.try_get_u32().ok()? as usize).filter(|size| (1..=MAX_INDEX_LEN).contains(size))?;
         let (id, key) = rest.split_first_chunk()?;
-        let (id, key) = (ContentId::from_bytes(*id), PeerId::from_bytes(key).ok()?);
+        let id = ContentId::from_bytes(*id);
+        let key = PeerId::from_bytes(key).ok()?;
         Some(Self { key, number, time, id, size, signature: *signature })
     }
 

@@ -42,7 +42,8 @@ pub(crate) fn entries(index: &[u8]) -> Result<Vec<Entry<'_>>, Violation> {
 /// Encodes an index. If it would be too large, the oldest releases and yanks are left out.
 pub(crate) fn join(entries: &[Entry<'_>]) -> Vec<u8> {
     let mut load = Load::of(entries);
-    let (is_full, mut index) = (load.exceeds(100), Vec::with_capacity(load.len));
+    let is_full = load.exceeds(100);
+    let mut index = Vec::with_capacity(load.len);
     for entry in entries {
         if is_full && entry.is_about_package() && load.exceeds(TRIMMED) {
             load = load.with(entry, usize::saturating_sub);

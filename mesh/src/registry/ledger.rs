@@ -47,8 +47,16 @@ impl Ledger {
         provider: Arc<dyn Provider>,
         max_kept_len: usize,
     ) -> Self {
-        let (unsaved, exhausted, changes, held) = Default::default();
-        Self { catalogue: Catalogue::new(owner), unsaved, exhausted, changes, held, identity, provider, max_kept_len }
+        Self {
+            catalogue: Catalogue::new(owner),
+            unsaved: BTreeSet::new(),
+            exhausted: Vec::new(),
+            changes: 0,
+            held: BTreeMap::new(),
+            identity,
+            provider,
+            max_kept_len,
+        }
     }
 
     pub(super) fn own_key(&self) -> PeerId {
@@ -161,7 +169,8 @@ impl Ledger {
 
     fn adopt(&mut self, head: Head, index: Bytes) -> Result<(), Violation> {
         index::entries(&index)?;
-        let (key, old) = (head.key, self.get(&head.key).cloned());
+        let key = head.key;
+        let old = self.get(&head.key).cloned();
         let added = old.as_ref().and_then(|old| index.strip_prefix(&old.index[..]));
         let kept = self.apply(key, old.as_ref().map_or(&[], |old| &old.kept), added.unwrap_or(&index))?;
         let kept = if kept == index { index.clone() } else { kept.into() };
@@ -169,6 +178,7 @@ impl Ledger {
             Some(_) => self.held.remove(&key).and_then(|held| held.replaced),
             None => old.map(|old| (old.head.id, old.index)),
         };
+
         self.held.insert(key, Held { mark: head.mark(), saved: Saved { head, index, kept }, replaced });
         self.unsaved.insert(key);
         self.changes = self.changes.wrapping_add(1);
@@ -178,7 +188,8 @@ impl Ledger {
     /// Gives `records` to the catalogue, and returns `kept` followed by those that it has accepted.
     fn apply(&mut self, key: PeerId, kept: &[u8], records: &[u8]) -> Result<Vec<u8>, Violation> {
         let decoded = index::split(records).map(|entry| Ok((entry?, entry?.decode()?)));
-        let (decoded, mut kept) = (decoded.collect::<Result<Vec<_>, Violation>>()?, kept.to_vec());
+        let decoded = decoded.collect::<Result<Vec<_>, Violation>>()?;
+        let mut kept = kept.to_vec();
         for (entry, record) in decoded {
             if !self.has_room(kept.len(), &entry) {
                 self.exhausted.extend((!self.exhausted.contains(&key)).then_some(key));
@@ -186,6 +197,7 @@ impl Ledger {
                 entry.write(&mut kept);
             }
         }
+
         self.catalogue.refresh();
         Ok(kept)
     }

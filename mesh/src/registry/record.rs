@@ -115,7 +115,8 @@ impl Record {
     /// There are more than 512,000 bytes.
     pub fn details(id: ContentId, bytes: &[u8]) -> Result<Vec<Self>, PublishError> {
         let parts = Some(bytes.len().div_ceil(PART_LEN)).filter(|parts| *parts <= MAX_PARTS);
-        let (parts, chunks) = (parts.ok_or(PublishError::DetailsTooLong)?, bytes.chunks(PART_LEN).enumerate());
+        let parts = parts.ok_or(PublishError::DetailsTooLong)?;
+        let chunks = bytes.chunks(PART_LEN).enumerate();
         Ok(chunks.map(|(part, bytes)| Self::Details(Details { id, part, parts, bytes: bytes.into() })).collect())
     }
 
@@ -135,7 +136,8 @@ impl Record {
 
     /// Returns an index that has only this record. Indexes can be concatenated.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let (mut body, mut index) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut index = Vec::new();
         let mut out = Writer::new(&mut body);
         let (kind, _) = match self {
             Self::Release(package, artifact) => (RELEASE, write_release(&mut out, package, artifact)),

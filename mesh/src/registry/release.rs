@@ -90,7 +90,8 @@ impl Release {
     pub const CRATE: &str = "crate";
 
     pub(super) fn new(publisher: Name, key: PeerId, package: Package, artifact: Artifact) -> Self {
-        let (Package { name, version, description, words, needs }, Artifact { id, size, sha256 }) = (package, artifact);
+        let Package { name, version, description, words, needs } = package;
+        let Artifact { id, size, sha256 } = artifact;
         Self { name: FullName { publisher, package: name }, key, version, id, size, sha256, description, words, needs }
     }
 

@@ -60,7 +60,8 @@ impl Saved {
         let (content, _) = file.split_last_chunk().filter(|(content, sum)| blake3::hash(content).as_bytes() == *sum)?;
         let fields = content.strip_prefix(MAGIC)?.strip_prefix(&[VERSION])?;
         let field = |wanted| Reader::new(fields).flatten().find(|(number, _)| *number == wanted)?.1.bytes().ok();
-        let (head, index) = (Head::decode(field(HEAD)?)?, field(INDEX)?);
+        let head = Head::decode(field(HEAD)?)?;
+        let index = field(INDEX)?;
         Some(Self { head, index: file.slice_ref(index), kept: file.slice_ref(field(KEPT).unwrap_or(index)) })
     }
 }

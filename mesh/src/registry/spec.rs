@@ -63,10 +63,12 @@ impl FromStr for Spec {
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (name, versions) = text.trim().split_once('@').unwrap_or((text.trim(), "latest"));
         let (publisher, package) = name.split_once('/').map_or((None, name), |(first, rest)| (Some(first), rest));
-        let (publisher, package) = (publisher.map(str::parse).transpose()?, package.parse()?);
+        let publisher = publisher.map(str::parse).transpose()?;
+        let package = package.parse()?;
         if versions == "latest" {
             return Ok(Self { publisher, package, versions: None });
         }
+
         let versions = versions.strip_prefix('v').unwrap_or(versions).parse::<semver::Comparator>().ok();
         // Upper bounds would need a solver.
         let versions =

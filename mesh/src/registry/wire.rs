@@ -83,6 +83,7 @@ impl<'a> Message<'a> {
         } else if tag == WATCH {
             return PeerId::from_bytes(rest).ok().map(Self::Watch);
         }
+
         let number = rest.try_get_u32().ok()?;
         match (tag, rest.as_chunks()) {
             (COMPARE, (marks, [])) => Some(Self::Compare { round: number, marks }),
@@ -90,7 +91,8 @@ impl<'a> Message<'a> {
             (WANT, _) => {
                 let range = rest.try_get_u32().ok()? as usize..rest.try_get_u32().ok()? as usize;
                 let (id, key) = rest.split_first_chunk().filter(|_| !range.is_empty() && range.end <= MAX_INDEX_LEN)?;
-                let (id, key) = (ContentId::from_bytes(*id), PeerId::from_bytes(key).ok()?);
+                let id = ContentId::from_bytes(*id);
+                let key = PeerId::from_bytes(key).ok()?;
                 Some(Self::Want(Want { request: number, range, id, key }))
             }
             (PART, _) if rest.len() <= PART_LEN => Some(Self::Part { request: number, bytes: rest }),

@@ -125,7 +125,9 @@ impl Mesh {
             return Err(PublishError::Closed);
         } else if !self.gossip().can_publish(topic, data.len()) {
             self.blocked.insert((topic.into(), data.len()));
-            self.topics.get_mut(topic).into_iter().for_each(|topic| topic.backpressure.set(now, true));
+            if let Some(topic) = self.topics.get_mut(topic) {
+                topic.backpressure.set(now, true);
+            }
             return Err(gossip::PublishError::QueuesFull.into());
         }
         Ok(self.gate.inner_mut().publish(now, topic, data)?)
@@ -196,6 +198,7 @@ impl Mesh {
         if self.is_closed() {
             return;
         }
+
         while self.dispatch() {}
         self.state = State::Lingering(now.saturating_add(LINGER));
         for topic in self.topics.values_mut() {
@@ -203,8 +206,12 @@ impl Mesh {
             topic.backpressure.set(now, false);
             topic.validation.abandon(now, self.gate.inner_mut());
         }
-        (self.blocked, self.awaited) = Default::default();
-        self.discovery.iter_mut().for_each(|carrier| _ = carrier.machine_mut().close());
+
+        self.blocked = BTreeSet::new();
+        self.awaited = BTreeSet::new();
+        if let Some(carrier) = &mut self.discovery {
+            carrier.machine_mut().close();
+        }
     }
 
     /// Whether the mesh was [closed](Self::close).
@@ -218,20 +225,19 @@ impl Mesh {
 impl Mesh {
     /// Creates a mesh without discovery.
     pub fn new(gate: Gate<Gossip>) -> Self {
-        let (topics, unjudged, blocked, awaited, events, listeners) = Default::default();
-        let (served, now, next_shed) = (gate.served().to_vec(), Instant::EPOCH, Instant::NEVER);
+        let served = gate.served().to_vec();
         Self {
             gate,
             discovery: None,
             served,
-            listeners,
-            now,
-            events,
-            topics,
-            unjudged,
-            next_shed,
-            blocked,
-            awaited,
+            listeners: Vec::new(),
+            now: Instant::EPOCH,
+            events: VecDeque::new(),
+            topics: BTreeMap::new(),
+            unjudged: BTreeSet::new(),
+            next_shed: Instant::NEVER,
+            blocked: BTreeSet::new(),
+            awaited: BTreeSet::new(),
             state: State::Open,
             is_leaving: false,
         }
@@ -280,7 +286,9 @@ impl Mesh {
 
     pub(super) fn add_metrics(&self, now: Instant, metrics: &mut Metrics) {
         self.gate.collect_metrics(now, metrics);
-        self.discovery.iter().for_each(|carrier| carrier.collect_metrics(now, metrics));
+        if let Some(carrier) = &self.discovery {
+            carrier.collect_metrics(now, metrics);
+        }
         for (name, Topic { messages, backpressure, .. }) in &self.topics {
             messages.collect_metrics(name, metrics);
             let help = "Time in which publishing had to wait, because the queues of subscribers were full.";
@@ -308,7 +316,9 @@ impl Mesh {
         if self.is_closed() {
             self.state = State::Finished;
         }
-        self.topics.values_mut().for_each(|topic| topic.validation.shed(now, self.gate.inner_mut()));
+        for topic in self.topics.values_mut() {
+            topic.validation.shed(now, self.gate.inner_mut());
+        }
         self.next_shed =
             self.topics.values().filter_map(|topic| topic.validation.deadline()).min().unwrap_or(Instant::NEVER);
     }
@@ -370,7 +380,8 @@ impl Mesh {
     }
 
     fn end_waits(&mut self) {
-        let (mut blocked, mut awaited) = (mem::take(&mut self.blocked), mem::take(&mut self.awaited));
+        let mut blocked = mem::take(&mut self.blocked);
+        let mut awaited = mem::take(&mut self.awaited);
         blocked.retain(|(topic, len)| {
             let has_room = self.gossip().can_publish(topic, *len);
             self.events.extend(has_room.then(|| Event::Writable(topic.clone())));
@@ -384,7 +395,8 @@ impl Mesh {
             self.events.extend(has_peers.then(|| Event::Peers(topic.clone())));
             !has_peers
         });
-        (self.blocked, self.awaited) = (blocked, awaited);
+        self.blocked = blocked;
+        self.awaited = awaited;
     }
 }
 

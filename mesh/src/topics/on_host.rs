@@ -184,17 +184,24 @@ impl Companion<Mesh> for OnHost {
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Mesh>, host: &mut Host) -> bool {
         if host.is_shutting_down() && !carrier.machine().is_closed() {
-            let _ = (0..LAST_ROUNDS).all(|_| carrier.drive(now, host));
+            for _ in 0..LAST_ROUNDS {
+                if !carrier.drive(now, host) {
+                    break;
+                }
+            }
             carrier.machine_mut().close(now);
         }
+
         if carrier.machine().is_closed() {
             carrier.close();
         }
+
         let has_finished = !self.has_reported_closed && Mesh::is_finished(carrier);
         let mesh = carrier.machine_mut();
         let Some(discovery) = &mut mesh.discovery else { return false };
         let has_worked = discovery.drive(now, host);
         self.deadline = discovery.poll_timeout();
+
         // The goodbyes of mDNS come before the last event.
         let has_events = Self::forward(mesh, host, if has_finished { usize::MAX } else { MAX_EVENTS });
         self.has_reported_closed |= has_finished;
@@ -208,7 +215,9 @@ impl Companion<Mesh> for OnHost {
 
     fn stop(&mut self, now: Instant, mesh: &mut Mesh, host: &mut Host) {
         mesh.close(now);
-        mesh.discovery.iter_mut().for_each(|discovery| discovery.stop(now, host));
+        if let Some(discovery) = &mut mesh.discovery {
+            discovery.stop(now, host);
+        }
         Self::forward(mesh, host, usize::MAX);
     }
 }

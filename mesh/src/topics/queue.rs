@@ -68,7 +68,8 @@ impl<T> Queue<T> {
 
     /// Adds the numbers of a queue that holds a topic's messages.
     pub fn collect_metrics(&self, topic: &str, metrics: &mut Metrics) {
-        let (topic, direction) = (("topic", topic), ("direction", "in"));
+        let topic = ("topic", topic);
+        let direction = ("direction", "in");
         metrics.add("septa_topic_dropped_total", DROPPED, &[topic, ("reason", "slow_reader")], self.dropped);
         metrics.add("septa_topic_queued_messages", QUEUED, &[topic, direction], self.items.len());
         metrics.add("septa_topic_queued_bytes", QUEUED_BYTES, &[topic, direction], self.bytes);

@@ -64,7 +64,9 @@ impl Validation {
         while self.deadline().is_some_and(|deadline| deadline <= now) {
             let has_expired = self.backlog.front().is_some_and(|(.., since)| since.saturating_add(self.timeout) <= now);
             let shed = if has_expired { self.backlog.pop_front() } else { self.backlog.pop_back() };
-            shed.into_iter().for_each(|(ticket, ..)| _ = gossip.judge(now, ticket, Verdict::Ignore));
+            if let Some((ticket, ..)) = shed {
+                gossip.judge(now, ticket, Verdict::Ignore);
+            }
             self.too_slow = self.too_slow.saturating_add(1);
         }
     }

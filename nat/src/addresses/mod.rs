@@ -86,8 +86,11 @@ impl Addresses {
         let is_new = !local.ip().is_unspecified() && !self.interfaces.contains_key(&local.ip());
         if is_new && self.interfaces.len() < MAX_LISTENERS {
             self.interfaces.insert(local.ip(), now.saturating_add(RETEST));
-            self.candidates.values_mut().for_each(Verdict::retest);
+            for verdict in self.candidates.values_mut() {
+                verdict.retest();
+            }
         }
+
         let has_room = self.observations.len() < MAX_OBSERVERS || self.observations.contains_key(&peer);
         if let Some(addr) = link.observed().filter(|_| link.role == Role::Dialer && has_room) {
             self.observations.insert(peer, Observation { local_port: local.port(), addr });
@@ -106,7 +109,10 @@ impl Addresses {
     }
 
     pub(crate) fn handle_timeout(&mut self, cx: &Context) {
-        self.candidates.values_mut().for_each(|verdict| verdict.expire(cx.now));
+        for verdict in self.candidates.values_mut() {
+            verdict.expire(cx.now);
+        }
+
         // A machine that moves to another network gets other addresses.
         self.interfaces.retain(|ip, until| {
             if *until <= cx.now && cx.peers.values().any(|link| link.local.is_some_and(|local| local.ip() == *ip)) {
@@ -145,6 +151,7 @@ impl Addresses {
             let count = observers.entry(addr).or_default();
             *count = count.saturating_add(1);
         }
+
         let mut observed: Vec<_> = observers.into_iter().map(|(addr, count)| (Reverse(count), addr)).collect();
         observed.sort_unstable();
         let own = self.own().into_iter().filter(|addr| is_public(addr.ip()));
@@ -155,10 +162,13 @@ impl Addresses {
         let is_unobserved = self.observations.is_empty() && !self.listeners.is_empty();
         self.candidates
             .retain(|addr, verdict| chosen.contains(addr) || (is_unobserved && verdict.is_reachable() == Some(true)));
+
         for addr in chosen.into_iter().filter(|_| self.announce.is_empty()) {
             if !self.candidates.contains_key(&addr) {
                 // The NAT has changed a mapping, so earlier answers may be outdated, too.
-                self.candidates.values_mut().for_each(Verdict::retest);
+                for verdict in self.candidates.values_mut() {
+                    verdict.retest();
+                }
                 self.candidates.insert(addr, Verdict::default());
             }
         }

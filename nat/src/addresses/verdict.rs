@@ -43,7 +43,8 @@ impl Verdict {
     /// Whether a server in `network` should be asked, of servers in `networks` networks.
     pub(crate) fn wants(&self, network: &Prefix, networks: usize) -> bool {
         let running = self.tests.values().filter(|test| **test == Test::Running).count();
-        let (yes, no) = (self.answers(true), self.answers(false));
+        let yes = self.answers(true);
+        let no = self.answers(false);
         let is_open = yes.abs_diff(no).saturating_add(running) < quorum(networks);
         is_open && yes.saturating_add(no).saturating_add(running) < MAX_ANSWERS && !self.tests.contains_key(network)
     }
@@ -64,7 +65,8 @@ impl Verdict {
 
     /// Decides if the answers reach the quorum, which also happens when a server leaves.
     pub(crate) fn decide(&mut self, networks: usize) {
-        let (yes, no) = (self.answers(true), self.answers(false));
+        let yes = self.answers(true);
+        let no = self.answers(false);
         if yes.abs_diff(no) >= quorum(networks) {
             let answered = self.tests.values().filter(|test| matches!(test, Test::Answered { .. }));
             self.decided = answered.filter_map(Test::until).max().map(|until| (yes > no, until.saturating_add(GRACE)));

@@ -86,7 +86,8 @@ impl DialBackRun {
                 let Ok(id) = connection.open(now, &[DIAL_BACK]) else { return Some(DialBackOutcome::Unanswered) };
                 // A new stream has room for the message. If it has failed, reading it returns the error.
                 let _ = connection.stream(id).write(&self.request.message).and_then(|_| connection.stream(id).finish());
-                (self.state, self.deadline) = (State::Sent(id), now.saturating_add(DIAL_TIMEOUT));
+                self.state = State::Sent(id);
+                self.deadline = now.saturating_add(DIAL_TIMEOUT);
                 self.poll(now, Some(connection))
             }
             (State::Sent(id), Some(connection)) => {

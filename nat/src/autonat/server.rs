@@ -201,7 +201,8 @@ impl Server {
 
 /// The bytes that deliver a nonce.
 fn delivery(nonce: u64) -> Bytes {
-    let (body, mut message) = (wire::encode_dial_back(nonce), Vec::new());
+    let body = wire::encode_dial_back(nonce);
+    let mut message = Vec::new();
     varint::encode_to(body.len() as u64, &mut message);
     message.extend_from_slice(&body);
     message.into()

@@ -37,17 +37,19 @@ pub(super) fn choose(request: &[u8], observed: SocketAddr) -> Result<SocketAddr,
 /// Returns a nested message, which is empty if it is absent.
 fn field(message: &[u8], wanted: u32) -> Result<&[u8], Violation> {
     let mut found: &[u8] = &[];
-    read(
-        message,
-        MAX_LEN,
-        |number, value| if number == wanted { value.bytes().ok().map(|body| found = body) } else { Some(()) },
-    )?;
+    read(message, MAX_LEN, |number, value| {
+        if number == wanted {
+            found = value.bytes().ok()?;
+        }
+        Some(())
+    })?;
     Ok(found)
 }
 
 /// Encodes a response, with the address that was reached.
 pub(super) fn response(status: u64, reached: Option<SocketAddr>) -> Bytes {
-    let (mut body, mut out) = (Vec::new(), Vec::new());
+    let mut body = Vec::new();
+    let mut out = Vec::new();
     let mut writer = Writer::new(&mut body);
     writer.uint64(1, status);
     if let Some(addr) = reached {
@@ -60,7 +62,9 @@ pub(super) fn response(status: u64, reached: Option<SocketAddr>) -> Bytes {
 /// Encodes a client's request.
 #[cfg(any(test, feature = "testing"))]
 pub(crate) fn request(addrs: &[Multiaddr]) -> Bytes {
-    let (mut info, mut dial, mut out) = (Vec::new(), Vec::new(), Vec::new());
+    let mut info = Vec::new();
+    let mut dial = Vec::new();
+    let mut out = Vec::new();
     for addr in addrs {
         Writer::new(&mut info).bytes(2, addr.as_bytes());
     }

@@ -62,14 +62,15 @@ pub enum Message {
 impl Message {
     /// Encodes the message, without its length.
     pub fn encode(&self) -> Bytes {
-        let (mut body, mut out) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut out = Vec::new();
         let mut writer = Writer::new(&mut body);
         let mut numbers = |numbers: &[u64]| {
-            (1..)
-                .zip(numbers)
-                .filter(|(_, number)| **number != 0)
-                .for_each(|(field, number)| _ = writer.uint64(field, *number));
+            for (field, number) in (1..).zip(numbers).filter(|(_, number)| **number != 0) {
+                writer.uint64(field, *number);
+            }
         };
+
         let field = match self {
             Self::Request { addrs, nonce } => {
                 return encode_request(addrs.iter().map(|it| it.map(Socket::tcp)), *nonce);
@@ -103,10 +104,18 @@ impl Message {
     pub(super) fn decode_with_addrs(message: &[u8]) -> Result<(Self, Vec<Option<Socket>>), Violation> {
         let mut chosen = None;
         read(message, MAX_LEN, |field, value| {
-            if field <= 4 { value.bytes().ok().map(|body| chosen = Some((field, body))) } else { Some(()) }
+            if field <= 4 {
+                chosen = Some((field, value.bytes().ok()?));
+            }
+            Some(())
         })?;
+
         let (kind, body) = chosen.ok_or(Violation)?;
-        let (mut addrs, mut nonce, mut numbers, mut len) = (Vec::new(), 0, [0; 3], 0);
+        let mut addrs = Vec::new();
+        let mut nonce = 0;
+        let mut numbers = [0; 3];
+        let mut len = 0;
+
         read(body, MAX_LEN, |field, value| {
             match (kind, field) {
                 (1, 1) if addrs.len() >= MAX_ADDRS => {}
@@ -118,6 +127,7 @@ impl Message {
             }
             Some(())
         })?;
+
         let message = match (kind, numbers) {
             (1, _) => Self::Request { addrs: addrs.iter().map(|addr| (*addr)?.only(Transport::Tcp)).collect(), nonce },
             (2, [status, index, dial_status]) => Self::Response { status, index, dial_status },
@@ -129,7 +139,8 @@ impl Message {
 }
 
 pub(super) fn encode_request(addrs: impl IntoIterator<Item = Option<Socket>>, nonce: u64) -> Bytes {
-    let (mut body, mut out) = (Vec::new(), Vec::new());
+    let mut body = Vec::new();
+    let mut out = Vec::new();
     let mut writer = Writer::new(&mut body);
     for addr in addrs.into_iter().map(|addr| addr.map(Socket::to_multiaddr)) {
         writer.bytes(1, addr.as_ref().map_or(&[], Multiaddr::as_bytes));
@@ -152,7 +163,12 @@ pub fn encode_dial_back(nonce: u64) -> Bytes {
 /// It is too long or malformed.
 pub fn decode_dial_back(message: &[u8]) -> Result<u64, Violation> {
     let mut nonce = 0;
-    read(message, MAX_LEN, |field, value| if field == 1 { fixed64(value).map(|read| nonce = read) } else { Some(()) })?;
+    read(message, MAX_LEN, |field, value| {
+        if field == 1 {
+            nonce = fixed64(value)?;
+        }
+        Some(())
+    })?;
     Ok(nonce)
 }
 

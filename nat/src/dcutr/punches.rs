@@ -90,9 +90,8 @@ impl Punches {
 
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, own: &Addresses) {
         let now = cx.now;
-        self.upgrades
-            .values_mut()
-            .filter(|upgrade| upgrade.deadline <= now)
-            .for_each(|upgrade| upgrade.handle_timeout(cx, own));
+        for upgrade in self.upgrades.values_mut().filter(|upgrade| upgrade.deadline <= now) {
+            upgrade.handle_timeout(cx, own);
+        }
     }
 }

@@ -104,7 +104,8 @@ impl Upgrade {
     }
 
     fn enter(&mut self, cx: &Context, state: State, time: Duration) {
-        (self.state, self.deadline) = (state, cx.after(time));
+        self.state = state;
+        self.deadline = cx.after(time);
     }
 
     /// Does what an idle upgrade can do. True if it has begun a try.
@@ -112,11 +113,15 @@ impl Upgrade {
         if self.state != State::Idle {
             return false;
         }
+
         let punches = cx.peers.get(&self.peer).and_then(|link| Some(link.claims.as_ref()?.punches));
         // go-libp2p serves the protocol only up to 5 s after its relay has observed it, and then says so in identify.
         if punches == Some(true) && core::mem::take(&mut self.was_unsupported) {
-            (self.tries, self.is_given_up, self.deadline) = (1, false, cx.after(TIMEOUT));
+            self.tries = 1;
+            self.is_given_up = false;
+            self.deadline = cx.after(TIMEOUT);
         }
+
         // During a hole punch, the peer takes any TCP connection from this node for the punched one. So if the peer
         // supports DCUtR, an ordinary dial of its public addresses waits until the first try is over.
         if punches.is_some_and(|punches| !punches || self.tries > 0 || self.is_given_up) && has_room {
@@ -125,6 +130,7 @@ impl Upgrade {
         if self.role == Role::Dialer || self.is_given_up || self.tries >= MAX_TRIES || !has_room {
             return false;
         }
+
         let (_, addrs) = self.own_addrs(cx, own);
         if addrs.is_empty() {
             return false;

@@ -52,13 +52,16 @@ pub(super) fn encode_connect(addrs: impl IntoIterator<Item = Socket>) -> Bytes {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out);
     writer.uint64(1, CONNECT);
-    addrs.into_iter().for_each(|addr| _ = writer.bytes(2, addr.to_multiaddr().as_bytes()));
+    for addr in addrs {
+        writer.bytes(2, addr.to_multiaddr().as_bytes());
+    }
     out.into()
 }
 
 /// Returns the addresses of a CONNECT whose transport is `wanted`, or `None` for a SYNC.
 pub(super) fn decode(message: &[u8], wanted: impl Fn(Transport) -> bool) -> Result<Option<Vec<Socket>>, Violation> {
-    let (mut kind, mut addrs) = (0, Vec::new());
+    let mut kind = 0;
+    let mut addrs = Vec::new();
     read(message, MAX_LEN, |field, value| {
         match field {
             1 => kind = value.uint64().ok()?,
@@ -69,6 +72,7 @@ pub(super) fn decode(message: &[u8], wanted: impl Fn(Transport) -> bool) -> Resu
         }
         Some(())
     })?;
+
     match kind {
         CONNECT => Ok(Some(addrs)),
         SYNC => Ok(None),

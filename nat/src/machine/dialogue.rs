@@ -31,14 +31,18 @@ const CLIENT_DIALOGUES: usize = 256;
 impl Nat {
     fn handle_link(&mut self, peer: PeerId, is_new: bool) {
         let cx = &self.cx;
-        cx.peers.get(&peer).into_iter().for_each(|link| self.addresses.handle_link(cx.now, peer, link));
+        if let Some(link) = cx.peers.get(&peer) {
+            self.addresses.handle_link(cx.now, peer, link);
+        }
         self.reservations.handle_link(cx, peer, is_new, self.addresses.needs_relays());
         self.tests.handle_link(cx, peer);
     }
 
     fn end(&mut self, key: Key, kind: Kind, peer: PeerId, end: End) {
-        let (cx, own) = (&mut self.cx, &mut self.addresses);
+        let cx = &mut self.cx;
+        let own = &mut self.addresses;
         let mut is_wanted = true;
+
         match (kind, &mut self.servers) {
             (Kind::Reserve, _) => self.reservations.handle_ended(cx, key, end),
             (Kind::Connect | Kind::Accept, _) => is_wanted = self.circuits.handle_ended(cx, key, end),
@@ -49,6 +53,7 @@ impl Nat {
             (Kind::ServeTest | Kind::ServeTestV1, Some(servers)) => servers.autonat.handle_ended(key),
             _ => {}
         }
+
         if let (End::HandedOver(id), false) = (end, is_wanted) {
             cx.events.push_back(Event::Discard(id));
         }
@@ -91,8 +96,11 @@ impl Dialogue for Nat {
 
     fn handle_message(&mut self, now: Instant, id: DialogueId, message: Bytes) -> Result<(), Violation> {
         self.advance(now);
-        let (cx, own, message) = (&mut self.cx, &mut self.addresses, &*message);
+        let cx = &mut self.cx;
+        let own = &mut self.addresses;
+        let message = &*message;
         let Some((key, kind, peer)) = cx.streams.received(id) else { return Ok(()) };
+
         match (kind, &mut self.servers) {
             (Kind::Reserve, _) => self.reservations.handle_message(cx, key, message)?,
             (Kind::Connect, _) => self.circuits.handle_answer(cx, &self.reservations, (key, peer), message)?,
@@ -159,7 +167,9 @@ impl Protocol for Nat {
     }
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
-        self.servers.iter().for_each(|servers| servers.relay.collect_metrics(now, metrics));
+        if let Some(servers) = &self.servers {
+            servers.relay.collect_metrics(now, metrics);
+        }
         if self.served.contains(&STOP) {
             let help = "Addresses at which peers reach this node through its relays.";
             metrics.add("septa_relayed_addresses", help, &[], self.relay_addrs().len());
@@ -173,11 +183,14 @@ impl Protocol for Nat {
         {
             self.observation_due.get_or_insert(self.cx.after(IDENTIFY_TIMEOUT));
         }
+
         self.cx.peers.insert(peer, PeerLink::new(connection_info));
         self.handle_link(peer, true);
         self.circuits.handle_connected(&peer);
         self.punches.handle_connected(&mut self.cx, peer);
-        self.servers.iter_mut().for_each(|servers| servers.relay.handle_connected(&self.cx, &peer));
+        if let Some(servers) = &mut self.servers {
+            servers.relay.handle_connected(&self.cx, &peer);
+        }
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
@@ -193,7 +206,10 @@ impl Protocol for Nat {
         self.reservations.handle_disconnected(&mut self.cx, peer);
         self.tests.handle_link(&self.cx, *peer);
         self.punches.handle_disconnected(&mut self.cx, peer);
-        self.servers.iter_mut().for_each(|servers| servers.relay.handle_disconnected(&self.cx, peer));
+        if let Some(servers) = &mut self.servers {
+            servers.relay.handle_disconnected(&self.cx, peer);
+        }
+
         while let Some((key, kind)) = self.cx.streams.take_unopened(peer) {
             self.end(key, kind, *peer, End::Failed(Failure::Disconnected));
         }
@@ -229,7 +245,8 @@ impl Protocol for Nat {
 
     fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
-        let (cx, own) = (&mut self.cx, &mut self.addresses);
+        let cx = &mut self.cx;
+        let own = &mut self.addresses;
         own.handle_timeout(cx);
         self.observation_due.take_if(|due| *due <= cx.now);
         self.reservations.handle_timeout(cx);
@@ -237,13 +254,16 @@ impl Protocol for Nat {
         self.tests.advance(cx, own);
         self.punches.handle_timeout(cx, own);
         self.punches.advance(cx, own);
+
         if let Some(servers) = &mut self.servers {
             servers.relay.handle_timeout(cx.now);
             servers.autonat.handle_timeout(cx);
         }
+
         let announcement = Some(own.announcement(self.reservations.circuits()));
         self.has_news |= self.announced != announcement;
-        (self.announced, self.is_dirty) = (announcement, false);
+        self.announced = announcement;
+        self.is_dirty = false;
         self.update_pins();
     }
 }

@@ -2,7 +2,10 @@
 
 mod dialogue;
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 use core::{net::SocketAddr, time::Duration};
 
 use septa_core::{
@@ -70,14 +73,24 @@ impl Nat {
     ) -> Result<Self, InvalidRelay> {
         config.validate()?;
         let mut rng = seed.public_stream();
-        let (addresses, (peers, streams, commands, events)) =
-            (Addresses::new(&config.announce, rng.next_u64()), Default::default());
+        let addresses = Addresses::new(&config.announce, rng.next_u64());
+
         let mut served = Vec::from([DIAL_BACK]);
         served.extend(config.relays.as_ref().map(|_| STOP));
         served.extend(config.hole_punching.then_some(DCUTR));
         served.extend(config.serve_relay.iter().flat_map(|_| [HOP, DIAL_REQUEST, autonat::v1::PROTOCOL]));
+
         Ok(Self {
-            cx: Context { local, now, calendar: (now, unix_time), peers, streams, commands, events, rng },
+            cx: Context {
+                local,
+                now,
+                calendar: (now, unix_time),
+                peers: BTreeMap::new(),
+                streams: Default::default(),
+                commands: VecDeque::new(),
+                events: VecDeque::new(),
+                rng,
+            },
             served,
             max_circuits: config.serve_relay.as_ref().map_or(0, |relay| relay.max_circuits),
             addresses,
@@ -143,13 +156,17 @@ impl Nat {
     /// Frees the place of a circuit whose [splice](crate::Event::Splice) has ended.
     pub fn handle_spliced(&mut self, now: Instant, id: CircuitId) {
         self.advance(now);
-        self.servers.iter_mut().for_each(|servers| servers.relay.handle_spliced(id));
+        if let Some(servers) = &mut self.servers {
+            servers.relay.handle_spliced(id);
+        }
     }
 
     /// Handles the outcome of a [`DialBack`](crate::DialBack).
     pub fn handle_dialed_back(&mut self, now: Instant, id: DialBackId, outcome: DialBackOutcome) {
         self.advance(now);
-        self.servers.iter_mut().for_each(|servers| servers.autonat.handle_dialed_back(&mut self.cx, id, outcome));
+        if let Some(servers) = &mut self.servers {
+            servers.autonat.handle_dialed_back(&mut self.cx, id, outcome);
+        }
     }
 
     /// The node's addresses through the relays at which it has a reservation, each ending in its id.
@@ -189,7 +206,9 @@ impl Nat {
         {
             return None;
         }
-        let ((addrs, reason), relays) = (self.addresses.public(), self.relay_addrs());
+
+        let (addrs, reason) = self.addresses.public();
+        let relays = self.relay_addrs();
         Some(match () {
             () if !addrs.is_empty() => {
                 let addrs = addrs.iter().filter_map(|addr| addr.with_peer(self.cx.local).ok()).collect();
@@ -208,13 +227,14 @@ impl Nat {
 
     /// Begins every input.
     fn advance(&mut self, now: Instant) {
-        (self.cx.now, self.is_dirty) = (self.cx.now.max(now), true);
+        self.cx.now = self.cx.now.max(now);
+        self.is_dirty = true;
     }
 
     /// Queues the changes of the pins before all other commands, because a relay must be pinned when it is dialed.
     fn update_pins(&mut self) {
-        let (port, served) =
-            (self.addresses.shared_port(), self.servers.iter().flat_map(|servers| servers.relay.in_use()));
+        let port = self.addresses.shared_port();
+        let served = self.servers.iter().flat_map(|servers| servers.relay.in_use());
         let in_use = self.reservations.in_use().chain(self.circuits.in_use()).chain(served);
         let pins: BTreeMap<PeerId, u16> = in_use.map(|peer| (peer, port)).collect();
         for peer in self.pins.keys().filter(|peer| !pins.contains_key(peer)) {

@@ -14,7 +14,8 @@ pub(super) struct DialBacks {
 
 impl DialBacks {
     pub(super) fn begin(&mut self, now: Instant, request: DialBack, nat: &mut Nat, host: &mut Host) {
-        let (DialBack { id, peer, .. }, addr) = (request.clone(), request.transport().at(request.addr));
+        let DialBack { id, peer, .. } = request.clone();
+        let addr = request.transport().at(request.addr);
         let begun = DialBackRun::begin(now, request, host.node())
             .and_then(|run| Ok((host.dial_as_guest(addr, peer).ok_or(DialBackOutcome::NotDialed)?, run)));
         match begun {

@@ -59,9 +59,11 @@ impl Companion<Nat> for OnHost {
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Nat>, host: &mut Host) -> bool {
         let mut has_worked = false;
         if host.listen_addrs() != self.listeners {
-            (self.listeners, has_worked) = (host.listen_addrs().to_vec(), true);
+            self.listeners = host.listen_addrs().to_vec();
+            has_worked = true;
             carrier.machine_mut().set_listen_addrs(now, &self.listeners);
         }
+
         while let Some(request) = host.poll_request() {
             has_worked = true;
             match request {
@@ -72,6 +74,7 @@ impl Companion<Nat> for OnHost {
                 Request::GuestFailed(connection, why) => self.dial_backs.handle_failed(connection, &why),
             }
         }
+
         self.streams.extend(from_fn(|| carrier.poll_handover()).map(|handover| (handover.dialogue, handover.stream)));
         while let Some(event) = carrier.poll_event() {
             has_worked = true;
@@ -105,12 +108,16 @@ impl OnHost {
                     self.splices.insert(id, [source, target], Splice::new(budget, deadline), deadline)
                 }
                 ends => {
-                    ends.into_iter().flatten().for_each(|stream| host.release(stream, None));
+                    for stream in ends.into_iter().flatten() {
+                        host.release(stream, None);
+                    }
                     nat.handle_spliced(now, id);
                 }
             },
             Event::Discard(stream) => {
-                self.streams.remove(&stream).into_iter().for_each(|stream| host.release(stream, None))
+                if let Some(stream) = self.streams.remove(&stream) {
+                    host.release(stream, None);
+                }
             }
             Event::DialBack(test) => self.dial_backs.begin(now, test, nat, host),
             Event::Announce(announcement) => host.set_traversal(Box::new(announcement)),

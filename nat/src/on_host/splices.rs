@@ -35,7 +35,9 @@ impl Splices {
 
     /// Schedules a turn for a stream. False if the stream is not known.
     pub(super) fn handle_ready(&mut self, stream: StreamId) -> bool {
-        self.by_stream.get(&stream).map(|id| self.ready.insert(*id)).is_some()
+        let Some(id) = self.by_stream.get(&stream) else { return false };
+        self.ready.insert(*id);
+        true
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -97,6 +99,8 @@ impl Ends for Streams<'_> {
     }
 
     fn reset(&mut self) {
-        self.1.into_iter().for_each(|stream| self.0.release(stream, Some(NO_ERROR)));
+        for stream in self.1 {
+            self.0.release(stream, Some(NO_ERROR));
+        }
     }
 }

@@ -129,8 +129,8 @@ impl Circuits {
             match request.state {
                 State::New if cx.direct(&request.relay).is_some() => {
                     // The relay waits for the target, so it needs longer than the target.
-                    let (timeout, message) =
-                        (ANSWER_TIMEOUT.saturating_add(ARRIVAL_TIMEOUT), Hop::Connect(request.target));
+                    let timeout = ANSWER_TIMEOUT.saturating_add(ARRIVAL_TIMEOUT);
+                    let message = Hop::Connect(request.target);
                     request.state =
                         State::Asking(cx.streams.ask(request.relay, Kind::Connect, timeout, message.encode()));
                 }
@@ -235,7 +235,8 @@ impl Circuits {
 ///
 /// A peer's own claim to be in this node's network proves nothing: it learns the node's public IP in the punch.
 fn scope_of_peer(cx: &Context, relay: &PeerId, seen: &Multiaddr) -> Option<Scope> {
-    let (link, seen) = (cx.direct(relay)?, seen.socket()?.1);
+    let link = cx.direct(relay)?;
+    let seen = seen.socket()?.1;
     let shares_nat = link.observed().is_some_and(|own| own.ip() == seen.ip());
     let scope = scope_of(seen)?.max(scope_of(link.remote?.addr)?);
     Some(if shares_nat { scope.min(Scope::Network) } else { scope })

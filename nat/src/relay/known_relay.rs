@@ -114,9 +114,12 @@ impl Relay {
             let first = self.addrs.first().cloned();
             let rival =
                 self.addrs.iter().find(|addr| addr.transport() != first.as_ref().and_then(Multiaddr::transport));
-            (self.state, self.rival) = (State::Dialing, rival.map(|addr| (cx.after(STAGGER), addr.clone())));
+            self.state = State::Dialing;
+            self.rival = rival.map(|addr| (cx.after(STAGGER), addr.clone()));
             self.running.clear();
-            first.into_iter().for_each(|addr| self.dial(cx, addr));
+            if let Some(addr) = first {
+                self.dial(cx, addr);
+            }
         }
     }
 
@@ -149,7 +152,8 @@ impl Relay {
         self.running.retain(|addr| *addr != outcome.addr);
         if !outcome.reached.is_empty() {
             self.addrs.sort_by_key(|addr| *addr != outcome.addr);
-            (self.state, self.is_arriving) = (State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) }, true);
+            self.state = State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) };
+            self.is_arriving = true;
         } else if self.rival.is_some() {
             self.step(cx);
         } else if self.running.is_empty() {
@@ -172,7 +176,8 @@ impl Relay {
         let (backoff, count) =
             if cx.direct(&self.id).is_some() { (REASK, &mut self.refusals) } else { (REDIAL, &mut self.failures) };
         let delay = backoff.delay(*count, cx.rng.next_u64());
-        (self.state, *count) = (State::Waiting { until: cx.after(delay) }, count.saturating_add(1));
+        self.state = State::Waiting { until: cx.after(delay) };
+        *count = count.saturating_add(1);
         self.error = Some(error);
     }
 

@@ -90,10 +90,12 @@ impl Reservations {
         let Some(link) = cx.direct(&peer) else { return };
         if let Some(relay) = self.relays.iter_mut().find(|relay| relay.id == peer) {
             if is_new && !matches!(relay.state, State::Asking(_)) {
-                (relay.state, relay.refusals) = (State::Waiting { until: cx.now }, 0);
+                relay.state = State::Waiting { until: cx.now };
+                relay.refusals = 0;
             }
             return;
         }
+
         // Only an address that this node has dialed is known to work.
         let dialed = link.remote.filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
         let has_room = self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND;
@@ -125,19 +127,21 @@ impl Reservations {
         let Hop::Status(Answer { status, reservation, limit, .. }) = Hop::decode(message)? else {
             return Err(Violation);
         };
+
         cx.streams.then(key, [Step::Close]);
         if status != Status::OK {
             relay.fail(cx, RelayError::Refused(status));
             return Ok(());
         }
+
         let reservation = reservation.ok_or(Violation)?;
         let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time()).clamp(TERM.0, TERM.1);
         let circuits = relay.circuits(&reservation.addrs);
         if relay.reservation.replace(Reservation { circuits, limit, expires: cx.after(term) }).is_none() {
             relay.granted = cx.now;
         }
-        (relay.state, relay.error) =
-            (State::Waiting { until: cx.after(term.checked_div(4).unwrap_or_default().saturating_mul(3)) }, None);
+        relay.state = State::Waiting { until: cx.after(term.checked_div(4).unwrap_or_default().saturating_mul(3)) };
+        relay.error = None;
         Ok(())
     }
 

@@ -69,8 +69,13 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn new(config: RelayConfig) -> Self {
-        let (reservations, circuits, reservation_outcomes, circuit_outcomes) = Default::default();
-        Self { config, reservations, circuits, reservation_outcomes, circuit_outcomes }
+        Self {
+            config,
+            reservations: BTreeMap::new(),
+            circuits: BTreeMap::new(),
+            reservation_outcomes: Tally::default(),
+            circuit_outcomes: Tally::default(),
+        }
     }
 
     pub(crate) fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
@@ -135,10 +140,12 @@ impl Server {
     }
 
     fn reserve(&mut self, cx: &Context, own: &Addresses, peer: PeerId) -> Result<Answer, Status> {
-        let (config, link) = (&self.config, cx.direct(&peer));
+        let config = &self.config;
+        let link = cx.direct(&peer);
         if config.allow.as_ref().is_some_and(|allowed| !allowed.contains(&peer)) {
             return Err(Status::PERMISSION_DENIED);
         }
+
         let network = link.and_then(|link| link.remote).map(|remote| Prefix::host(remote.ip()));
         let is_full = |reservations: &BTreeMap<PeerId, Reservation>| {
             let others = || reservations.iter().filter(|(holder, _)| **holder != peer);
@@ -149,9 +156,11 @@ impl Server {
         if is_full(&self.reservations) {
             self.reservations.retain(|_, reservation| reservation.is_held(cx.now));
         }
+
         if is_full(&self.reservations) {
             return Err(Status::RESERVATION_REFUSED);
         }
+
         let reservation = Reservation { network, expires: cx.after(config.reservation_duration), left: None };
         self.reservation_outcomes.count("ok");
         if self.reservations.insert(peer, reservation).is_none() {
@@ -163,6 +172,7 @@ impl Server {
         if addrs.is_empty() {
             addrs.extend(link.and_then(|link| link.local).map(|local| local.to_multiaddr()));
         }
+
         let addrs = addrs.iter().filter_map(|addr| addr.with_peer(cx.local).ok()).take(wire::MAX_ADDRS).collect();
         let expire = cx.unix_time().saturating_add(config.reservation_duration).as_secs();
         Ok(Answer {
@@ -208,7 +218,8 @@ impl Server {
             let answer = Hop::Status(Answer { peer, limit: self.config.limit(), ..Status::OK.into() });
             cx.streams.then(hop, [Step::Send(answer.encode()), Step::HandOver]);
         } else {
-            let (source, target) = (circuit.source, circuit.target);
+            let source = circuit.source;
+            let target = circuit.target;
             self.circuits.remove(&hop);
             cx.streams
                 .answer(hop, Hop::Status(self.refuse_circuit(source, target, Status::CONNECTION_FAILED)).encode());

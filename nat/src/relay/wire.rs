@@ -107,9 +107,15 @@ impl Hop {
             Self::Connect(id) => _ = writer.uint64(1, 1).bytes(2, &Peer { id: *id, addrs: Vec::new() }.encode()),
             Self::Status(Answer { status, peer, reservation, limit }) => {
                 writer.uint64(1, 2);
-                peer.iter().for_each(|peer| _ = writer.bytes(2, &peer.encode()));
-                reservation.iter().for_each(|reservation| _ = writer.bytes(3, &reservation.encode()));
-                limit.iter().for_each(|limit| _ = writer.bytes(4, &encode_limit(limit)));
+                if let Some(peer) = peer {
+                    writer.bytes(2, &peer.encode());
+                }
+                if let Some(reservation) = reservation {
+                    writer.bytes(3, &reservation.encode());
+                }
+                if let Some(limit) = limit {
+                    writer.bytes(4, &encode_limit(limit));
+                }
                 writer.uint64(5, status.0);
             }
         }
@@ -121,7 +127,8 @@ impl Hop {
     /// # Errors
     /// It is too long or malformed, or lacks a field that its type requires.
     pub fn decode(message: &[u8]) -> Result<Self, Violation> {
-        let (mut kind, mut answer) = (0, Answer::from(Status(0)));
+        let mut kind = 0;
+        let mut answer = Answer::from(Status(0));
         read(message, |field, value| {
             match field {
                 1 => kind = value.uint64().ok()?,
@@ -133,6 +140,7 @@ impl Hop {
             }
             Some(())
         })?;
+
         match kind {
             0 => Ok(Self::Reserve),
             1 => Ok(Self::Connect(answer.peer.ok_or(Violation)?.id)),
@@ -150,7 +158,9 @@ impl Stop {
         match self {
             Self::Connect(peer, limit) => {
                 writer.uint64(1, 0).bytes(2, &peer.encode());
-                limit.iter().for_each(|limit| _ = writer.bytes(3, &encode_limit(limit)));
+                if let Some(limit) = limit {
+                    writer.bytes(3, &encode_limit(limit));
+                }
             }
             Self::Status(status) => _ = writer.uint64(1, 1).uint64(4, status.0),
         }
@@ -162,7 +172,11 @@ impl Stop {
     /// # Errors
     /// It is too long or malformed, or lacks a field that its type requires.
     pub fn decode(message: &[u8]) -> Result<Self, Violation> {
-        let (mut kind, mut peer, mut limit, mut status) = (0, None, None, 0);
+        let mut kind = 0;
+        let mut peer = None;
+        let mut limit = None;
+        let mut status = 0;
+
         read(message, |field, value| {
             match field {
                 1 => kind = value.uint64().ok()?,
@@ -173,6 +187,7 @@ impl Stop {
             }
             Some(())
         })?;
+
         match kind {
             0 => Ok(Self::Connect(peer.ok_or(Violation)?, limit)),
             1 => Ok(Self::Status(Status(status))),
@@ -189,9 +204,13 @@ impl Peer {
     }
 
     fn decode(message: &[u8]) -> Option<Self> {
-        let (mut id, mut addrs) = (None, Vec::new());
+        let mut id = None;
+        let mut addrs = Vec::new();
         read(message, |field, value| match field {
-            1 => PeerId::from_bytes(value.bytes().ok()?).ok().map(|read| id = Some(read)),
+            1 => {
+                id = Some(PeerId::from_bytes(value.bytes().ok()?).ok()?);
+                Some(())
+            }
             2 => read_addr(value, &mut addrs),
             _ => Some(()),
         })
@@ -210,7 +229,10 @@ impl Reservation {
     fn decode(message: &[u8]) -> Option<Self> {
         let mut reservation = Self::default();
         read(message, |field, value| match field {
-            1 => value.uint64().ok().map(|expire| reservation.expire = expire),
+            1 => {
+                reservation.expire = value.uint64().ok()?;
+                Some(())
+            }
             2 => read_addr(value, &mut reservation.addrs),
             _ => Some(()),
         })
@@ -223,8 +245,12 @@ impl Reservation {
 fn encode_limit(limit: &CircuitLimit) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out);
-    limit.duration.iter().for_each(|duration| _ = writer.uint64(1, duration.as_secs().clamp(1, u32::MAX.into())));
-    limit.bytes.iter().for_each(|bytes| _ = writer.uint64(2, (*bytes).max(1)));
+    if let Some(duration) = &limit.duration {
+        writer.uint64(1, duration.as_secs().clamp(1, u32::MAX.into()));
+    }
+    if let Some(bytes) = &limit.bytes {
+        writer.uint64(2, (*bytes).max(1));
+    }
     out
 }
 
@@ -245,7 +271,9 @@ fn decode_limit(message: &[u8]) -> Option<Option<CircuitLimit>> {
 }
 
 fn write_addrs(writer: &mut Writer<'_>, addrs: &[Multiaddr]) {
-    addrs.iter().for_each(|addr| _ = writer.bytes(2, addr.as_bytes()));
+    for addr in addrs {
+        writer.bytes(2, addr.as_bytes());
+    }
 }
 
 /// Skips an address that cannot be parsed, because it may be of a newer transport.

@@ -195,11 +195,13 @@ impl<S> Inboxes<S> {
         if let Some((peer, epoch)) = self.lost.pop_front() {
             return Some(Delivery::Lost { peer, epoch });
         }
+
         while let Some(&id) = self.ready.front() {
             let Some(peer) = self.peers.get_mut(&id) else {
                 self.ready.pop_front();
                 continue;
             };
+
             let entry = match peer.next(readers) {
                 Next::Ready(entry) => entry,
                 other => {
@@ -213,22 +215,28 @@ impl<S> Inboxes<S> {
             };
             let before = entry.cost();
             let message = entry.inbox.recv();
+
             self.capacity.update(before, entry.cost());
             if entry.inbox.wants_input() || entry.inbox.failure().is_some() {
                 entry.wake(readers);
             }
-            let (number, connection, is_drained) = (entry.number, entry.connection, entry.is_drained());
+
+            let number = entry.number;
+            let connection = entry.connection;
+            let is_drained = entry.is_drained();
             let has_more = entry.has_messages();
             if peer.watch.is_met(has_more) {
                 peer.watch = Watch::Last;
                 self.taken.insert(id);
             }
+
             peer.is_queued = has_more || peer.entries.len() > 1;
             if !peer.is_queued {
                 self.ready.pop_front();
             } else if self.ready.len() > 1 {
                 self.ready.rotate_left(1);
             }
+
             if is_drained {
                 self.remove_drained(&id);
             }
@@ -267,7 +275,8 @@ impl<S> Inboxes<S> {
     /// With `is_too_long`, it counts in [`InboxStats::too_long_messages`], unless the stream was removed already.
     pub fn reject(&mut self, key: &InboxKey, is_too_long: bool, readers: &mut impl Readers<S>) {
         if let Some(entry) = self.entry(key) {
-            (entry.is_rejected, entry.is_too_long) = (true, is_too_long);
+            entry.is_rejected = true;
+            entry.is_too_long = is_too_long;
             let before = entry.cost();
             while entry.inbox.recv().is_ok() {}
             entry.wake(readers);
@@ -396,6 +405,8 @@ impl<S> Inboxes<S> {
 
     #[inline(never)]
     fn wake_all(&mut self, readers: &mut impl Readers<S>) {
-        self.peers.values_mut().flat_map(|peer| &mut peer.entries).for_each(|entry| entry.wake(readers));
+        for entry in self.peers.values_mut().flat_map(|peer| &mut peer.entries) {
+            entry.wake(readers);
+        }
     }
 }

@@ -265,8 +265,10 @@ impl Channel {
     pub fn recv_encoded(&mut self) -> Option<Delivery> {
         let delivery = self.streams.inboxes.recv(&mut self.streams.readers);
         if delivery.is_none() {
-            (self.streams.readers.is_readable, self.is_readable_reported) = (false, false);
+            self.streams.readers.is_readable = false;
+            self.is_readable_reported = false;
         }
+
         // A scheduler that decodes without the lock could acknowledge the message before it rejects it.
         #[cfg(feature = "zstd")]
         if let Some(Delivery::Message { key, message, .. }) = &delivery

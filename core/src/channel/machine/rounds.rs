@@ -74,7 +74,11 @@ impl Unmanaged for Channel {
 
     fn handle_change(&mut self, peer: Option<PeerId>) {
         match peer {
-            Some(peer) => self.senders.wake(peer).into_iter().for_each(|sender| sender.is_changed = true),
+            Some(peer) => {
+                if let Some(sender) = self.senders.wake(peer) {
+                    sender.is_changed = true;
+                }
+            }
             None => self.senders.wake_all(|sender| sender.is_changed = true),
         }
     }

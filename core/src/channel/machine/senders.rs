@@ -54,12 +54,16 @@ impl Senders {
         setup: &Setup,
         peer: PeerId,
         messages: &[M],
-        accepted: impl FnMut(Pushed),
+        mut accepted: impl FnMut(Pushed),
     ) {
         let Some(sender) = self.of.get_mut(&peer) else { return };
         // `push` reports and counts a message that is too long.
         let messages = messages.iter().map(M::as_ref).take_while(|message| message.len() <= setup.wire.max_message_len);
-        messages.map_while(|message| sender.outbox.push(message).ok()).for_each(accepted);
+        for message in messages {
+            let Ok(pushed) = sender.outbox.push(message) else { break };
+            accepted(pushed);
+        }
+
         if mem::take(&mut sender.is_idle) {
             self.due.push(peer);
         }
@@ -75,15 +79,18 @@ impl Senders {
         mut place: Option<&mut Option<Place>>,
     ) -> Result<Pushed, TrySendError> {
         let channel = || setup.protocol.clone();
-        let (len, max) = (message.len, setup.options.config.max_message_len);
+        let len = message.len;
+        let max = setup.options.config.max_message_len;
         if len > max {
             self.past.dropped.add(DropReason::TooLong, 1);
             return Err(SendError::TooLong { peer, channel: channel(), error: TooLong { len, max } }.into());
         }
+
         let held = place.as_mut().and_then(|place| place.take());
         if !self.is_closed && held.is_some_and(|held| self.of.get(&peer).is_none_or(|to| to.number != held.queue)) {
             return Err(SendError::PeerGone { peer, channel: channel(), kept: setup.options.keep }.into());
         }
+
         self.check(setup, peer)?;
         let sender = match self.of.entry(peer) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -92,6 +99,7 @@ impl Senders {
                 entry.insert(Sender::new(peer, self.last_number, &setup.wire))
             }
         };
+
         let outcome = match place {
             Some(place) => {
                 let mut ticket = held.map(|held| held.ticket);
@@ -99,11 +107,18 @@ impl Senders {
                 *place = ticket.map(|ticket| Place { queue: sender.number, ticket });
                 outcome
             }
-            None => sender.outbox.push(message.payload()).inspect_err(|_| sender.is_watched = true),
+            None => {
+                let pushed = sender.outbox.push(message.payload());
+                if pushed.is_err() {
+                    sender.is_watched = true;
+                }
+                pushed
+            }
         };
         if outcome.is_ok() && mem::take(&mut sender.is_idle) {
             self.due.push(peer);
         }
+
         report_room(sender, &mut self.events);
         outcome.map_err(|error| match error {
             PushError::Full => TrySendError::Full { peer, channel: channel() },
@@ -144,7 +159,9 @@ impl Senders {
 
     /// Schedules a turn for the queue of a peer, and returns it.
     pub(super) fn wake(&mut self, peer: PeerId) -> Option<&mut Sender> {
-        self.of.get_mut(&peer).inspect(|_| self.due.push(peer))
+        let sender = self.of.get_mut(&peer)?;
+        self.due.push(peer);
+        Some(sender)
     }
 
     pub(super) fn wake_all(&mut self, mut change: impl FnMut(&mut Sender)) {

@@ -332,15 +332,21 @@ impl Streams {
 
     fn end_reading(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, end: End) -> Option<ReadEnd> {
         let entry = self.table.get_mut(&stream)?;
-        let (key, peer, is_sent_on) = (entry.inbox.take()?, entry.peer, entry.is_sent_on);
-        (entry.is_at_end, entry.is_discarding) = (end == End::Finished, end == End::Closed);
+        let key = entry.inbox.take()?;
+        let peer = entry.peer;
+        let is_sent_on = entry.is_sent_on;
+        entry.is_at_end = end == End::Finished;
+        entry.is_discarding = end == End::Closed;
+
         let session = self.receipts.get(&stream).map(|receipts| receipts.session);
         if let Some(session) = &session {
             self.sessions.seal(session, &mut self.inboxes);
         }
+
         let ended = self.inboxes.end(&key, &mut self.readers);
         self.readers.ended.remove(&stream);
         self.by_peer.remove(&(peer, stream));
+
         match end {
             End::Violation => self.release(io, stream, Some(PROTOCOL_VIOLATION)),
             End::Replaced => {}
@@ -356,6 +362,7 @@ impl Streams {
                 self.release(io, stream, None);
             }
         }
+
         if ended.was_too_long {
             report_too_long(io, setup, (peer, stream.connection));
         }

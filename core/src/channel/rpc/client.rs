@@ -340,13 +340,16 @@ impl Client {
         if self.state != State::Open {
             return Err(RequestError::Closed);
         }
-        let (len, max) = (body.as_bytes().len(), self.max_message_len);
+
+        let len = body.as_bytes().len();
+        let max = self.max_message_len;
         if len > max {
             return Err(RequestError::TooLong(TooLong { len, max }));
         }
         if !self.has_room() || !self.waiting.is_first(ticket) {
             return Err(RequestError::Full);
         }
+
         self.now = self.now.max(now);
         let id = self.pending.add(self.now.saturating_add(timeout));
         if let Some(context) = context {

@@ -90,7 +90,8 @@ impl Incoming {
     }
 
     fn handle_eof(&mut self) {
-        if let Some(body) = self.unprefixed.as_mut().map(core::mem::take) {
+        if let Some(body) = &mut self.unprefixed {
+            let body = core::mem::take(body);
             return self.settle(Ok(body.into()));
         }
         let outcome = self.reader.handle_eof();
@@ -111,7 +112,9 @@ impl Incoming {
         if let State::Expected = self.state {
             self.state = State::Ready(outcome);
             self.reader = MessageReader::new(0);
-            self.unprefixed.iter_mut().for_each(|body| *body = Vec::new());
+            if let Some(body) = &mut self.unprefixed {
+                *body = Vec::new();
+            }
         }
     }
 
@@ -210,10 +213,12 @@ impl Requester {
         timeout: Duration,
     ) -> Result<Self, TooLong> {
         let request = request.into();
-        let (len, max) = (request.as_bytes().len(), config.max_message_len);
+        let len = request.as_bytes().len();
+        let max = config.max_message_len;
         if len > max {
             return Err(TooLong { len, max });
         }
+
         let mut queue = EncodedQueue::new();
         queue.push(&[], request);
         Ok(Self { incoming: Incoming::new(config, now, timeout), queue })
@@ -326,11 +331,14 @@ impl Responder {
         if self.turn != Turn::Ours {
             return Err(AnswerError::NotDue);
         }
+
         let body = body.into();
-        let (len, max) = (body.as_bytes().len(), self.max_response_len);
+        let len = body.as_bytes().len();
+        let max = self.max_response_len;
         if len > max {
             return Err(AnswerError::TooLong(TooLong { len, max }));
         }
+
         self.turn = Turn::Done;
         self.queue.push(&[], body);
         if self.incoming.unprefixed.is_some() {

@@ -283,8 +283,11 @@ impl Server {
         if len > max {
             return Err(AnswerError::TooLong(TooLong { len, max }));
         }
+
         self.answering.remove(&id);
-        self.contexts.iter_mut().for_each(|contexts| _ = contexts.remove(&id));
+        if let Some(contexts) = &mut self.contexts {
+            contexts.remove(&id);
+        }
         self.queue.push(Head::new(kind, id).as_bytes(), body);
         self.update_gate();
         Ok(())
@@ -292,7 +295,10 @@ impl Server {
 
     /// Handles a cancellation. Returns true if the request was being answered.
     fn cancel(&mut self, id: RequestId) -> bool {
-        self.contexts.iter_mut().for_each(|contexts| _ = contexts.remove(&id));
+        if let Some(contexts) = &mut self.contexts {
+            contexts.remove(&id);
+        }
+
         let held = self.held.remove(&id);
         self.held_bytes = self.held_bytes.saturating_sub(held.as_ref().map_or(0, Bytes::len));
         let is_answered = self.answering.remove(&id);
@@ -322,7 +328,9 @@ impl Server {
                 }
                 Ok(Some(Frame::Request(got, _))) => self.fail(Error::UnexpectedNumber { expected: self.next, got }),
                 Ok(Some(Frame::Context(id, context))) if self.contexts.is_some() && id == self.next => {
-                    self.contexts.iter_mut().for_each(|contexts| contexts.extend(context.map(|it| (id, it))));
+                    if let Some(contexts) = &mut self.contexts {
+                        contexts.extend(context.map(|it| (id, it)));
+                    }
                 }
                 Ok(Some(frame)) => self.fail(Error::UnexpectedKind(frame.kind())),
                 Ok(None) if self.reader.is_ended() => self.state = State::Ended,

@@ -44,10 +44,16 @@ impl<M: Dialogue> Form<M> for Dialogues {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
         match input {
             Input::Connected(peer, _) | Input::Arrived(peer) => {
-                self.of_peer(peer).into_iter().for_each(|id| self.ready.push(id));
+                for id in self.of_peer(peer) {
+                    self.ready.push(id);
+                }
             }
             // A response can arrive together with the end of its connection.
-            Input::Disconnected(peer) => self.of_peer(peer).into_iter().for_each(|id| self.advance(cx, machine, id)),
+            Input::Disconnected(peer) => {
+                for id in self.of_peer(peer) {
+                    self.advance(cx, machine, id);
+                }
+            }
             Input::Absent(peer) => {
                 for id in self.of_peer(peer) {
                     let Some(waiting) = self.running.get(&id).filter(|known| !known.is_negotiated) else { continue };
@@ -66,7 +72,9 @@ impl<M: Dialogue> Form<M> for Dialogues {
     }
 
     fn handle_ready(&mut self, _: &mut M, stream: StreamId) -> bool {
-        self.by_stream.get(&stream).map(|id| self.ready.push(*id)).is_some()
+        let Some(id) = self.by_stream.get(&stream) else { return false };
+        self.ready.push(*id);
+        true
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
@@ -79,19 +87,26 @@ impl<M: Dialogue> Form<M> for Dialogues {
                 cx.shared.dials.push(opening.to);
             }
         }
+
         if self.outbound == 0 {
             cx.shared.buffers.clear();
         }
+
         let mut polls = 0;
         while cx.can_poll(&mut polls, "poll_dialogue or poll_reply")
             && let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now))
         {
             self.ready.push(id);
         }
+
         for _ in 0..self.stalled.len() {
-            let Some(id) = cx.collect_events(machine).then(|| self.stalled.pop()).flatten() else { break };
+            if !cx.collect_events(machine) {
+                break;
+            }
+            let Some(id) = self.stalled.pop() else { break };
             self.advance(cx, machine, id);
         }
+
         for _ in 0..self.ready.len() {
             let Some(id) = self.ready.pop() else { break };
             self.advance(cx, machine, id);

@@ -148,7 +148,8 @@ impl<E> Context<'_, E> {
     pub(super) fn can_poll(&mut self, polls: &mut usize, method: &'static str) -> bool {
         *polls = polls.saturating_add(1);
         if *polls > MAX_POLLS {
-            (self.shared.endless_poll, self.has_worked) = (Some(method), true);
+            self.shared.endless_poll = Some(method);
+            self.has_worked = true;
         }
         *polls <= MAX_POLLS
     }

@@ -73,7 +73,11 @@ impl<M: Machine> Form<M> for Lanes {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
         match input {
             Input::Connected(id, connection) => self.add(cx, machine, id, connection),
-            Input::Arrived(id) => self.by_id.get(&id).into_iter().for_each(|peer| self.readers.push(*peer)),
+            Input::Arrived(id) => {
+                if let Some(peer) = self.by_id.get(&id) {
+                    self.readers.push(*peer);
+                }
+            }
             Input::Disconnected(id) => self.remove(cx, machine, id),
             Input::Accepted(id, stream) => self.accept(cx, machine, id, stream),
             Input::Absent(id) => {
@@ -119,12 +123,17 @@ impl<M: Machine> Form<M> for Lanes {
         while let Some(peer) = self.prompt_at.pop_due(cx.now) {
             self.prompt(cx, machine, peer);
         }
+
         for _ in 0..self.readers.len() {
-            let Some(peer) = cx.collect_events(machine).then(|| self.readers.pop()).flatten() else { break };
+            if !cx.collect_events(machine) {
+                break;
+            }
+            let Some(peer) = self.readers.pop() else { break };
             cx.has_worked = true;
             self.read(cx, machine, peer, cx.shared.limits.messages_per_turn.max(1));
             self.negotiate(cx, machine, peer);
         }
+
         let mut polls = 0;
         while cx.can_poll(&mut polls, "poll_peer")
             && let Some(peer) = machine.poll_peer()
@@ -135,6 +144,7 @@ impl<M: Machine> Form<M> for Lanes {
                 self.readers.push(peer);
             }
         }
+
         for _ in 0..self.writers.len() {
             cx.has_worked = true;
             let Some(peer) = self.writers.pop() else { break };
@@ -174,20 +184,18 @@ fn is_refused_by_close(transport: &mut dyn Transport, stream: StreamId) -> bool 
 
 impl Lanes {
     pub(super) fn new() -> Self {
-        let (lanes, free, by_id, by_stream, parked, parked_until, reopen_at, prompt_at, readers, writers) =
-            Default::default();
         let out = Out::framed();
         Self {
-            lanes,
-            free,
-            by_id,
-            by_stream,
-            parked,
-            parked_until,
-            reopen_at,
-            prompt_at,
-            readers,
-            writers,
+            lanes: Vec::new(),
+            free: Vec::new(),
+            by_id: BTreeMap::new(),
+            by_stream: BTreeMap::new(),
+            parked: BTreeMap::new(),
+            parked_until: Deadlines::default(),
+            reopen_at: Deadlines::default(),
+            prompt_at: Deadlines::default(),
+            readers: UniqueQueue::default(),
+            writers: UniqueQueue::default(),
             out,
             greeting_until: None,
             has_given_up: false,
@@ -269,13 +277,16 @@ impl Lanes {
             }
             return;
         };
+
         // The machine decides about a message beyond its limit.
-        let (peer, mut inbound) = (lane.peer, Inbound::new(stream, usize::MAX));
+        let peer = lane.peer;
+        let mut inbound = Inbound::new(stream, usize::MAX);
         inbound.confirm(cx.transport);
         if let Some(earlier) = lane.inbound.replace(inbound) {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
         }
+
         self.by_stream.insert(stream, peer);
         self.readers.push(peer);
         self.prompt_at.stop(peer);

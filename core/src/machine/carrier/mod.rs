@@ -16,7 +16,8 @@ mod unmanaged;
 
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
 };
 use core::{fmt, mem};
 
@@ -78,15 +79,14 @@ impl<M: Protocol> Carrier<M> {
     }
 
     fn with_form(machine: M, form: Box<dyn Form<M>>) -> Self {
-        let (connected, events, handovers, dials) = Default::default();
         let buffers = Buffers::new(MAX_BUFFERS);
         let shared = Shared {
             buffers,
             limits: machine.limits(),
-            connected,
-            events,
-            handovers,
-            dials,
+            connected: BTreeMap::new(),
+            events: VecDeque::new(),
+            handovers: VecDeque::new(),
+            dials: Vec::new(),
             endless_poll: None,
             admission: None,
             closed_at: None,
@@ -152,13 +152,17 @@ impl<M: Protocol> Carrier<M> {
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
         let Self { machine, form, peers, shared, accepted, connections, is_closing, knows_shutdown } = self;
-        shared.admission.iter_mut().for_each(|admission| admission.measure_lag(now));
+        if let Some(admission) = &mut shared.admission {
+            admission.measure_lag(now);
+        }
+
         let cx = &mut Context { now, transport, shared, has_worked: !accepted.is_empty() };
         if cx.shared.is_stopped {
             accepted.clear();
             cx.collect_events(machine);
             return cx.has_worked;
         }
+
         if !*knows_shutdown && cx.transport.is_shutting_down() {
             *knows_shutdown = true;
             machine.handle_shutdown(now);
@@ -171,11 +175,15 @@ impl<M: Protocol> Carrier<M> {
             form.handle(cx, machine, Input::Accepted(peer, stream));
         }
         while let Some(connection) = connections.pop_first() {
-            cx.transport.arrival(connection).into_iter().for_each(|to| peers.handle_change(to.id));
+            if let Some(to) = cx.transport.arrival(connection) {
+                peers.handle_change(to.id);
+            }
         }
+
         peers.update(cx, machine, &mut **form);
         form.drive(cx, machine);
         peers.run_commands(cx, machine);
+
         // After the input, so that a late round does not time out a peer whose message has arrived. After the
         // commands, so that messages leave before a `Disconnect` of the same call.
         if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
@@ -264,10 +272,15 @@ impl<M: Protocol> Carrier<M> {
     /// [`Machine`] have taken are still sent, and the rest is [reported](node::Event::Undelivered). Later rounds only
     /// collect events.
     pub fn stop(&mut self, now: Instant, transport: &mut dyn Transport) {
-        let _ = (0..LAST_ROUNDS).all(|_| self.drive(now, transport));
+        for _ in 0..LAST_ROUNDS {
+            if !self.drive(now, transport) {
+                break;
+            }
+        }
         if mem::replace(&mut self.shared.is_stopped, true) {
             return;
         }
+
         let cx = &mut Context { now, transport, shared: &mut self.shared, has_worked: false };
         self.form.handle(cx, &mut self.machine, Input::Stop);
         self.peers.stop(cx, &mut self.machine, &mut *self.form);

@@ -106,15 +106,22 @@ impl Peers {
         let lost = cx.transport.lost_events();
         let has_lost = self.lost_events.replace(lost) != Some(lost);
         if !form.tracks_peers() {
-            let changed = mem::take(&mut self.changed).into_iter().map(Some).chain(has_lost.then_some(None));
-            return changed.for_each(|peer| form.handle(cx, machine, Input::Changed(peer)));
+            for peer in mem::take(&mut self.changed) {
+                form.handle(cx, machine, Input::Changed(Some(peer)));
+            }
+            if has_lost {
+                form.handle(cx, machine, Input::Changed(None));
+            }
+            return;
         }
+
         if has_lost {
             self.changed.extend(cx.transport.peers());
             self.changed.extend(cx.shared.connected.keys().chain(&self.connecting));
             // Their outcomes may be among the lost events.
             self.abandon_addr_dials();
         }
+
         while let Some(peer) = self.identifying.pop_due(cx.now).or_else(|| self.rechecks.pop_due(cx.now)) {
             self.changed.insert(peer);
         }
@@ -122,6 +129,7 @@ impl Peers {
             cx.has_worked = true;
             self.compare(cx, machine, form, peer);
         }
+
         cx.shared.expects_peer = !self.connecting.is_empty();
         while cx.collect_events(machine)
             && let Some(peer) = self.unannounced.pop_first()
@@ -129,6 +137,7 @@ impl Peers {
             cx.has_worked = true;
             self.announce(cx, machine, form, peer);
         }
+
         for outcome in mem::take(&mut self.dialed) {
             cx.has_worked = true;
             machine.handle_dialed(cx.now, &outcome);
@@ -308,7 +317,9 @@ impl Peers {
             self.remove(cx, machine, form, peer);
         }
         self.abandon_addr_dials();
-        self.dialed.drain(..).for_each(|outcome| machine.handle_dialed(cx.now, &outcome));
+        for outcome in self.dialed.drain(..) {
+            machine.handle_dialed(cx.now, &outcome);
+        }
         for (peer, Dialing { attempts, .. }) in mem::take(&mut self.dialing) {
             machine.handle_dial_failed(cx.now, &peer, &attempts);
         }

@@ -24,7 +24,9 @@ impl<K: Copy + Ord> UniqueQueue<K> {
     }
 
     pub(crate) fn pop(&mut self) -> Option<K> {
-        self.order.pop_front().inspect(|key| _ = self.queued.remove(key))
+        let key = self.order.pop_front()?;
+        self.queued.remove(&key);
+        Some(key)
     }
 
     pub(crate) fn remove(&mut self, key: K) {

@@ -118,7 +118,8 @@ impl Book {
         self.edit(peer, |entry| {
             entry.last_seen = last_seen;
             if let Some(address) = addr.ok().and_then(|addr| entry.addr_mut(&addr)) {
-                (address.last_success, address.failures) = (Some(last_seen), 0);
+                address.last_success = Some(last_seen);
+                address.failures = 0;
             }
         });
     }

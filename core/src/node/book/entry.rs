@@ -116,10 +116,9 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn new(last_seen: Moment) -> Self {
-        let (addrs, metadata) = (Vec::new(), BTreeMap::new());
         Self {
-            addrs,
-            metadata,
+            addrs: Vec::new(),
+            metadata: BTreeMap::new(),
             protected: false,
             intent: Intent::default(),
             last_seen,

@@ -67,7 +67,9 @@ impl Book {
     fn entry_from(&self, known: KnownPeer, last_seen: Moment, clocks: Clocks) -> (Entry, Restored) {
         let mut report = Restored { peers: 1, ..Restored::default() };
         let mut entry = Entry::new(last_seen);
-        (entry.protected, entry.intent) = (known.protected, known.intent);
+        entry.protected = known.protected;
+        entry.intent = known.intent;
+
         let mut addrs: Vec<Address> = Vec::new();
         for (place, stored) in (0..).zip(known.addrs) {
             match without_peer(&stored.addr, &known.peer) {
@@ -82,6 +84,7 @@ impl Book {
                 Err(_) => report.invalid = report.invalid.saturating_add(1),
             }
         }
+
         addrs.sort_unstable_by(Address::compare);
         for address in addrs {
             if entry.addr_mut(&address.addr).is_some() {
@@ -92,6 +95,7 @@ impl Book {
                 report.addrs_left_out = report.addrs_left_out.saturating_add(1);
             }
         }
+
         let mut bytes: usize = 0;
         for (key, value) in known.metadata {
             let after = bytes.saturating_add(key.len()).saturating_add(value.len());

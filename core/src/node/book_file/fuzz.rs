@@ -35,7 +35,9 @@ pub fn address_book(data: &[u8]) -> Vec<String> {
     // Version 1 has its entries in any order, and can have one twice.
     let mut expected = Replay::default();
     let entries = book.snapshot.peers.iter().cloned().map(Entry::Peer);
-    entries.chain(book.snapshot.bans.iter().cloned().map(Entry::Ban)).for_each(|entry| expected.add(entry));
+    for entry in entries.chain(book.snapshot.bans.iter().cloned().map(Entry::Ban)) {
+        expected.add(entry);
+    }
     let expected = expected.finish().0;
 
     let written = write_snapshot(&book.snapshot, u64::MAX).expect("a book that was read can be written");

@@ -69,20 +69,27 @@ pub(super) fn read_within(bytes: &[u8], room: &mut Headroom) -> Result<Contents,
 
 /// Reads a file of version 2. An error tells the first thing that is wrong with it.
 fn read_lines(text: &str, room: &mut Headroom) -> Result<Contents, Error> {
-    let (mut replay, mut base, mut end, mut is_torn) = (Replay::default(), None, 0_usize, false);
+    let mut replay = Replay::default();
+    let mut base = None;
+    let mut end = 0_usize;
+    let mut is_torn = false;
+
     for (index, line) in text.split_inclusive('\n').enumerate() {
         let damaged = |why: &str| Error::Damaged(format!("line {}: {why}", index.saturating_add(1)));
         room.take(line.len(), replay.len())?;
         end = end.saturating_add(line.len());
+
         let is_blank = |from: usize| line.get(from..).is_some_and(|rest| rest.trim().is_empty());
         if index == 0 {
             // An entry after the header would be lost.
             let header = one::<Header>(line).ok().filter(|(_, len)| is_blank(*len));
             header.ok_or_else(|| damaged("it must hold the version and nothing else"))?;
         }
+
         if index == 0 || is_blank(0) {
             continue;
         }
+
         match Entry::read(line) {
             Ok((entry, len)) if is_blank(len) => {
                 if matches!(entry, Entry::Passed(_)) {
@@ -97,6 +104,7 @@ fn read_lines(text: &str, room: &mut Headroom) -> Result<Contents, Error> {
             Err(error) => return Err(damaged(&cause(&error))),
         }
     }
+
     let base = u64::try_from(base.ok_or_else(|| Error::Damaged("it ends in the middle".to_owned()))?).ok();
     let (snapshot, are_alike) = replay.finish();
     Ok(Contents { snapshot, unread: Vec::new(), base: base.filter(|_| are_alike && !is_torn && text.ends_with('\n')) })

@@ -24,7 +24,8 @@ impl Replay {
     pub(super) fn add(&mut self, entry: Entry) {
         match entry {
             Entry::Passed(Passed { passed, saved }) => {
-                (self.passed, self.saved) = (self.passed.saturating_add(passed), saved);
+                self.passed = self.passed.saturating_add(passed);
+                self.saved = saved;
             }
             Entry::Peer(mut known) => {
                 // Most peers have one address, in a vector with room for four.
@@ -46,7 +47,8 @@ impl Replay {
     /// Appended changes advance all bans by the same time. A ban that a person added with another time would end too
     /// early or too late.
     pub(super) fn finish(self) -> (Snapshot, bool) {
-        let (total, saved) = (self.passed, self.saved);
+        let total = self.passed;
+        let saved = self.saved;
         let bans: Vec<BanRecord> = self
             .bans
             .into_values()

@@ -39,7 +39,10 @@ struct Scan<'t> {
 pub(super) fn salvage(text: &str, room: &mut Headroom) -> Result<Salvaged, Error> {
     let found = Salvaged { replay: Replay::default(), unread: Vec::new() };
     let mut scan = Scan { text, found, line: (0, 1) };
-    let (mut read_to, mut from, mut has_end) = (0, 0_usize, false);
+    let mut read_to = 0;
+    let mut from = 0_usize;
+    let mut has_end = false;
+
     while let Some(start) = scan.rest(from).find('{').map(|distance| from.saturating_add(distance)) {
         let candidate = object(scan.rest(start)).filter(|found| has_key(found) && !is_frame(found));
         room.take(candidate.map_or(0, str::len), scan.found.replay.len())?;
@@ -48,12 +51,14 @@ pub(super) fn salvage(text: &str, room: &mut Headroom) -> Result<Salvaged, Error
             from = start.saturating_add(1);
             continue;
         };
+
         scan.skip(read_to, start);
         from = start.saturating_add(len);
         read_to = from;
         has_end |= matches!(entry, Entry::Passed(_));
         scan.found.replay.add(entry);
     }
+
     scan.skip(read_to, text.len());
     if !has_end && one::<Header>(text).is_ok_and(|(header, _)| header.version == VERSION) {
         scan.tell(text.len(), text.len(), |_| "the rest of the book is missing".to_owned());
@@ -87,7 +92,8 @@ impl<'t> Scan<'t> {
 
     /// Calls `why` with the text, unless the list is full.
     fn tell(&mut self, from: usize, to: usize, why: impl FnOnce(&str) -> String) {
-        let (first, last) = (self.line_at(from), self.line_at(to));
+        let first = self.line_at(from);
+        let last = self.line_at(to);
         let is_full = self.found.unread.len() >= MAX_UNREAD;
         match self.found.unread.last_mut() {
             Some(unread) if is_full => unread.last = last,
@@ -106,12 +112,14 @@ impl<'t> Scan<'t> {
 
 /// Returns the positions of the first and the last piece of a gap that are not part of the frame.
 fn content(gap: &str) -> Option<(usize, usize)> {
-    let (mut from, mut found) = (0_usize, None);
+    let mut from = 0_usize;
+    let mut found = None;
     while let Some(rest) = gap.get(from..).filter(|rest| !rest.is_empty()) {
         if let Some(frame) = FRAME.iter().find(|frame| rest.starts_with(**frame)) {
             from = from.saturating_add(frame.len());
             continue;
         }
+
         let character = rest.chars().next()?;
         if !(character.is_whitespace() || character.is_ascii_digit() || "{}[]:,\0".contains(character)) {
             found = Some((found.map_or(from, |(first, _)| first), from));
@@ -123,7 +131,10 @@ fn content(gap: &str) -> Option<(usize, usize)> {
 
 /// Returns the object that `text` starts with, unless it has no end or exceeds [`MAX_DEPTH`].
 fn object(text: &str) -> Option<&str> {
-    let (mut bytes, mut depth, mut is_quoted) = (text.bytes().enumerate(), 0_usize, false);
+    let mut bytes = text.bytes().enumerate();
+    let mut depth = 0_usize;
+    let mut is_quoted = false;
+
     while let Some((at, byte)) = bytes.next() {
         match byte {
             b'"' => is_quoted = !is_quoted,

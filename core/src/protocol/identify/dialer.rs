@@ -198,8 +198,10 @@ impl Dialer {
         if claimed_key != ClaimedKey::Same {
             info.public_key = None;
         }
+
         let peer_record = ClaimedRecord::check(info.signed_peer_record.take().as_deref(), &self.authenticated);
-        let (own, claimed) = (self.authenticated.peer_id(), info.listen_addrs.len());
+        let own = self.authenticated.peer_id();
+        let claimed = info.listen_addrs.len();
         info.listen_addrs.retain(|addr| addr.peer_id().is_none_or(|named| named == own));
         let foreign = claimed.saturating_sub(info.listen_addrs.len());
         Received { info, claimed_key, peer_record, dropped: self.dropped.entries.saturating_add(foreign) }

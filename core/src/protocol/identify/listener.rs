@@ -42,7 +42,9 @@ impl Listener {
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         let rest = self.message.get(self.sent..).unwrap_or_default();
         let count = rest.len().min(out.len());
-        out.iter_mut().zip(rest).for_each(|(to, from)| *to = *from);
+        for (to, from) in out.iter_mut().zip(rest) {
+            *to = *from;
+        }
         self.sent = self.sent.saturating_add(count);
         if self.sent == self.message.len() {
             *self = Self { message: Vec::new(), sent: 0 };

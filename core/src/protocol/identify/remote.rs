@@ -39,7 +39,8 @@ impl RemoteInfo {
     /// Merges an identify response. A response is complete, so omitted fields count as removed.
     pub fn identified(&mut self, ticket: Ticket, received: &Received) {
         let new = Claims::new(received);
-        let (known, late) = (&self.claims, ticket < self.latest);
+        let known = &self.claims;
+        let late = ticket < self.latest;
         let joined = if late { known.over(&new) } else { Claims { record: new.record_over(known), ..new } };
         self.replace(ticket, joined);
     }
@@ -49,7 +50,8 @@ impl RemoteInfo {
     /// js-libp2p pushes only addresses, record and protocols. A non-empty list replaces the old one.
     pub fn pushed(&mut self, ticket: Ticket, received: &Received) {
         let new = Claims::new(received);
-        let (known, late) = (&self.claims, ticket < self.latest);
+        let known = &self.claims;
+        let late = ticket < self.latest;
         let joined = if late { known.over(&new) } else { new.over(known) };
         self.replace(ticket, joined);
     }
@@ -100,8 +102,10 @@ impl Claims {
         } else {
             (older.info.listen_addrs.clone(), older.record.clone())
         };
+
         let protocols = if self.info.protocols.is_empty() { &older.info.protocols } else { &self.info.protocols };
-        let (new, old) = (&self.info, &older.info);
+        let new = &self.info;
+        let old = &older.info;
         let info = Info {
             public_key: new.public_key.as_ref().or(old.public_key.as_ref()).cloned(),
             listen_addrs,

@@ -72,12 +72,14 @@ pub(super) fn encode(info: &Info) -> Result<(Vec<u8>, Omitted), EncodeError> {
         Err(EncodeError::TooLong { .. }) => {}
         Err(error) => return Err(error),
     }
+
     let fixed = Info { listen_addrs: Vec::new(), protocols: Vec::new(), signed_peer_record: None, ..info.clone() };
     let fixed = fixed.message()?;
     let len = fixed.len();
     if len > MAX_SENT_MESSAGE_LEN {
         return Err(EncodeError::TooLong { len });
     }
+
     let mut messages = Messages { out: Vec::new(), current: fixed, max_len: MAX_SENT_MESSAGE_LEN, written: 0 };
     let mut addrs = info.listen_addrs.iter().map(|addr| field(LISTEN_ADDRS, addr.as_bytes())).peekable();
     let mut protocols = info.protocols.iter().map(|name| field(PROTOCOLS, name.as_str().as_bytes())).peekable();
@@ -93,12 +95,22 @@ pub(super) fn encode(info: &Info) -> Result<(Vec<u8>, Omitted), EncodeError> {
     while let Some(addr) = addrs.next_if(|addr| messages.has_room(addr.len())) {
         messages.current.extend_from_slice(&addr);
     }
+
     let mut omitted = Omitted::default();
     if let Some(record) = &info.signed_peer_record {
         omitted.signed_peer_record = !messages.push(&field(SIGNED_PEER_RECORD, record));
     }
-    omitted.protocols = protocols.filter(|protocol| !messages.push(protocol)).count();
-    omitted.listen_addrs = addrs.filter(|addr| !messages.push(addr)).count();
+    for protocol in protocols {
+        if !messages.push(&protocol) {
+            omitted.protocols = omitted.protocols.saturating_add(1);
+        }
+    }
+
+    for addr in addrs {
+        if !messages.push(&addr) {
+            omitted.listen_addrs = omitted.listen_addrs.saturating_add(1);
+        }
+    }
     messages.end_message();
     Ok((messages.out, omitted))
 }

@@ -38,15 +38,21 @@ impl Server {
         if !data.is_empty() {
             self.stall.moved(now);
         }
+
         let payload = match &mut self.state {
             State::Failed(error) => return Err(*error),
             State::Counting { .. } | State::Sending(_) => data.len(),
             State::Header { bytes, received } => {
                 let missing = bytes.iter_mut().skip(*received);
-                let taken = missing.zip(data).map(|(to, from)| *to = *from).count();
+                let taken = missing.len().min(data.len());
+                for (to, from) in missing.zip(data) {
+                    *to = *from;
+                }
+
                 *received = received.saturating_add(taken);
                 if *received == HEADER_LEN {
-                    let (wanted, max) = (u64::from_be_bytes(*bytes), self.max_download);
+                    let wanted = u64::from_be_bytes(*bytes);
+                    let max = self.max_download;
                     if wanted > max {
                         return self.fail(Error::DownloadTooLong { wanted, max });
                     }

@@ -52,13 +52,16 @@ impl PeerCertificate {
         }
         let mut outer = Reader(Reader(der).last(SEQUENCE)?);
         let (signed, fields) = outer.encoded(SEQUENCE)?;
-        let (algorithm, self_signature) = (outer.content(SEQUENCE)?, outer.last_bits()?);
+        let algorithm = outer.content(SEQUENCE)?;
+        let self_signature = outer.last_bits()?;
 
         let mut fields = Reader(fields);
-        let (version, _serial_number) = (fields.content(VERSION)?, fields.content(INTEGER)?);
+        let version = fields.content(VERSION)?;
+        let _serial_number = fields.content(INTEGER)?;
         if version != V3 || fields.content(SEQUENCE)? != algorithm {
             return Err(CertificateError::Malformed);
         }
+
         let _issuer = fields.content(SEQUENCE)?;
         let validity = Validity::read(fields.content(SEQUENCE)?)?;
         let _subject = fields.content(SEQUENCE)?;
@@ -67,10 +70,12 @@ impl PeerCertificate {
         if fields.0.is_empty() {
             return Err(CertificateError::NoIdentity);
         }
+
         // The unique ids of issuer and subject would come first, and libp2p-tls forbids them.
         let extensions = Reader(fields.last(EXTENSIONS)?).last(SEQUENCE)?;
         let mut signed_key = Reader(Reader(libp2p_extension(extensions)?).last(SEQUENCE)?);
-        let (identity, signature) = (signed_key.content(OCTET_STRING)?, signed_key.last(OCTET_STRING)?);
+        let identity = signed_key.content(OCTET_STRING)?;
+        let signature = signed_key.last(OCTET_STRING)?;
 
         unix_time.map_or(Ok(()), |now| validity.check(now))?;
         let identity = PublicKey::from_protobuf(identity).map_err(CertificateError::IdentityKey)?;
@@ -129,7 +134,8 @@ impl Key {
 
 /// Returns the value of the one libp2p extension.
 fn libp2p_extension(extensions: &[u8]) -> Result<&[u8], CertificateError> {
-    let (mut extensions, mut found) = (Reader(extensions), None);
+    let mut extensions = Reader(extensions);
+    let mut found = None;
     while !extensions.0.is_empty() {
         let mut extension = Reader(extensions.content(SEQUENCE)?);
         let id = extension.content(OID)?;

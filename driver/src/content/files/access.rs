@@ -68,7 +68,8 @@ impl Files {
         let Some(files) = &self.0 else { return fs::metadata(&*reach(path)?).map(Metadata::from) };
         let stat = files.stat(path)?;
         let stamp = Stamp { modified: (0, 0), inode: [stat.inode.cast_signed(), stat.changes.cast_signed(), 0] };
-        let (is_dir, mode) = (stat.is_folder, if stat.is_folder || stat.is_executable { 0o755 } else { 0o644 });
+        let is_dir = stat.is_folder;
+        let mode = if stat.is_folder || stat.is_executable { 0o755 } else { 0o644 };
         Ok(Metadata { is_dir, is_file: !is_dir, is_link: false, mode, stored: u64::MAX, len: stat.len, stamp })
     }
 

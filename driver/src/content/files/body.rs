@@ -106,7 +106,8 @@ impl Held {
     }
 
     pub(crate) fn piece(&self, number: u32) -> Piece {
-        let (layout, hash) = (self.list.layout(), self.list.pieces()[number as usize]);
+        let layout = self.list.layout();
+        let hash = self.list.pieces()[number as usize];
         let is_folder = self.info.kind == Kind::Folder && layout.pieces() > 1;
         Piece { content: self.list.id(), layout, number, hash, is_folder }
     }

@@ -27,7 +27,8 @@ pub(super) fn stand_in(name: &[u8]) -> String {
 
 /// Returns the path of each item while its bytes arrive.
 pub(super) fn staged_paths(manifest: &Manifest) -> Vec<PathBuf> {
-    let (mut paths, mut taken) = (vec![PathBuf::new()], BTreeSet::new());
+    let mut paths = vec![PathBuf::new()];
+    let mut taken = BTreeSet::new();
     for item in &manifest.items()[1..] {
         let parent = manifest.parent(item).unwrap_or_default();
         let certain = str::from_utf8(item.name()).ok().filter(|name| {

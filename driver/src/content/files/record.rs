@@ -26,7 +26,8 @@ pub(crate) struct Standing {
 pub(super) fn encode(held: &Held, Standing { used, is_own }: Standing) -> Vec<u8> {
     let path = held.body.user_path().map_or(&[][..], |path| path.as_os_str().as_encoded_bytes());
     let listing = if let Body::Folder(_, tree) = &held.body { &tree.head[..] } else { &[] };
-    let (kind, files) = (held.info.kind, held.info.files as u32);
+    let kind = held.info.kind;
+    let files = held.info.files as u32;
     Record { used, is_own, kind, files, path, list: held.list.clone(), listing }.encode()
 }
 

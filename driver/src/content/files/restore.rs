@@ -62,7 +62,8 @@ impl Restoring {
 
     /// Completes `data`, and moves it to `destination`. Returns the final path of each item.
     pub(super) fn finish(&self, data: &Path, destination: &Path) -> Result<Vec<PathBuf>> {
-        let (items, is_bundle) = (self.manifest.items(), self.manifest.name().is_empty());
+        let items = self.manifest.items();
+        let is_bundle = self.manifest.name().is_empty();
         let (paths, link_files) = self.give_names(data)?;
         let allowed = allowed_mode(&data.with_file_name("probe")).at(data)?;
         let mut refused = None;
@@ -77,12 +78,14 @@ impl Restoring {
                 result => refused = refused.or(result.err().map(|_| index)),
             }
         }
+
         let root = self.move_out(data, destination, &paths)?;
         let paths = Vec::from_iter(paths.iter().map(|path| below(&root, path).into_owned()));
         let moved = Vec::from_iter((0..items.len()).filter(|index| self.is_moved(*index)));
         for index in moved.iter().copied().filter(has_attributes) {
             refused = refused.or(set_attributes(&paths[index], &items[index], allowed, 0).err().map(|_| index));
         }
+
         let mut differences = self.differences(&paths);
         differences.extend(link_files.into_iter().map(|index| Difference::LinkAsFile(paths[index].clone())));
         differences.extend(refused.map(|index| Difference::NoAttributes(paths[index].clone())));
@@ -102,10 +105,12 @@ impl Restoring {
 
     /// Replaces the stand-ins, and makes the links. Returns the path of each item, and the links that became files.
     fn give_names(&self, data: &Path) -> Result<(Vec<PathBuf>, Vec<usize>)> {
-        let (mut paths, mut link_files) = (staged_paths(&self.manifest), Vec::new());
+        let mut paths = staged_paths(&self.manifest);
+        let mut link_files = Vec::new();
         for (index, item) in self.manifest.items().iter().enumerate().skip(1) {
             let parent = &paths[self.manifest.parent(item).unwrap_or_default()];
-            let (folder, name) = (data.join(parent), item.name());
+            let folder = data.join(parent);
+            let name = item.name();
             let staged = folder.join(paths[index].file_name().unwrap_or_default());
             let path = match &item.kind {
                 ItemKind::Special => Ok(folder.join(native(name))),
@@ -129,7 +134,9 @@ impl Restoring {
             ErrorKind::AlreadyExists => Err(ContentError::Exists(to.into())),
             _ => Err(error).at(to),
         };
-        let (folder, name) = (directory(destination), self.manifest.name());
+        let folder = directory(destination);
+        let name = self.manifest.name();
+
         if !self.is_inside {
             return system::rename_new(data, destination)
                 .map_or_else(|it| explain(it, destination), |()| Ok(destination.into()));
@@ -137,13 +144,17 @@ impl Restoring {
             return place(folder, name, false, |to| system::rename_new(data, to))
                 .or_else(|it| explain(it, destination));
         }
+
         let names = Vec::from_iter((0..paths.len()).filter(|index| self.is_moved(*index)).map(|index| &paths[index]));
         for (count, name) in names.iter().enumerate() {
             if let Err(error) = system::rename_new(&data.join(name), &folder.join(name)) {
-                names[..count].iter().for_each(|name| _ = system::rename_new(&folder.join(name), &data.join(name)));
+                for name in &names[..count] {
+                    let _ = system::rename_new(&folder.join(name), &data.join(name));
+                }
                 return explain(error, &folder.join(name));
             }
         }
+
         let _ = fs::remove_dir(data);
         Ok(folder.into())
     }

@@ -83,12 +83,16 @@ impl Selection {
             Default::default()
         };
         walk.found.sort_unstable_by(|one, other| one.item.path.cmp(&other.item.path));
-        let (mut items, mut paths, mut stamps) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut items = Vec::new();
+        let mut paths = Vec::new();
+        let mut stamps = Vec::new();
         for Found { item, path, stamp } in walk.found {
             items.push(item);
             paths.push(path);
             stamps.extend(stamp);
         }
+
         let manifest = Manifest::new(name, items).map_err(|error| match error {
             ListingError::TooLarge if self.is_offer => unsupported(self.path(), TOO_MANY),
             ListingError::Malformed if self.is_offer => unsupported(self.path(), "a name is invalid, or given twice"),
@@ -99,7 +103,8 @@ impl Selection {
 
     /// Lays the files of a [`scan`](Self::scan) out as one content.
     pub(crate) fn lay_out(&self, scanned: &Scanned, paths: Vec<PathBuf>) -> Result<(Kind, Layout, Body)> {
-        let (manifest, root) = (&*scanned.manifest, scanned.root.clone());
+        let manifest = &*scanned.manifest;
+        let root = scanned.root.clone();
         let (kind, size, body) = match (&manifest.items()[0].kind, manifest.listing()) {
             (ItemKind::File { size, .. }, _) => (Kind::File, *size, Body::File(root)),
             (_, Ok(listing)) if !self.is_offer => {
@@ -133,12 +138,14 @@ impl Scanned {
             ItemKind::File { .. } if !item.path.is_empty() => item.mode & 0o100,
             _ => 0,
         };
+
         let is_same = |(one, other): &(&Item, &Item)| {
             let is_file = |item: &Item| matches!(item.kind, ItemKind::File { .. });
             (&one.path, one.size(), mode(one)) == (&other.path, other.size(), mode(other))
                 && (one.kind == other.kind || (is_file(one) && is_file(other)))
         };
-        let (old, new) = (self.manifest.items(), other.manifest.items());
+        let old = self.manifest.items();
+        let new = other.manifest.items();
         let same = old.iter().zip(new).take_while(is_same).count();
         match [old, new].iter().filter_map(|items| items.get(same)).map(|item| &item.path).min() {
             Some(path) => Some(below(selection.path(), String::from_utf8_lossy(path).as_ref().as_ref()).into()),
@@ -150,7 +157,8 @@ impl Scanned {
 impl Walk<'_> {
     /// Adds `path` and all below it under `name`. Returns its real path.
     fn root(&mut self, name: Vec<u8>, path: &Path) -> Result<PathBuf> {
-        let (files, is_alone) = (self.files, name.is_empty());
+        let files = self.files;
+        let is_alone = name.is_empty();
         // First, because a pipe such as /dev/stdin has no real path.
         let (metadata, real) = match files.metadata(path) {
             Ok(metadata) if metadata.is_dir || metadata.is_file => (metadata, files.canonicalize(path).at(path)?),
@@ -160,9 +168,11 @@ impl Walk<'_> {
             // A shell's `*` also names links that lead nowhere.
             Err(_) => (files.symlink_metadata(path).at(path)?, path.into()),
         };
+
         if is_alone && Layout::new(metadata.len).is_none() {
             return Err(unsupported(path, "it is larger than 4 TiB"));
         }
+
         let mut next = self.found.len();
         self.add(name, real.clone(), metadata)?;
         while let Some(Found { item, path, .. }) = self.found.get(next) {

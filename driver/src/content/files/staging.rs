@@ -60,6 +60,7 @@ impl Staging {
             Some(Restoring { manifest, is_inside: true, .. }) => path.join(native(manifest.name())),
             _ => path.to_owned(),
         };
+
         let destination = volume.files.absolute(path).at(path)?;
         match volume.files.symlink_metadata(&destination) {
             Ok(_) => return Err(ContentError::Exists(path.into())),
@@ -68,6 +69,7 @@ impl Staging {
                 if error.kind() == io::ErrorKind::NotFound || restoring.as_ref().is_some_and(|it| it.is_inside) => {}
             Err(error) => return Err(error).at(path),
         }
+
         let name = destination.file_name().unwrap_or_default().as_encoded_bytes();
         let hidden = |id: ContentId| destination.with_file_name(format!(".septa-{id:.32}.part"));
         let earlier = || Self::find_earlier(&volume, directory(&destination), name);
@@ -81,10 +83,21 @@ impl Staging {
                 result => result?,
             },
         };
-        let (name, data, lock) =
-            (restoring.as_ref().map(|_| name.to_vec()), folder.join("data"), Mutex::new(Some(lock)));
-        let (early, tree, begun, renaming) = Default::default();
-        let staging = Self { volume, destination, restoring, data, early, tree, begun, renaming, lock };
+
+        let name = restoring.as_ref().map(|_| name.to_vec());
+        let data = folder.join("data");
+        let lock = Mutex::new(Some(lock));
+        let staging = Self {
+            volume,
+            destination,
+            restoring,
+            data,
+            early: Mutex::default(),
+            tree: OnceLock::default(),
+            begun: Mutex::default(),
+            renaming: RwLock::default(),
+            lock,
+        };
         name.map_or(Ok(()), |name| staging.volume.write_whole(&folder.join(NAME), &name)).map(|()| staging)
     }
 
@@ -107,7 +120,11 @@ impl Staging {
         names.filter(|it| it.starts_with(".septa-") && it.ends_with(".part")).find_map(|folder| {
             let folder = parent.join(folder);
             let fits = volume.files.is_our_folder(&folder).ok()? && Self::is_for(volume, &folder, name);
-            fits.then(|| volume.lock(&folder.join(LOCK)).ok()).flatten().map(|lock| (folder, lock))
+            if !fits {
+                return None;
+            }
+            let lock = volume.lock(&folder.join(LOCK)).ok()?;
+            Some((folder, lock))
         })
     }
 

@@ -80,7 +80,8 @@ impl Store {
 
     fn load(&self, id: ContentId) -> Result<Option<Found>> {
         self.volume.remove(&self.path(id, NEW_RECORD))?;
-        let (path, data) = (self.path(id, RECORD), self.data(id));
+        let path = self.path(id, RECORD);
+        let data = self.data(id);
         let files = &self.volume.files;
         let size = files.metadata(&data).ok().map(|metadata| metadata.len);
         let is_gone = |held: &Held| {
@@ -88,6 +89,7 @@ impl Store {
                 .metadata(held.body.user_path().unwrap_or(&data))
                 .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
         };
+
         if let Some(bytes) = read(files, &path, MAX_RECORD_LEN)? {
             match record::decode(id, data.clone(), &bytes) {
                 Some((held, _)) if is_gone(&held) => {}
@@ -110,7 +112,8 @@ impl Store {
 
     /// Writes or replaces a record. A crash leaves the old one or the new one.
     pub(crate) fn record(&self, held: &Held, standing: Standing) -> Result<()> {
-        let (id, bytes) = (held.list.id(), record::encode(held, standing));
+        let id = held.list.id();
+        let bytes = record::encode(held, standing);
         let new = self.path(id, NEW_RECORD);
         self.volume.write_whole(&new, &bytes)?;
         self.volume.change(&self.path(id, RECORD), |path| self.volume.files.rename(&new, path))?;

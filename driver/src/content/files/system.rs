@@ -84,8 +84,10 @@ pub(super) fn link(target: &[u8], path: &Path) -> io::Result<()> {
 
 /// Writes only the blocks that differ from those in the file, so that its holes stay.
 pub(super) fn write_sparse(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
-    let (mut file, mut old) = (open(File::options().read(true).write(true), path, offset)?, vec![0; bytes.len()]);
+    let mut file = open(File::options().read(true).write(true), path, offset)?;
+    let mut old = vec![0; bytes.len()];
     file.read_exact(&mut old)?;
+
     let next = |at: usize| (at + BLOCK - ((offset + at as u64) % BLOCK as u64) as usize).min(bytes.len());
     let mut start = 0;
     while start < bytes.len() {
@@ -179,7 +181,8 @@ pub(super) fn sync_file_system(path: &Path) -> io::Result<()> {
 
 /// Renames a file or folder, and fails if the new name is taken.
 pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (&*reach(from)?, &*reach(to)?);
+    let from = &*reach(from)?;
+    let to = &*reach(to)?;
     #[cfg(any(target_os = "linux", target_vendor = "apple"))]
     {
         use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -197,13 +200,19 @@ fn reserve_and_rename(from: &Path, to: &Path) -> io::Result<()> {
     if !is_dir && fs::hard_link(from, to).is_ok() {
         return fs::remove_file(from);
     }
+
     // On Unix a folder can only replace a folder. On Windows it can replace a file, but a folder only on some systems.
     let as_folder = is_dir && !cfg!(windows);
     let reserved = if as_folder { fs::create_dir(to) } else { File::create_new(to).map(drop) };
     // Where a folder has the name, Windows reports that access is denied.
     reserved.map_err(|error| if to.is_dir() { io::ErrorKind::AlreadyExists.into() } else { error })?;
+
     // A reservation that stayed would refuse the next attempt.
-    fs::rename(from, to).inspect_err(|_| _ = if as_folder { fs::remove_dir(to) } else { fs::remove_file(to) })
+    let renamed = fs::rename(from, to);
+    if renamed.is_err() {
+        let _ = if as_folder { fs::remove_dir(to) } else { fs::remove_file(to) };
+    }
+    renamed
 }
 
 #[cfg(test)]

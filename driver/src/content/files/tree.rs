@@ -200,7 +200,10 @@ impl Tree {
 
 /// Deletes everything at and below `root` that is not part of one of `members`.
 fn prune(volume: &Volume, members: &BTreeMap<&Path, &Member>, root: &Path) -> Result<()> {
-    let (files, mut pending, mut folders) = (&volume.files, vec![PathBuf::new()], Vec::new());
+    let files = &volume.files;
+    let mut pending = vec![PathBuf::new()];
+    let mut folders = Vec::new();
+
     while let Some(relative) = pending.pop() {
         let path = &*below(root, &relative);
         let metadata = files.symlink_metadata(path).at(path)?;
@@ -209,14 +212,17 @@ fn prune(volume: &Volume, members: &BTreeMap<&Path, &Member>, root: &Path) -> Re
         if (metadata.is_dir || metadata.is_file) && metadata.mode & needed != needed {
             volume.change(path, |path| system::set_mode(path, metadata.mode | needed, metadata.is_dir))?;
         }
+
         if !metadata.is_dir {
             let fits = |member: &&Member| metadata.is_file && (1..=member.size).contains(&metadata.len);
             members.get(&*relative).filter(|it| fits(it)).map_or_else(|| volume.remove(path), |_| Ok(()))?;
             continue;
         }
+
         let names = files.children(path).at(path)?.map(|child| Ok(child?.name)).collect::<io::Result<Vec<_>>>();
         for name in names.at(path)? {
-            let (child, other) = (relative.join(&name), relative.join(stand_in(name.as_encoded_bytes())));
+            let child = relative.join(&name);
+            let other = relative.join(stand_in(name.as_encoded_bytes()));
             // That attempt has also given the real names. Commit 50724da2 uses them from the start.
             let is_renamed = !members.contains_key(&*child)
                 && members.contains_key(&*other)
@@ -225,6 +231,7 @@ fn prune(volume: &Volume, members: &BTreeMap<&Path, &Member>, root: &Path) -> Re
         }
         folders.push(path.to_owned());
     }
+
     for folder in folders.iter().rev() {
         if files.children(folder).at(folder)?.next().is_none() {
             volume.change(folder, |path| files.remove_dir(path))?;

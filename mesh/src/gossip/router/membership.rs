@@ -64,11 +64,14 @@ impl Gossip {
         for slot in self.mesh_of(key).iter() {
             self.prune(key, slot, self.config.unsubscribe_backoff);
         }
+
         let Some(topic) = self.topics.remove(&key) else { return false };
         self.announce(&topic.name, Announcement::Left);
         self.left.push_front((key, topic.name));
         self.left.truncate(self.config.max_topics);
-        topic.subscribers.iter().for_each(|slot| self.add_subscriber(key, slot));
+        for slot in topic.subscribers.iter() {
+            self.add_subscriber(key, slot);
+        }
         true
     }
 
@@ -134,8 +137,12 @@ impl Gossip {
         self.cache.forget(slot);
         self.held.forget(slot);
         self.greet(slot);
-        self.peers
-            .send(slot, |control| self.left.iter().for_each(|(_, name)| control.announce(name, Announcement::Left)));
+        self.peers.send(slot, |control| {
+            for (_, name) in &self.left {
+                control.announce(name, Announcement::Left);
+            }
+        });
+
         let mut pruned = Vec::new();
         for (key, topic) in &mut self.topics {
             topic.warned.remove(slot);
@@ -145,7 +152,10 @@ impl Gossip {
                 pruned.push((*key, rest));
             }
         }
-        pruned.into_iter().for_each(|(key, rest)| self.prune(key, slot, rest));
+
+        for (key, rest) in pruned {
+            self.prune(key, slot, rest);
+        }
     }
 
     pub(super) fn remove_peer(&mut self, slot: Slot) {

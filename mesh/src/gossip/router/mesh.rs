@@ -50,7 +50,9 @@ impl Gossip {
     /// Grafts at most `count` of `candidates`. Returns how many.
     pub(super) fn graft_some(&mut self, key: TopicKey, candidates: Vec<Slot>, count: usize) -> usize {
         let chosen = self.choose(candidates, count);
-        chosen.iter().for_each(|slot| self.graft(key, *slot));
+        for slot in &chosen {
+            self.graft(key, *slot);
+        }
         chosen.len()
     }
 
@@ -81,7 +83,8 @@ impl Gossip {
     }
 
     pub(super) fn handle_graft(&mut self, name: &[u8], slot: Slot) {
-        let (key, is_barred) = (self.keys.topic(name), self.is_barred(slot));
+        let key = self.keys.topic(name);
+        let is_barred = self.is_barred(slot);
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else {
             return self.handle_stray_graft(key, name, slot);
         };
@@ -96,6 +99,7 @@ impl Gossip {
             }
             return self.prune(key, slot, rest);
         }
+
         topic.warned.remove(slot);
         let is_full = topic.mesh.len() >= self.config.mesh_high;
         if is_barred || (is_full && !(peer.is_outbound && self.config.mesh_size > 0)) {

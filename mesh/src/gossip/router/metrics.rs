@@ -21,21 +21,27 @@ impl Gossip {
             let help = "Messages of all topics, joined or not. Sent and dropped ones count for each peer.";
             metrics.add("septa_gossip_messages_total", help, &[("event", event)], count);
         }
+
         metrics.add("septa_gossip_peers", "Connected peers that speak gossipsub.", &[], self.peers.slots().len());
         metrics.add("septa_gossip_penalties_total", "Times that a peer was penalised.", &[], stats.penalties);
 
         let mut loads = BTreeMap::<_, Load>::new();
         for traffic in self.peers.iter().filter_map(|(_, peer)| peer.traffic.as_deref()) {
-            traffic.queue.iter().for_each(|queued| loads.entry(queued.envelope.topic).or_default().add(queued.len()));
+            for queued in traffic.queue.iter() {
+                loads.entry(queued.envelope.topic).or_default().add(queued.len());
+            }
         }
+
         for (key, topic) in &self.topics {
-            let (name, load) = (("topic", &*topic.name), loads.remove(key).unwrap_or_default());
+            let name = ("topic", &*topic.name);
+            let load = loads.remove(key).unwrap_or_default();
             let help = "Messages that this node has published, and that it has delivered to the application.";
             metrics.add("septa_topic_messages_total", help, &[name, ("direction", "out")], topic.published);
             metrics.add("septa_topic_messages_total", help, &[name, ("direction", "in")], topic.delivered);
             for (reason, count) in topic.dropped.with(&["queue_full", "invalid", "slow_validator"]) {
                 metrics.add("septa_topic_dropped_total", DROPPED, &[name, ("reason", reason)], count);
             }
+
             metrics.add("septa_topic_queued_messages", QUEUED, &[name, ("direction", "out")], load.messages);
             metrics.add("septa_topic_queued_bytes", QUEUED_BYTES, &[name, ("direction", "out")], load.bytes);
             metrics.add("septa_topic_peers", "Connected peers that have joined.", &[name], topic.subscribers.len());

@@ -260,8 +260,11 @@ impl Protocol for Gossip {
         self.end_own_pauses();
         if self.throttled_until <= now {
             self.throttled_until = Instant::NEVER;
-            mem::take(&mut self.throttled).iter().for_each(|slot| self.peers.wake(slot));
+            for slot in mem::take(&mut self.throttled).iter() {
+                self.peers.wake(slot);
+            }
         }
+
         if self.next_heartbeat <= now {
             let on_schedule = self.next_heartbeat.saturating_add(self.config.heartbeat);
             self.next_heartbeat = if now < on_schedule { on_schedule } else { self.after(self.config.heartbeat) };
@@ -322,7 +325,9 @@ impl Machine for Gossip {
     }
 
     fn poll_peer(&mut self) -> Option<Peer> {
-        self.peers.next_ready().inspect(|peer| _ = self.yielding.remove(peer.index()))
+        let peer = self.peers.next_ready()?;
+        self.yielding.remove(peer.index());
+        Some(peer)
     }
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
@@ -336,7 +341,8 @@ impl Machine for Gossip {
 
 impl fmt::Debug for Gossip {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (topics, peers) = (self.topics.len(), self.peers.slots().len());
+        let topics = self.topics.len();
+        let peers = self.peers.slots().len();
         f.debug_struct("Gossip").field("topics", &topics).field("peers", &peers).finish_non_exhaustive()
     }
 }

@@ -38,6 +38,7 @@ impl Gossip {
         if data.len() > self.config.max_message_len {
             return Err(PublishError::TooLong { len: data.len(), limit: self.config.max_message_len });
         }
+
         let topic_key = self.keys.topic(topic);
         if self.own_pause(topic_key).is_some() {
             return Err(PublishError::QueuesFull);
@@ -46,15 +47,25 @@ impl Gossip {
         if !recipients.is_empty() && recipients.iter().all(|slot| self.full_queue(*slot, topic, data.len()).is_some()) {
             return Err(PublishError::QueuesFull);
         }
+
         let message = self.seal(topic, data).ok_or(PublishError::Duplicate)?;
         self.charge_own(topic_key);
         count(&mut self.stats.published, 1);
-        self.topics.get_mut(&topic_key).into_iter().for_each(|topic| count(&mut topic.published, 1));
+        if let Some(topic) = self.topics.get_mut(&topic_key) {
+            count(&mut topic.published, 1);
+        }
         if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
             count(&mut self.stats.dropped, self.held.push(&self.config, message));
             return Ok(0);
         }
-        Ok(recipients.into_iter().filter(|slot| self.enqueue(*slot, &message)).count())
+
+        let mut queued = 0_usize;
+        for slot in recipients {
+            if self.enqueue(slot, &message) {
+                queued = queued.saturating_add(1);
+            }
+        }
+        Ok(queued)
     }
 
     /// Whether a message of `len` bytes would be queued for every peer that keeps up. Wait for it, to lose nothing.
@@ -100,7 +111,8 @@ impl Gossip {
 
     /// Signs a message and records it. Returns `None` if its id has been seen.
     fn seal(&mut self, topic: &str, data: &[u8]) -> Option<Queued> {
-        let (author, seqno) = (self.identity.peer_id(), self.next_seqno);
+        let author = self.identity.peer_id();
+        let seqno = self.next_seqno;
         let is_signed = self.config.signing == Signing::Signed;
         let anonymous = if is_signed { None } else { self.identify(topic, None, data) };
         let anonymous = anonymous.filter(|(_, id)| id.as_ref().is_some_and(|id| !id.is_empty()));
@@ -108,6 +120,7 @@ impl Gossip {
         let id = anonymous.or_else(|| self.identify(topic, origin, data));
         let (key, custom_id) = id.filter(|(key, _)| self.seen.get(*key).is_none())?;
         self.next_seqno = seqno.wrapping_add(1);
+
         let encoded = match origin {
             Some(_) if is_signed => wire::signed(&self.identity, &*self.provider, seqno, topic.as_bytes(), data),
             Some(origin) => wire::attributed(&origin, topic.as_bytes(), data),
@@ -117,7 +130,8 @@ impl Gossip {
         let envelope = Arc::new(Envelope { frame, topic: self.keys.topic(topic), key, origin, custom_id });
 
         // A flood that fills the table must not silence this node. The message then only misses repairs.
-        let (own, mut serial) = (self.keys.hash(author.as_bytes()), None);
+        let own = self.keys.hash(author.as_bytes());
+        let mut serial = None;
         if self.seen.has_room(&self.config, own, self.peers.slots().len()) {
             serial = self.cache.insert(self.now, &self.config, topic, envelope.clone(), PeerSet::default());
             let copy = FirstCopy { fingerprint: self.keys.hash(&encoded), outcome: Outcome::Accepted(serial) };

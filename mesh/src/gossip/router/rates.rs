@@ -28,7 +28,9 @@ impl Gossip {
     pub fn set_rates(&mut self, topic: &str, forwarder: Option<Rate>, author: Option<Rate>) -> bool {
         let author = author.filter(|_| self.config.signing == Signing::Signed);
         let rates = forwarder.or(author).map(|_| Box::new(Rates::new(forwarder, author)));
-        self.topics.get_mut(&self.keys.topic(topic)).map(|topic| topic.rates = rates).is_some()
+        let Some(topic) = self.topics.get_mut(&self.keys.topic(topic)) else { return false };
+        topic.rates = rates;
+        true
     }
 
     fn rates(&self, topic: TopicKey) -> Option<&Rates> {
@@ -52,13 +54,15 @@ impl Gossip {
     pub(super) fn charge_forwarder(&mut self, topic: TopicKey, slot: Slot, message: &Message<'_>) -> Result<(), Loss> {
         let forwarders = self.topics.get_mut(&topic).and_then(|topic| topic.rates.as_mut()?.forwarders.as_mut());
         let (Some(forwarders), Some(peer)) = (forwarders, self.peers.get(slot)) else { return Ok(()) };
-        let (via, author) = (peer.id, message.origin().map(|origin| origin.author));
+        let via = peer.id;
+        let author = message.origin().map(|origin| origin.author);
         let remembers_authors = self.config.signing == Signing::Signed && self.config.replay_window;
         let is_new = |author: PeerId| author != via && !self.replays.knows(self.keys.hash(author.as_bytes()));
         let forwarder = self.keys.hash(via.as_bytes());
         if !forwarders.has_token(self.now, forwarder, remembers_authors && author.is_some_and(is_new)) {
             return Err(Loss::ForwarderRate);
         }
+
         forwarders.take(self.now, forwarder);
         Ok(())
     }

@@ -35,6 +35,7 @@ impl Gossip {
         {
             peer.max_frame_len = Some(len.try_into().unwrap_or(u32::MAX));
         }
+
         // Even an ignored peer's subscriptions and PRUNEs count: it does not repeat them when its penalty has decayed.
         for subscription in rpc.subscriptions().take(MAX_ENTRIES.max(self.config.max_topics_per_peer)) {
             let key = self.keys.topic(subscription.topic);
@@ -45,6 +46,7 @@ impl Gossip {
                 self.remove_subscriber(key, slot);
             }
         }
+
         let Some(peer) = self.peers.get_mut(slot) else { return };
         peer.topics.shrink_to_fit();
 
@@ -71,11 +73,19 @@ impl Gossip {
                 Control::IHave { .. } | Control::IWant { .. } if self.is_ignored(slot) => {}
                 Control::IHave { topic, ids } => {
                     let key = self.keys.topic(topic);
-                    ids.zip(&mut offers).for_each(|(id, _)| self.handle_ihave(key, slot, id));
+                    for (id, _) in ids.zip(&mut offers) {
+                        self.handle_ihave(key, slot, id);
+                    }
                 }
-                Control::IWant { ids } => ids.zip(&mut requests).for_each(|(id, _)| self.handle_iwant(slot, id)),
+                Control::IWant { ids } => {
+                    for (id, _) in ids.zip(&mut requests) {
+                        self.handle_iwant(slot, id);
+                    }
+                }
                 Control::IDontWant { ids } => {
-                    ids.zip(&mut declines).for_each(|(id, _)| self.handle_idontwant(slot, id))
+                    for (id, _) in ids.zip(&mut declines) {
+                        self.handle_idontwant(slot, id);
+                    }
                 }
             }
         }
@@ -105,11 +115,14 @@ impl Gossip {
 
     fn receive(&mut self, topic: TopicKey, slot: Slot, message: &wire::Message<'_>) -> Result<(), Loss> {
         let (Some(joined), Some(peer)) = (self.topics.get(&topic), self.peers.get(slot)) else { return Ok(()) };
-        let (name, validate, via) = (joined.name.clone(), joined.config.validate, peer.id);
+        let name = joined.name.clone();
+        let validate = joined.config.validate;
+        let via = peer.id;
         let len = field_len(message.encoded.len());
         if len > self.config.max_delivered_len() {
             return Err(Loss::TooLong);
         }
+
         let is_signed = self.config.signing == Signing::Signed;
         let origin = message.origin();
         // Without a signature, anyone can claim an origin.
@@ -117,23 +130,29 @@ impl Gossip {
         if !is_signed && let Some(peer) = self.peers.get_mut(slot) {
             peer.sends_authors = peer.sends_authors.max(Some(origin.is_some()));
         }
+
         let id = (origin.is_some() || !is_signed).then(|| self.identify(&name, origin, message.data)).flatten();
         let Some((key, custom_id)) = id else { return self.verify(topic, slot, message) };
 
-        let (fingerprint, forwarder) = (self.keys.hash(message.encoded), self.keys.hash(via.as_bytes()));
+        let fingerprint = self.keys.hash(message.encoded);
+        let forwarder = self.keys.hash(via.as_bytes());
+
         let first = self.seen.get(key);
         if let Some(first) = first {
             if !self.receive_duplicate(topic, slot, key, first, fingerprint) {
                 return Ok(());
             }
             if let Outcome::Accepted(_) = first.outcome {
-                return self.verify(topic, slot, message).map(|()| self.note_sender(topic, slot, first.outcome));
+                self.verify(topic, slot, message)?;
+                self.note_sender(topic, slot, first.outcome);
+                return Ok(());
             }
         } else if proved.is_some_and(|origin| self.is_replay(&origin)) {
             return Err(Loss::Replayed);
         } else if !self.seen.has_room(&self.config, forwarder, self.peers.slots().len()) {
             return Err(Loss::SeenFull);
         }
+
         if origin.is_some_and(|origin| self.exceeds_rate(topic, &origin.author)) {
             return Err(Loss::AuthorRate);
         }
@@ -151,7 +170,10 @@ impl Gossip {
             }
             _ => {}
         }
-        proved.iter().for_each(|origin| self.charge_author(topic, &origin.author));
+
+        if let Some(origin) = &proved {
+            self.charge_author(topic, &origin.author);
+        }
 
         let (frame, data) = copy_out(message);
         let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
@@ -161,6 +183,7 @@ impl Gossip {
         let verified = Verified { envelope, message, fingerprint, senders: PeerSet::from_iter([slot]) };
         let outcome = if validate { self.request_verdict(slot, verified) } else { self.accept(verified) };
         self.seen.insert(expiry, key, forwarder, FirstCopy { fingerprint, outcome });
+
         // If an earlier copy was not accepted, this one takes its place.
         if let (Some(_), Outcome::Accepted(_)) = (first, outcome) {
             self.revise(key, FirstCopy { fingerprint, outcome });

@@ -78,10 +78,13 @@ impl Gossip {
             // It may name a seen message, so it is requested only once.
             None => self.foreign_ids.get(&self.keys.id(id)).is_none(),
         };
+
         let Some(peer) = self.peers.get_mut(slot).filter(|_| is_wanted && self.topics.contains_key(&topic)) else {
             return;
         };
-        let (is_js, traffic) = (peer.implementation == Implementation::Js, peer.traffic());
+
+        let is_js = peer.implementation == Implementation::Js;
+        let traffic = peer.traffic();
         if traffic.asked < self.config.max_asked_ids && traffic.control.ask(id) {
             if is_js {
                 traffic.control.spread_requests();
@@ -150,12 +153,15 @@ impl Gossip {
                 missed.entry(topic).or_default().insert(slot);
             }
         }
+
         // Topics take turns in going first, because they share the room in a peer's queue.
         let mut topics = self.cache.topics();
         let first = wrap(self.heartbeat_count, topics.len()).unwrap_or(0);
         topics.rotate_left(first);
+
         for (key, name) in topics {
-            let (mesh, missed) = (self.mesh_of(key), missed.remove(&key).unwrap_or_default());
+            let mesh = self.mesh_of(key);
+            let missed = missed.remove(&key).unwrap_or_default();
             let subscribers = self.subscribers(key).iter().filter(|slot| !self.is_ignored(*slot));
             let (due, others): (Vec<_>, Vec<_>) =
                 subscribers.partition(|slot| mesh.contains(*slot) || missed.contains(*slot));
@@ -165,6 +171,7 @@ impl Gossip {
             } else {
                 self.config.gossip_peers.min(others.len()).max(others.len() / 4)
             };
+
             // Taking turns reaches more peers in a message's three heartbeats than drawing lots.
             let start = wrap(self.heartbeat_count.wrapping_mul(share as u64), others.len()).unwrap_or(0);
             for slot in due.iter().chain(others.iter().cycle().skip(start).take(share)) {

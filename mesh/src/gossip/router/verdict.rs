@@ -26,19 +26,24 @@ impl Gossip {
         self.advance(now);
         self.expire_tickets();
         let Some(verified) = self.end_ticket(ticket) else { return false };
-        let (key, fingerprint) = (verified.envelope.key, verified.fingerprint);
+        let key = verified.envelope.key;
+        let fingerprint = verified.fingerprint;
         // Another copy with the same id can have had its verdict first.
         let is_delivered = matches!(self.seen.get(key), Some(FirstCopy { outcome: Outcome::Accepted(_), .. }));
         if verdict != Verdict::Accept {
             self.refuse(&verified, Loss::Refused);
         }
+
         if verdict == Verdict::Reject {
             let via = verified.message.via;
             if !verified.senders.iter().any(|slot| self.peers.get(slot).is_some_and(|peer| peer.id == via)) {
                 self.penalise_by_id(via, penalty::REJECTED);
             }
-            verified.senders.iter().for_each(|slot| self.penalise(slot, penalty::REJECTED));
+            for slot in verified.senders.iter() {
+                self.penalise(slot, penalty::REJECTED);
+            }
         }
+
         let outcome = match verdict {
             Verdict::Accept if !is_delivered => self.accept(verified),
             Verdict::Reject if !is_delivered => Outcome::Rejected,
@@ -76,7 +81,9 @@ impl Gossip {
     fn end_ticket(&mut self, ticket: Ticket) -> Option<Verified> {
         let verified = self.pending.take(ticket)?;
         if !self.pending.is_crowded(&self.config) {
-            mem::take(&mut self.paused).iter().for_each(|slot| self.peers.wake(slot));
+            for slot in mem::take(&mut self.paused).iter() {
+                self.peers.wake(slot);
+            }
         }
         Some(verified)
     }
@@ -91,7 +98,9 @@ impl Gossip {
         let Verified { envelope, message, senders, .. } = verified;
         let is_duplicate = self.has_delivered_other_form(&envelope, &message);
         let Some(topic) = self.topics.get_mut(&envelope.topic) else { return Outcome::Accepted(None) };
-        let (name, via) = (message.topic.clone(), message.via);
+        let name = message.topic.clone();
+        let via = message.via;
+
         if is_duplicate {
             count(&mut self.stats.duplicates, 1);
         } else {
@@ -99,6 +108,7 @@ impl Gossip {
             count(&mut topic.delivered, 1);
             self.events.push_back(Event::Message(message));
         }
+
         topic.credit_first(&senders, envelope.is_by(&via));
         if envelope.frame.len() > self.config.max_forwarded_len() {
             self.report_loss(envelope.topic, via, Loss::TooLongToForward);
@@ -118,6 +128,7 @@ impl Gossip {
             let traffic = self.peers.get(slot).and_then(|peer| peer.traffic.as_ref());
             is_congested |= traffic.is_some_and(|traffic| traffic.queue.is_half_full(&self.config));
         }
+
         // Reading pauses for one turn only. That lets a burst pass, and a slow peer cannot hold up the others.
         if is_congested {
             for slot in senders.iter() {

@@ -25,7 +25,8 @@ pub(crate) struct Backoffs {
 
 impl Backoffs {
     pub(crate) fn new(config: &Config) -> Self {
-        let (max, slack) = (config.max_backoffs, config.heartbeats(SLACK));
+        let max = config.max_backoffs;
+        let slack = config.heartbeats(SLACK);
         Self { by_peer: BTreeMap::new(), len: 0, max, slack, earliest: Instant::NEVER, unrecorded: None }
     }
 

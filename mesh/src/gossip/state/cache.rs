@@ -119,16 +119,16 @@ impl Cache {
         while self.size > config.max_cache_bytes.checked_sub(envelope.size())? {
             self.evict(now, 0)?;
         }
+
         let serial = self.first.saturating_add(self.entries.len() as u64);
         self.size = self.size.saturating_add(envelope.size());
         self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
-        let (served, answers) = Default::default();
         self.entries.push_back(Cached {
             envelope,
             known_by,
-            served,
+            served: PeerSet::default(),
             pinned_until: now,
-            answers,
+            answers: Vec::new(),
             heartbeat: self.heartbeat,
         });
         Some(serial)
@@ -139,13 +139,16 @@ impl Cache {
         self.entries
             .front()
             .filter(|entry| entry.pinned_until <= now && entry.heartbeat.abs_diff(self.heartbeat) >= heartbeats)?;
+
         let envelope = self.entries.pop_front()?.envelope;
         if let Some((_, serials)) = self.fresh.get_mut(&envelope.topic)
             && serials.front() == Some(&self.first)
         {
             serials.pop_front();
         }
-        (self.first, self.size) = (self.first.saturating_add(1), self.size.saturating_sub(envelope.size()));
+
+        self.first = self.first.saturating_add(1);
+        self.size = self.size.saturating_sub(envelope.size());
         Some(())
     }
 
@@ -169,7 +172,9 @@ impl Cache {
 
     pub(crate) fn forget(&mut self, slot: Slot) {
         for Cached { known_by, served, answers, .. } in &mut self.entries {
-            answers.iter_mut().chain([known_by, served]).for_each(|peers| _ = peers.remove(slot));
+            for peers in answers.iter_mut().chain([known_by, served]) {
+                peers.remove(slot);
+            }
         }
     }
 

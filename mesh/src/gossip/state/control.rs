@@ -99,12 +99,17 @@ impl IdQueue {
 
     /// Takes the ids that fit into `room` bytes, if any do.
     fn take(&mut self, mut room: Option<usize>) -> Option<impl Iterator<Item = MessageId>> {
-        let fitting = self.ids.iter().take(self.portion.unwrap_or(usize::MAX)).take_while(|id| {
+        let mut count = 0_usize;
+        for id in self.ids.iter().take(self.portion.unwrap_or(usize::MAX)) {
             room = room.and_then(|room| room.checked_sub(field_len(id.len())));
-            room.is_some()
-        });
-        let count = fitting.inspect(|id| self.bytes = self.bytes.saturating_sub(id.len())).count();
-        (count > 0).then(|| self.ids.drain(..count))
+            if room.is_none() {
+                break;
+            }
+            self.bytes = self.bytes.saturating_sub(id.len());
+            count = count.saturating_add(1);
+        }
+
+        if count > 0 { Some(self.ids.drain(..count)) } else { None }
     }
 }
 
@@ -232,7 +237,9 @@ impl ControlQueue {
         {
             return;
         }
-        let (mut places, mut fits) = (0..MAX_SUBSCRIPTIONS, true);
+
+        let mut places = 0..MAX_SUBSCRIPTIONS;
+        let mut fits = true;
         // Topics are left first, so that the peer never counts more than this node has joined.
         for is_joined in [false, true] {
             self.subscriptions.retain(|topic, queued| {

@@ -48,7 +48,9 @@ impl Keys {
 
     fn wide(&self, parts: &[&[u8]]) -> IdKey {
         let mut hasher = sip128::SipHasher13::new_with_keys(self.0, self.1);
-        parts.iter().for_each(|part| hasher.write(part));
+        for part in parts {
+            hasher.write(part);
+        }
         let hash = hasher.finish128();
         IdKey(hash.h1, hash.h2)
     }

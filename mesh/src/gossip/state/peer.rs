@@ -140,7 +140,9 @@ impl PeerState {
     }
 
     pub(crate) fn remove_topic(&mut self, topic: TopicKey) -> bool {
-        self.topics.binary_search(&topic).map(|index| self.topics.remove(index)).is_ok()
+        let Ok(index) = self.topics.binary_search(&topic) else { return false };
+        self.topics.remove(index);
+        true
     }
 
     /// Notes that the peer's altered copy of a message is checked. False if one was already.

@@ -36,7 +36,9 @@ impl PeerSet {
 
     fn flip(&mut self, slot: Slot) -> bool {
         let word = (slot / BITS).checked_sub(1).map_or(Some(&mut self.first), |index| self.rest.get_mut(index));
-        word.map(|word| *word ^= bit(slot)).is_some()
+        let Some(word) = word else { return false };
+        *word ^= bit(slot);
+        true
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -49,10 +51,14 @@ impl PeerSet {
 
     /// Iterates over a copy in ascending order, so the set can change meanwhile.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Slot> + use<> {
-        let (mut word, mut rest, mut base) = (self.first, self.rest.clone().into_iter(), 0_usize);
+        let mut word = self.first;
+        let mut rest = self.rest.clone().into_iter();
+        let mut base = 0_usize;
+
         iter::from_fn(move || {
             while word == 0 {
-                (word, base) = (rest.next()?, base.saturating_add(BITS));
+                word = rest.next()?;
+                base = base.saturating_add(BITS);
             }
             let slot = base | word.trailing_zeros() as usize;
             word ^= bit(slot);
@@ -72,7 +78,9 @@ fn bit(slot: Slot) -> u64 {
 impl FromIterator<Slot> for PeerSet {
     fn from_iter<I: IntoIterator<Item = Slot>>(slots: I) -> Self {
         let mut set = Self::default();
-        slots.into_iter().for_each(|slot| _ = set.insert(slot));
+        for slot in slots {
+            set.insert(slot);
+        }
         set
     }
 }

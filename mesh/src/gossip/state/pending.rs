@@ -67,6 +67,8 @@ impl Pending {
     }
 
     pub(crate) fn forget(&mut self, slot: Slot) {
-        self.waiting.values_mut().for_each(|(_, verified)| _ = verified.senders.remove(slot));
+        for (_, verified) in self.waiting.values_mut() {
+            verified.senders.remove(slot);
+        }
     }
 }

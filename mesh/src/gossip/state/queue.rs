@@ -123,7 +123,9 @@ impl Queue {
         if self.load.admits(config, len) {
             return None;
         }
-        self.forwarded.pop_front().inspect(|oldest| self.load.remove(oldest.len()))
+        let oldest = self.forwarded.pop_front()?;
+        self.load.remove(oldest.len());
+        Some(oldest)
     }
 
     pub(crate) fn push(&mut self, queued: Queued) {

@@ -52,7 +52,8 @@ impl Seen {
 
     /// Whether `forwarder`, one of `peers`, can add an id. The last quarter is for peers that have brought few.
     pub(crate) fn has_room(&self, config: &Config, forwarder: u64, peers: usize) -> bool {
-        let (free, reserve) = (config.max_seen.saturating_sub(self.len()), config.max_seen / 4);
+        let free = config.max_seen.saturating_sub(self.len());
+        let reserve = config.max_seen / 4;
         let share = reserve.div_ceil(peers.max(MIN_SHARES));
         free > reserve || (free > 0 && self.shares.get(&forwarder).is_none_or(|used| *used < share))
     }

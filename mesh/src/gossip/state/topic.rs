@@ -58,8 +58,15 @@ pub(crate) struct Audit {
 impl Audit {
     pub(crate) fn new(end: Instant, mesh: &PeerSet, was_sound: bool) -> Self {
         let deliveries = mesh.iter().map(|slot| (slot, 0)).collect();
-        let (repairers, leaders, received, repaired) = Default::default();
-        Self { end, deliveries, repairers, leaders, received, repaired, was_sound }
+        Self {
+            end,
+            deliveries,
+            repairers: PeerSet::default(),
+            leaders: PeerSet::default(),
+            received: 0,
+            repaired: 0,
+            was_sound,
+        }
     }
 }
 
@@ -85,9 +92,14 @@ impl Topic {
         let is_repair = !is_from_author && !senders.iter().any(|slot| self.mesh.contains(slot));
         audit.received = audit.received.saturating_add(1);
         audit.repaired = audit.repaired.saturating_add(is_repair.into());
+
         let first = if is_repair { &mut audit.repairers } else { &mut audit.leaders };
-        senders.iter().for_each(|slot| _ = first.insert(slot));
-        senders.iter().for_each(|slot| self.credit(slot));
+        for slot in senders.iter() {
+            first.insert(slot);
+        }
+        for slot in senders.iter() {
+            self.credit(slot);
+        }
     }
 
     /// Whether the mesh cannot be relied on, so that messages are offered to every subscriber.

@@ -25,7 +25,8 @@ fn residue(key: &[u8; 32], message: &[u8], signature: &[u8]) -> Option<EdwardsPo
     let s = Option::from(Scalar::from_canonical_bytes(s.try_into().ok()?))?;
     let hash = Sha512::new().chain_update(r).chain_update(key).chain_update(message).finalize();
     let k = Scalar::from_bytes_mod_order_wide(&hash.into());
-    let (r, a) = (CompressedEdwardsY(*r).decompress()?, CompressedEdwardsY(*key).decompress()?);
+    let r = CompressedEdwardsY(*r).decompress()?;
+    let a = CompressedEdwardsY(*key).decompress()?;
     #[expect(clippy::arithmetic_side_effects, reason = "operations in a group cannot overflow")]
     Some(EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-a, &s) - r)
 }

@@ -58,9 +58,12 @@ impl<'a> Message<'a> {
             };
             *slot = Some(value.bytes()?);
         }
+
         let present = [from, data, seqno, topic, signature, key].into_iter().flatten();
         let is_minimal = present.map(|field| field_len(field.len())).sum::<usize>() == encoded.len();
-        let (has_data, data, topic) = (data.is_some(), data.unwrap_or_default(), topic.unwrap_or_default());
+        let has_data = data.is_some();
+        let data = data.unwrap_or_default();
+        let topic = topic.unwrap_or_default();
         Ok(Self { encoded, from, data, seqno, topic, signature, key, has_data, is_minimal })
     }
 

@@ -44,7 +44,8 @@ impl Splitter {
     pub(crate) fn push(&mut self, part: &[u8], max_len: usize) -> Result<Entries, Violation> {
         self.partial.extend_from_slice(part.get(self.skipping..).unwrap_or_default());
         self.skipping = self.skipping.saturating_sub(part.len());
-        let (mut entries, mut used) = (Entries::default(), 0_usize);
+        let mut entries = Entries::default();
+        let mut used = 0_usize;
         while let Some(rest) = self.partial.get(used..)
             && let Some(Head { number, value_at, len }) = Head::decode(rest)?
         {
@@ -59,10 +60,12 @@ impl Splitter {
                 let Some(entry) = rest.get(..len) else { break };
                 entries.rpc.extend_from_slice(entry);
             } else if number == u64::from(schema::RPC_MESSAGE) {
-                (self.within_message, step) = (len.saturating_sub(value_at), value_at);
+                self.within_message = len.saturating_sub(value_at);
+                step = value_at;
             }
             used = used.saturating_add(step);
         }
+
         if used > 0 {
             self.skipping = used.saturating_sub(self.partial.len());
             // A copy gives back the room that a long entry has taken.

@@ -253,7 +253,10 @@ impl Catalogue {
         } else if known.is_some() && self.history(&release.name).is_some_and(|history| history.has(&release)) {
             return false;
         }
-        self.history_mut(&release.name).into_iter().for_each(|history| history.insert(&release));
+
+        if let Some(history) = self.history_mut(&release.name) {
+            history.insert(&release);
+        }
         if known.is_none_or(|known| self.is_removed(&known.key)) {
             self.log.push(release);
         }

@@ -56,12 +56,14 @@ impl Catalogue {
 
     /// Checks that the publisher of a new release can use its name and version.
     pub(super) fn check_name(&self, release: &Release) -> Result<(), PublishError> {
-        let (FullName { publisher, package }, owners) = (&release.name, self.owners(&release.name.package));
+        let FullName { publisher, package } = &release.name;
+        let owners = self.owners(&release.name.package);
         if owners.is_empty() || owners.contains(publisher) {
             let is_rival = |known: &&Arc<Release>| known.version == release.version && known.name != release.name;
             let rival = self.owned(package).into_iter().find(is_rival);
             return rival.map_or(Ok(()), |rival| Err(PublishError::PublishedByOther(rival.to_string())));
         }
+
         // A full name still finds such a package, but cargo has no full names.
         let is_reachable = !release.is_crate() || self.crates(package).iter().any(|known| known.name == release.name);
         let is_allowed = is_reachable && self.predates_owners(&release.name);
@@ -86,8 +88,10 @@ impl Catalogue {
         is_owner: bool,
         time: u64,
     ) -> Result<Option<Owners>, PublishError> {
-        let (FullName { publisher, package }, owners) = (name, self.owners(&name.package));
+        let FullName { publisher, package } = name;
+        let owners = self.owners(&name.package);
         let is_listed = self.members(package).contains(&Member::owner(publisher));
+
         if self.family(package).is_none() {
             return Err(PublishError::NotPublished(package.to_string()));
         } else if author != self.owner && !owners.contains(&self.publisher(author)?) {
@@ -99,6 +103,7 @@ impl Catalogue {
         } else if is_listed == is_owner && (!is_owner || self.list(package).is_some()) {
             return Ok(None);
         }
+
         let own = self.visible(package).filter(|(release, _)| release.name.publisher == *publisher);
         let highest = own.map(|(release, _)| &release.version).max().cloned().unwrap_or(Version::new(0, 0, 0));
         let member = Member { name: publisher.clone(), until: (!is_owner).then_some(highest) };

@@ -87,8 +87,10 @@ impl Catalogue {
     /// See [`ResolveError`]. The error is that of the newest releases.
     pub fn resolve(&self, specs: &[Spec]) -> Result<Vec<Arc<Release>>, ResolveError> {
         let roots = specs.iter().map(|spec| self.find(spec).and(self.available(spec)).map(|all| (spec, all)));
-        let (roots, mut walk) = (roots.collect::<Result<Vec<_>, _>>()?, Walk::default());
+        let roots = roots.collect::<Result<Vec<_>, _>>()?;
+        let mut walk = Walk::default();
         let Err(Dead { error, mut culprit }) = self.walk(&roots, &mut walk) else { return Ok(walk.releases()) };
+
         while let Some(release) = culprit.filter(|_| walk.examined < MAX_EXAMINED) {
             walk.excluded.insert((&release.name, &release.version));
             match self.walk(&roots, &mut walk) {
@@ -100,11 +102,13 @@ impl Catalogue {
     }
 
     fn walk<'a>(&'a self, roots: &[(&Spec, Vec<&'a Arc<Release>>)], walk: &mut Walk<'a>) -> Result<(), Dead<'a>> {
-        (walk.order, walk.chosen) = Default::default();
+        walk.order = Vec::new();
+        walk.chosen = BTreeMap::new();
         for (spec, available) in roots {
             let missing = || Dead { error: ResolveError::Unknown(spec.to_string()), culprit: None };
             walk.choose(available.iter().copied(), |version| spec.accepts(version), None).ok_or_else(missing)??;
         }
+
         for place in 0.. {
             let Some(release) = walk.order.get(place).copied() else { break };
             for need in &release.needs {

@@ -57,8 +57,10 @@ impl Words {
             let words = release.iter().flat_map(|release| scored_words(release));
             BTreeSet::from_iter(words.map(|(word, score)| (word, Posting { place: place as u32, score })))
         };
-        let (old, new) = (postings(shown), postings(&release));
+        let old = postings(shown);
+        let new = postings(&release);
         *shown = release;
+
         for (word, posting) in old.symmetric_difference(&new) {
             let list = self.postings.entry(*word).or_default();
             match list.binary_search(posting) {
@@ -106,8 +108,11 @@ impl Catalogue {
         let words = BTreeSet::from_iter(words(query).take(MAX_WORDS));
         let mut tallies = self.words.tally(&words);
         for (_, place) in query.trim().parse().iter().flat_map(|name| self.named(name)) {
-            tallies.get_mut(place).into_iter().for_each(|tally| tally.sum = EXACT);
+            if let Some(tally) = tallies.get_mut(place) {
+                tally.sum = EXACT;
+            }
         }
+
         // The places are in the order of names, so one pass sorts the hits.
         let mut by_score = vec![Vec::new(); usize::from(EXACT).saturating_add(1)];
         for place in self.places.values() {
@@ -118,6 +123,7 @@ impl Catalogue {
                 hits.push(release);
             }
         }
+
         by_score.reverse();
         by_score.concat()
     }
@@ -135,7 +141,9 @@ fn scored_words(release: &Release) -> impl Iterator<Item = (Word, u8)> {
 fn words(text: &str) -> impl Iterator<Item = Word> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|text| !text.is_empty()).map(|text| {
         let mut word = Word::default();
-        word.iter_mut().zip(text.to_lowercase().bytes()).for_each(|(slot, byte)| *slot = byte);
+        for (slot, byte) in word.iter_mut().zip(text.to_lowercase().bytes()) {
+            *slot = byte;
+        }
         word
     })
 }

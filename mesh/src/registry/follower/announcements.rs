@@ -37,18 +37,21 @@ impl Follower {
     /// Judges a message on the [topic](Self::topic), and asks `forwarder` to offer the index once it has it.
     pub fn handle_gossip(&mut self, now: Instant, forwarder: &PeerId, message: &[u8]) -> Verdict {
         let Some(head) = Head::decode(message) else { return Verdict::Reject };
-        let (key, last) = (head.key, self.announcements.gossiped.get(&head.key));
+        let key = head.key;
+        let last = self.announcements.gossiped.get(&head.key);
         let is_new = self.catalogue().follows(&key)
             && self.head(&key) < Some(&head)
             && last.is_none_or(|last| last.head < head && last.pace.opens(&self.config) <= now);
         if is_new && !head.is_signed_for(&self.catalogue().owner()) {
             return Verdict::Reject;
         }
+
         // Also for a head that is not forwarded: it can be over the rate, or have overtaken the admission of its key.
         if self.head(&key) != Some(&head) {
             let is_follower = self.followers().any(|id| id == *forwarder);
             self.watch(key, |id| id == forwarder || (is_new && !is_follower));
         }
+
         if is_new {
             self.note_gossiped(now, head);
         }
@@ -58,7 +61,9 @@ impl Follower {
     /// Spreads a head that this node has just signed.
     pub(super) fn publish_own(&mut self, now: Instant) {
         self.announcements.is_own_unpublished = true;
-        self.head(&self.key()).cloned().into_iter().for_each(|head| self.note_gossiped(now, head));
+        if let Some(head) = self.head(&self.key()).cloned() {
+            self.note_gossiped(now, head);
+        }
         self.offer(now, self.key());
     }
 
@@ -90,7 +95,9 @@ impl Follower {
             if self.head(&key) < self.announcements.gossiped.get(&key).map(|gossiped| &gossiped.head) {
                 self.watch(key, |_| true);
             } else if key == self.key() && !self.is_announced() {
-                self.neighbours.values_mut().for_each(|neighbour| _ = neighbour.unsent.insert(key));
+                for neighbour in self.neighbours.values_mut() {
+                    neighbour.unsent.insert(key);
+                }
                 self.ready.extend(self.neighbours.keys());
             }
         }
@@ -104,11 +111,14 @@ impl Follower {
     }
 
     fn note_gossiped(&mut self, now: Instant, head: Head) {
-        let (key, check, mut pace) = (head.key, now.saturating_add(self.config.patience), Pace::default());
+        let key = head.key;
+        let check = now.saturating_add(self.config.patience);
+        let mut pace = Pace::default();
         if let Some(last) = self.announcements.gossiped.get(&key) {
             self.announcements.checks.remove(&(last.at.saturating_add(self.config.patience), key));
             pace = last.pace;
         }
+
         pace.spend(now, &self.config);
         self.announcements.checks.insert((check, key));
         self.announcements.gossiped.insert(key, Gossiped { head, at: now, pace });

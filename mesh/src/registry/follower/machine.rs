@@ -111,7 +111,9 @@ impl Protocol for Follower {
         if let Some(head) = self.poll_publication() {
             return Some(Event::Gossip(head));
         }
-        let (ledger, reported) = (&self.ledger, &mut self.reported);
+
+        let ledger = &self.ledger;
+        let reported = &mut self.reported;
         (mem::take(&mut self.search.is_unreported).then_some(Event::FindFollowers))
             .or_else(|| next(ledger.catalogue.conflicts(), &mut reported.conflicts).map(Event::Conflict))
             .or_else(|| next(&ledger.exhausted, &mut reported.exhausted).map(Event::Exhausted))
@@ -128,7 +130,8 @@ impl Protocol for Follower {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        let (is_due, mut silent) = (|at: Option<Instant>| at.is_some_and(|at| at <= now), Vec::new());
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
+        let mut silent = Vec::new();
         for (peer, neighbour) in self.neighbours.iter_mut().filter(|(_, one)| is_due(one.timeout(&self.config))) {
             neighbour.asked.awaited_until.take_if(|until| *until <= now);
             neighbour.answer(now, &self.config, &self.ledger);
@@ -138,14 +141,22 @@ impl Protocol for Follower {
             }
             self.ready.insert(*peer);
         }
-        silent.into_iter().for_each(|peer| self.compare(now, peer));
+
+        for peer in silent {
+            self.compare(now, peer);
+        }
+
         if is_due(self.next_comparison) {
             let peer = shuffled(self.neighbours.keys().copied().collect(), &mut self.rng).next();
             self.next_comparison = peer.map(|_| now.saturating_add(self.config.compare_interval));
-            peer.into_iter().for_each(|peer| self.compare(now, peer));
+            if let Some(peer) = peer {
+                self.compare(now, peer);
+            }
         }
+
         if is_due(self.next_search()) {
-            (self.search.is_unreported, self.search.next) = (true, now.saturating_add(self.search.interval));
+            self.search.is_unreported = true;
+            self.search.next = now.saturating_add(self.search.interval);
             self.search.interval = self.search.interval.saturating_mul(2).min(self.config.compare_interval);
         }
         if is_due(self.next_confirmation) {

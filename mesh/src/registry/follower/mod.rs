@@ -111,7 +111,9 @@ impl Follower {
         let name = format!("{PROTOCOL_PREFIX}{:.16}", blake3::hash(owner.as_bytes()).to_hex().as_str());
         let mut ledger = Ledger::new(owner, identity, provider, config.max_kept_len);
         ledger.restore(saved);
-        let (releases, conflicts) = (ledger.catalogue.log().len(), ledger.catalogue.conflicts().len());
+
+        let releases = ledger.catalogue.log().len();
+        let conflicts = ledger.catalogue.conflicts().len();
         Ok(Self {
             config: Config { compare_interval: config.compare_interval.max(MIN_INTERVAL), ..config },
             protocol: [ProtocolId::new(&name).map_err(|_| InvalidKey(owner))?],

@@ -55,27 +55,26 @@ pub(super) struct Comparison {
 
 impl Neighbour {
     pub(super) fn new(id: PeerId, since: Instant) -> Self {
-        let (transfers, unsent, watched, unsent_watches, knows_more_keys, own_mark) = Default::default();
-        let (asked, waiting, pace, answering, wants) = Default::default();
         Self {
             id,
             since,
-            transfers,
-            unsent,
-            watched,
-            unsent_watches,
-            knows_more_keys,
-            own_mark,
-            asked,
-            waiting,
-            pace,
-            answering,
-            wants,
+            transfers: Transfers::default(),
+            unsent: BTreeSet::new(),
+            watched: BTreeSet::new(),
+            unsent_watches: BTreeSet::new(),
+            knows_more_keys: false,
+            own_mark: None,
+            asked: Comparison::default(),
+            waiting: None,
+            pace: Pace::default(),
+            answering: None,
+            wants: VecDeque::new(),
         }
     }
 
     pub(super) fn compare(&mut self, now: Instant, config: &Config) {
-        let (round, awaited_until) = (self.asked.round.wrapping_add(1), Some(now.saturating_add(config.patience)));
+        let round = self.asked.round.wrapping_add(1);
+        let awaited_until = Some(now.saturating_add(config.patience));
         self.asked = Comparison { round, is_unsent: true, is_answered: false, awaited_until };
         self.knows_more_keys = false;
     }
@@ -86,7 +85,8 @@ impl Neighbour {
 
     pub(super) fn handle_compared(&mut self, round: u32) {
         if round == self.asked.round {
-            (self.asked.is_answered, self.asked.awaited_until) = (true, None);
+            self.asked.is_answered = true;
+            self.asked.awaited_until = None;
         }
     }
 
@@ -145,7 +145,8 @@ impl Neighbour {
 
     fn poll_part<'a>(&mut self, ledger: &'a Ledger) -> Option<Message<'a>> {
         let want = self.wants.pop_front()?;
-        let (request, end) = (want.request, want.range.end.min(want.range.start.saturating_add(PART_LEN)));
+        let request = want.request;
+        let end = want.range.end.min(want.range.start.saturating_add(PART_LEN));
         let bytes = ledger.read(&want.key, &want.id, want.range.start..end);
         if bytes.is_some() && end < want.range.end {
             self.wants.push_front(Want { range: end..want.range.end, ..want });

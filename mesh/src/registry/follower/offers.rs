@@ -59,7 +59,9 @@ impl Follower {
         if !self.ledger.wants(&head) {
             return Ok(());
         }
-        let (key, offers) = (head.key, &mut self.offers.keys.entry(head.key).or_default().offers);
+
+        let key = head.key;
+        let offers = &mut self.offers.keys.entry(head.key).or_default().offers;
         // Each head is verified once, however many neighbours send it.
         let same = offers.values().find(|offer| *offer.head == head).map(|offer| offer.head.clone());
         if offers.get(&peer).is_some_and(|offer| *offer.head >= head) {
@@ -67,6 +69,7 @@ impl Follower {
         } else if same.is_none() && !head.is_signed_for(&self.ledger.catalogue.owner()) {
             return Err(Violation);
         }
+
         let is_used = self.ledger.continues(&head);
         offers.insert(peer, Offer { head: same.unwrap_or_else(|| Arc::new(head)), is_used });
         self.fetch(now, key);
@@ -76,20 +79,25 @@ impl Follower {
     pub(super) fn handle_part(&mut self, now: Instant, peer: Peer, request: u32, part: &[u8]) -> Result<(), Violation> {
         let ended = self.neighbours.get_mut(&peer).and_then(|from| from.transfers.handle_part(now, request, part));
         let Some((head, index)) = ended else { return Ok(()) };
-        let (key, before, has_come) = (head.key, self.head(&head.key).cloned(), index.is_some());
+        let key = head.key;
+        let before = self.head(&head.key).cloned();
+        let has_come = index.is_some();
         // An honest follower passes on no malformed index.
         let result = index.map_or(Ok(()), |index| self.ledger.receive((*head).clone(), index));
         let has_changed = self.head(&key) != before.as_ref();
 
         let wanted = self.offers.keys.entry(key).or_default();
         wanted.asked.take_if(|(asked, _)| *asked == peer || has_changed);
-        wanted.offers.values_mut().for_each(|offer| offer.is_used |= has_come && offer.head == head);
+        for offer in wanted.offers.values_mut() {
+            offer.is_used |= has_come && offer.head == head;
+        }
         if has_changed {
             wanted.pace.spend(now, &self.config);
             // The neighbour takes this as a confirmation.
             self.neighbours.entry(peer).and_modify(|from| _ = from.unsent.insert(key));
             if self.head(&key) == Some(&*head) { self.offer(now, key) } else { self.publish_own(now) }
         }
+
         self.fetch(now, key);
         while self.neighbours.get(&peer).is_some_and(|from| from.transfers.is_ready(now))
             && let Some(key) = self.blocked_on(peer)
@@ -105,7 +113,9 @@ impl Follower {
             let was_asked = wanted.asked.take_if(|(asked, _)| *asked == peer).is_some();
             (wanted.offers.remove(&peer).is_some() || was_asked).then_some(*key)
         }));
-        affected.into_iter().for_each(|key| self.fetch(now, key));
+        for key in affected {
+            self.fetch(now, key);
+        }
     }
 
     pub(super) fn fetch_due(&mut self, now: Instant) {
@@ -125,7 +135,9 @@ impl Follower {
     fn fetch(&mut self, now: Instant, key: PeerId) {
         let Offers { keys, timers, blocked } = &mut self.offers;
         let Some(wanted) = keys.get_mut(&key) else { return };
-        wanted.timer.take().map(|at| timers.remove(&(at, key)));
+        if let Some(at) = wanted.timer.take() {
+            timers.remove(&(at, key));
+        }
         blocked.remove(&key);
         wanted.offers.retain(|_, offer| self.ledger.wants(&offer.head));
 
@@ -135,6 +147,7 @@ impl Follower {
                 timers.insert((*wanted.timer.insert(opens), key));
                 return;
             }
+
             // The oldest connection wins a tie, so that an attacker gains nothing by returning under new ids.
             let usable = wanted.offers.iter_mut().filter_map(|(peer, offer)| {
                 let from = self.neighbours.get(peer).filter(|from| !offer.is_used && from.transfers.is_ready(now))?;
@@ -145,13 +158,15 @@ impl Follower {
                 blocked.insert(key);
                 return;
             };
+
             let held = self.ledger.get(&key).map(|held| held.index.clone());
             let start = held.filter(|index| index.len() < head.size).unwrap_or_default();
             let extra = Duration::from_secs((head.size.saturating_sub(start.len()) / BYTES_PER_SECOND) as u64);
             let due = now.saturating_add(self.config.patience).saturating_add(extra);
             self.neighbours.entry(peer).and_modify(|from| from.transfers.request(now, head.clone(), start, due));
             self.ready.insert(peer);
-            (*is_used, wanted.asked) = (true, Some((peer, due)));
+            *is_used = true;
+            wanted.asked = Some((peer, due));
         }
     }
 }

@@ -234,7 +234,8 @@ impl<S: Clone, P> Scheduler<S, P> {
     ///
     /// [Resume](RequestStream::resume) and settle it. Call after settling any stream, until it returns `None`.
     pub fn next_to_resume(&mut self) -> Option<S> {
-        self.stalled.first_entry().filter(|_| self.budget.has_room()).map(|first| first.remove())
+        let first = self.stalled.first_entry()?;
+        if self.budget.has_room() { Some(first.remove()) } else { None }
     }
 
     /// Whether any stream is stalled.
@@ -299,8 +300,15 @@ impl<S: Clone, P> Scheduler<S, P> {
 
 impl<S: Clone, P> Peer<S, P> {
     fn new() -> Self {
-        let (streams, parked, ready) = Default::default();
-        Self { slots: 0, streams, parked, ready, answering: 0, turn: None, budget: None }
+        Self {
+            slots: 0,
+            streams: BTreeMap::new(),
+            parked: VecDeque::new(),
+            ready: VecDeque::new(),
+            answering: 0,
+            turn: None,
+            budget: None,
+        }
     }
 
     fn handles(&self) -> impl Iterator<Item = S> {

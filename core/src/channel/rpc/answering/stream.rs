@@ -172,7 +172,10 @@ impl RequestStream {
     /// `None` if it was cancelled meanwhile. The request of an exchange has the number 0.
     pub fn take_request(&mut self) -> Option<(RequestId, Bytes)> {
         self.is_announced = false;
-        let (id, body) = (self.checked() > 0).then(|| self.waiting.pop_front())??;
+        if self.checked() == 0 {
+            return None;
+        }
+        let (id, body) = self.waiting.pop_front()?;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
         self.taken.insert(id);
         Some((id, body))
@@ -205,8 +208,11 @@ impl RequestStream {
     /// Stops reading and answering: drops waiting requests and cancels taken ones. The first call sets the ending.
     pub fn end(&mut self, ending: Ending, wake: &mut dyn FnMut(Wake)) {
         self.ending.get_or_insert(ending);
-        mem::take(&mut self.taken).into_iter().for_each(|id| wake(Wake::Cancelled(id)));
-        (self.waiting, self.waiting_bytes) = (VecDeque::new(), 0);
+        for id in mem::take(&mut self.taken) {
+            wake(Wake::Cancelled(id));
+        }
+        self.waiting = VecDeque::new();
+        self.waiting_bytes = 0;
         self.unchecked = self.unchecked.map(|_| 0);
         wake(Wake::Stream);
     }
@@ -303,7 +309,9 @@ impl RequestStream {
     /// Refuses the oldest unchecked request.
     pub(crate) fn turn_away(&mut self, reason: &str) {
         // Fails only if the stream has.
-        let _ = self.remove_waiting(self.checked()).map(|id| self.wire.refuse(id, reason));
+        if let Some(id) = self.remove_waiting(self.checked()) {
+            let _ = self.wire.refuse(id, reason);
+        }
     }
 
     pub(crate) fn accept_contexts(&mut self) {
