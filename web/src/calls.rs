@@ -2,7 +2,7 @@
 
 use std::{mem, time::Duration};
 
-use septa_capi::{BUFFER, ErrorKind, Host, open_retry_delay, parse_peer};
+use septa_capi::{BUFFER, ErrorKind, Host, parse_peer};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -60,7 +60,8 @@ exports! { |host, now, io|
     serve() => host.serve(io.text(0))?,
     open() => host.open(now, io.text(0), io.text(1), 0)?,
     open_retry_delay(code, waited) => {
-        open_retry_delay(code as u32, Duration::from_millis(waited)).ok_or(ErrorKind::Blocked)?.as_millis() as u64
+        let delay = septa_capi::open_retry_delay(code as u32, Duration::from_millis(waited));
+        delay.ok_or(ErrorKind::Blocked)?.as_millis() as u64
     },
     read(stream) => host.read(stream, &mut io.data)?,
     write(stream) => host.write(stream, &io.arguments[0])?,

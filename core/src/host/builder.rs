@@ -61,19 +61,19 @@ impl Host {
 impl HostBuilder {
     /// Lets peers open streams for a protocol, in addition to those of the connection settings.
     ///
-    /// [`Event::Accepted`](super::Event::Accepted) reports each such stream.
+    /// [`Event::Accepted`](super::Event::Accepted) reports each such stream. Default: none.
     pub fn serve(mut self, protocol: ProtocolId) -> Self {
         self.served.push(protocol);
         self
     }
 
-    /// Replaces the settings for dialing, admission and the address book.
+    /// Replaces the settings for dialing, admission and the address book. Default: [`node::Config::default`].
     pub fn config(mut self, config: node::Config) -> Self {
         self.config = config;
         self
     }
 
-    /// Replaces the settings of every connection.
+    /// Replaces the settings of every connection. Default: [`connection::Config::default`].
     pub fn connection_config(mut self, config: connection::Config) -> Self {
         self.connection_config = config;
         self
@@ -124,6 +124,11 @@ impl HostBuilder {
 
 impl fmt::Debug for HostBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HostBuilder").field("peer", &self.identity.peer_id()).finish_non_exhaustive()
+        f.debug_struct("HostBuilder")
+            .field("peer", &self.identity.peer_id())
+            .field("config", &self.config)
+            .field("connection_config", &self.connection_config)
+            .field("serve", &self.served)
+            .finish_non_exhaustive()
     }
 }

@@ -7,15 +7,18 @@
 mod sources;
 mod values;
 
-use septa_core::{ProtocolId, channel, connection, machine, node, testing, yamux};
+use septa_core::{Host, ProtocolId, Seed, channel, connection, machine, node, testing, yamux};
 use septa_driver::cluster;
 use septa_sim::scenarios;
 use sources::Documented;
 use values::{Value, agrees};
 
 /// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, the
-/// protocols of gossip are a list of constants, a cluster has two fields named `max_bytes`, and TLS is opaque.
-const NOT_COMPARED: [&str; 7] = [
+/// protocols of gossip are a list of constants, a cluster has two fields named `max_bytes`, TLS is opaque,
+/// and the provider of a host depends on a feature.
+const NOT_COMPARED: [&str; 9] = [
+    "::HostBuilder::provider",
+    "::HostBuilder::tls",
     "::Config::with_tls",
     "Builder::websocket_certificate",
     "gossip::config::Config::protocols",
@@ -37,6 +40,7 @@ fn defaults() -> Vec<Value> {
         Value::of::<channel::rpc::answering::Limits>(),
         Value::of::<connection::Config>(),
         Value::new("new", &connection::OwnHandshake::new(ProtocolId::from_static("/own/1"))),
+        Value::new("builder", &Host::builder(testing::identity(1), Seed::from_bytes([1; 32]))),
         Value::of::<machine::InboundLimits>(),
         Value::of::<machine::Limits>(),
         Value::of::<node::Backoff>(),

@@ -13,8 +13,9 @@ pub(super) struct Documented {
 /// Returns the configuration structs of core, mesh, cluster, nat, driver and simulator.
 pub(super) fn of_workspace() -> Vec<Documented> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let of_crate = |name| of_directory(&root.join(name).join("src"), &format!("septa_{name}"));
-    ["core", "mesh", "cluster", "nat", "driver", "sim"].into_iter().flat_map(of_crate).collect()
+    let of_crate =
+        |name: &str| of_directory(&root.join(name).join("src"), &format!("septa_{}", name.replace('/', "_")));
+    ["core", "mesh", "cluster", "nat", "driver", "sim", "sim/engine"].into_iter().flat_map(of_crate).collect()
 }
 
 fn of_directory(directory: &Path, parent: &str) -> Vec<Documented> {
