@@ -103,6 +103,7 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
+mod any_error;
 #[doc(hidden)]
 pub mod buf;
 pub mod channel;
@@ -156,6 +157,7 @@ pub mod websocket;
 #[doc(hidden)]
 pub mod yamux;
 
+pub use any_error::AnyError;
 pub use connection::Connection;
 #[cfg(feature = "typed")]
 pub use format::Format;

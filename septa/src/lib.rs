@@ -23,7 +23,7 @@
 //!     let client = septa::start().await?;
 //!     let mut stream = client.open(&address, "/echo/1").await?;
 //!     stream.send(b"hello").await?;
-//!     stream.finish()?;
+//!     stream.finish()?; // Ends the server's `read_all`.
 //!     assert_eq!(stream.read_all(1024).await?, "hello");
 //!     Ok(())
 //! }
@@ -39,7 +39,8 @@
 //! | a state machine of your own | [`protocol`] |
 //!
 //! [`Node::keep`] stays connected to a peer, and [`Node::events`] reports connections and failures. Call [`Node::shutdown`]
-//! before `main` returns, so that queued data is delivered.
+//! before `main` returns, so that queued data is delivered. [`start`] creates a new peer ID in each run; for a server
+//! whose address must last, pass [`load_or_create_identity`]'s key to [`Node::builder`] and that to [`start_node`].
 //!
 //! # Features
 //!
@@ -74,8 +75,6 @@
     allow(rustdoc::broken_intra_doc_links)
 )]
 
-extern crate alloc;
-
 #[cfg(feature = "async-std")]
 pub mod async_std;
 #[cfg(feature = "cluster")]
@@ -100,7 +99,7 @@ pub use bytes::Bytes;
 #[cfg(feature = "typed")]
 pub use septa_core::Format;
 pub use septa_core::{
-    AddressError, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
+    AddressError, AnyError as Error, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
     channel::{ChannelOptions, Received},
     connection::{CloseReason, Config as ConnectionConfig, DialSecurity, OwnHandshake, ReadError, WriteError},
     machine::InboundLimits,
@@ -111,17 +110,14 @@ pub use septa_core::{
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{
-    Channel, Connection, FileStorage, Node, NodeBuilder, Requests, Stream,
+    Channel, Connection, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream,
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
-    node::{OpenError, ReachError},
+    node::{OpenError, ReachError, Subscription},
     requests::{Request, RequestError, Responder, TypedRequests},
 };
 #[cfg(feature = "tokio")]
 pub use septa_tokio::{TokioStream, build_node, start, start_node};
-
-/// Any error. The calls of Septa return precise types, and `?` converts each of them to this one.
-pub type Error = alloc::boxed::Box<dyn core::error::Error + Send + Sync>;
 
 /// The result of a `main`, a handler or a simulated host.
 pub type Result<T, E = Error> = core::result::Result<T, E>;

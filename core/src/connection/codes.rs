@@ -30,7 +30,7 @@ pub mod stream {
     pub(crate) const UNDECODABLE: u32 = 0x5e01;
     /// Septa's own: a typed response is too long or cannot be encoded.
     pub(crate) const UNSENDABLE: u32 = 0x5e02;
-    /// The application's handler returned an error. This code is Septa's own, from outside the range of libp2p.
+    /// The application's handler has failed. This code is Septa's own, from outside the range of libp2p.
     pub const HANDLER_FAILED: u32 = 0x5e03;
 
     /// Returns what to try after the peer has sent `code`.
@@ -38,7 +38,7 @@ pub mod stream {
         match code {
             RESOURCE_LIMIT => Some("open fewer at once"),
             RATE_LIMITED => Some("wait before the next one"),
-            HANDLER_FAILED => Some("the peer's log and events have the error"),
+            HANDLER_FAILED => Some("look for a panic or the event `HandlerFailed` at the peer"),
             _ => None,
         }
     }

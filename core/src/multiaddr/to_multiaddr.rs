@@ -96,7 +96,18 @@ impl ToMultiaddr for PeerId {
 
 impl ToMultiaddr for str {
     fn to_multiaddr(&self) -> Result<Multiaddr, AddressError> {
-        notation::parse(self, Defaults::PEER)
+        if let Ok(peer) = self.trim().parse::<PeerId>() {
+            return peer.to_multiaddr();
+        }
+
+        notation::parse(self, Defaults::PEER).map_err(|error| {
+            let last_id = self.rsplit_once("/p2p/").and_then(|(_, rest)| rest.split(['/', ' ', '"', '\'']).next());
+            if last_id.is_some_and(|id| id.trim().parse::<PeerId>().is_err()) {
+                let advice = "copy the whole address that the peer has printed, and nothing after it".into();
+                return AddressError::new(self, Some("the peer ID is cut off or mistyped"), advice);
+            }
+            error
+        })
     }
 
     fn to_binding(&self) -> Result<Binding, AddressError> {

@@ -1,6 +1,6 @@
 //! Errors of requests, and what to do about them.
 
-use alloc::{boxed::Box, format};
+use alloc::{boxed::Box, format, string::String};
 use core::{fmt, time::Duration};
 
 use super::fault::{UNDECODABLE_REASON, UNSENDABLE_REASON};
@@ -9,7 +9,7 @@ use crate::{
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
     connection::{
         ReadError,
-        codes::stream::{UNDECODABLE, UNSENDABLE},
+        codes::stream::{NO_ERROR, UNDECODABLE, UNSENDABLE},
     },
     machine::{AcceptError, Excess},
 };
@@ -129,6 +129,14 @@ pub enum RequestError {
         /// The cause, such as a missing field.
         error: FormatError,
     },
+    /// A typed request has dialed the peer in vain, and the peer was not connected before the deadline. Nothing was sent.
+    #[error("{cause}")]
+    Unreachable {
+        /// The peer.
+        peer: PeerId,
+        /// Why the dial has failed.
+        cause: String,
+    },
 }
 
 crate::error_hints!(RequestError {
@@ -140,7 +148,7 @@ crate::error_codes!(RequestError {
     Self::TooLong { .. } => ("too_long", false),
     Self::TooManyWaiting { .. } | Self::TooManyPeers { .. } => ("limit_reached", true),
     Self::ToSelf { .. } => ("to_self", false),
-    Self::NotConnected { .. } => ("not_connected", true),
+    Self::NotConnected { .. } | Self::Unreachable { .. } => ("not_connected", true),
     Self::TimedOut { .. } => ("timed_out", true),
     Self::Lost { .. } => ("lost", true),
     Self::Refused { why, .. } if why.is_for(Excess::Rate) => ("rate_limited", true),
@@ -195,6 +203,11 @@ impl fmt::Display for Refusal {
         match self {
             // Quoted, because the text is untrusted.
             Self::Reason(reason) => write!(f, "{reason:?}"),
+            Self::Reset(NO_ERROR) => write!(
+                f,
+                "{}, as after a panic or a shutdown, and may have acted on the request",
+                ReadError::Reset(NO_ERROR)
+            ),
             Self::Reset(code) => ReadError::Reset(*code).fmt(f),
         }
     }

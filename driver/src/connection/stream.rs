@@ -4,7 +4,7 @@ use std::{
     convert::Infallible,
     fmt,
     future::poll_fn,
-    io,
+    io, mem,
     pin::Pin,
     sync::{Arc, OnceLock, Weak},
     task::{Context, Poll},
@@ -401,8 +401,17 @@ impl Loan {
     }
 
     /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.
-    pub(crate) fn end(self) -> Option<Stream> {
-        Arc::into_inner(self.returned)?.into_inner()
+    pub(crate) fn end(mut self) -> Option<Stream> {
+        Arc::into_inner(mem::take(&mut self.returned))?.into_inner()
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        // Without a call of `end`, the borrower has panicked.
+        if let Some(stream) = self.returned.get() {
+            stream.cut_off(core::codes::stream::HANDLER_FAILED);
+        }
     }
 }
 

@@ -66,7 +66,6 @@ use crate::{
     endpoint::listen,
     error::{ListenError, OpenStreamError},
     runtime::Runtime,
-    tasks::Tasks,
 };
 
 /// How often to try opening a stream while its connection is being replaced by another.
@@ -349,10 +348,6 @@ impl Node {
     /// Gives the core a command, unless the node was shut down.
     pub(crate) fn command_core<T>(&self, command: impl FnOnce(&mut Core, Instant) -> T) -> Result<T, ShutDown> {
         self.shared.try_update_and_wake(|state, now| command(&mut state.core, now))
-    }
-
-    pub(crate) fn tasks(&self) -> &Arc<Tasks> {
-        &self.shared.endpoint.tasks
     }
 
     /// Spawns a task that ends before the node does.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    error::Error,
     future::poll_fn,
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
@@ -10,7 +9,7 @@ use std::{
 };
 
 use septa_core::{
-    PeerId, ProtocolId,
+    AnyError, PeerId, ProtocolId,
     connection::codes,
     logging::Escaped,
     machine::AcceptError,
@@ -30,7 +29,7 @@ const RESERVED_PER_PEER: usize = 4;
 /// Longest text of an error in an event, in characters. Stops errors that quote a peer's input from filling memory.
 const MAX_ERROR_LEN: usize = 1024;
 
-type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
+type Outcome = Result<(), AnyError>;
 
 impl Node {
     /// Serves a protocol by running `handler` in a task of its own for each stream that a peer opens.
@@ -38,9 +37,27 @@ impl Node {
     /// Returns at once, and serves until the node shuts down. A program that only serves must keep its `main` from
     /// returning, for example by waiting for a signal.
     ///
-    /// If the handler returns `Ok`, the stream is finished. If it returns an error, the stream is reset, and the error
-    /// is logged and reported as [`Event::HandlerFailed`]. A panic resets the stream too. A stream that the handler has
-    /// passed on to another task stays open.
+    /// If the handler returns `Ok`, the stream is finished. If it returns an error or panics, the stream is reset. A
+    /// stream that the handler has passed on to another task stays open. An error is not printed, because any peer can
+    /// cause one: it is an [`Event::HandlerFailed`] in [`events`](Self::events), and is logged with the feature `tracing`.
+    ///
+    /// To share state, put it into an [`Arc`] and clone that for each stream:
+    ///
+    /// ```
+    /// # use std::sync::{Arc, Mutex};
+    /// # fn serve(node: &septa_driver::Node) -> Result<(), septa_core::AnyError> {
+    /// let latest = Arc::new(Mutex::new(None));
+    /// node.serve("/status/1", move |_peer, mut stream| {
+    ///     let latest = latest.clone();
+    ///     async move {
+    ///         let status = stream.read_all(1024).await?;
+    ///         *latest.lock().unwrap() = Some(status);
+    ///         Ok(())
+    ///     }
+    /// })?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
     /// are reset. For other limits, or to stop serving, use [`accept`](Self::accept).
@@ -54,7 +71,7 @@ impl Node {
     pub fn serve<H, F>(&self, protocol: impl AsRef<str>, handler: H) -> Result<(), AcceptError>
     where
         H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<(), Box<dyn Error + Send + Sync>>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
         let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
         let mut incoming = self.accept(protocol.clone())?;

@@ -64,7 +64,6 @@ use crate::{
     Node,
     broadcast::broadcast,
     machine::{Handle, HandleOwner},
-    tasks::Tasks,
 };
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
@@ -79,7 +78,7 @@ use crate::{
 pub struct Requests {
     machine: Arc<HandleOwner<Machine>>,
     protocol: ProtocolId,
-    tasks: Arc<Tasks>,
+    node: Node,
 }
 
 impl Node {
@@ -126,11 +125,7 @@ impl Requests {
     fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
         let protocol = machine.protocol().clone();
         let machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
-        Ok(Self {
-            machine: Arc::new(HandleOwner::run(node, "requests", machine)?),
-            protocol,
-            tasks: node.tasks().clone(),
-        })
+        Ok(Self { machine: Arc::new(HandleOwner::run(node, "requests", machine)?), protocol, node: node.clone() })
     }
 
     /// The protocol ID of the streams.

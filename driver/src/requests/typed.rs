@@ -2,6 +2,7 @@
 
 use std::{fmt, future::poll_fn, marker::PhantomData, pin::pin, sync::Arc, task::Poll, time::Duration};
 
+use bytes::Bytes;
 use septa_core::{Format, PeerId, requests::Requests as Machine};
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -80,6 +81,32 @@ impl Requests {
         TypedRequests { requests: self, format, timeout: DEFAULT_TIMEOUT, types: PhantomData }
     }
 
+    /// Sends a request, and dials the peer while it waits. A failure of the dial explains a missing connection.
+    async fn dial_and_request(&self, peer: PeerId, body: Vec<u8>, timeout: Duration) -> Result<Bytes, RequestError> {
+        let mut request = pin!(self.request(peer, body, timeout));
+        if self.node.connection(&peer).is_some() {
+            return request.await;
+        }
+
+        let mut dial = pin!(self.node.connect(peer));
+        let mut dialed = Poll::Pending;
+        let response = poll_fn(|cx| {
+            let response = request.as_mut().poll(cx);
+            if response.is_pending() && dialed.is_pending() {
+                dialed = dial.as_mut().poll(cx);
+            }
+            response
+        })
+        .await;
+
+        match (response, dialed) {
+            (Err(RequestError::NotConnected { peer }), Poll::Ready(Err(error))) => {
+                Err(RequestError::Unreachable { peer, cause: error.to_string() })
+            }
+            (response, _) => response,
+        }
+    }
+
     /// Runs `work` until it ends or the requests are closed, so that it cannot delay a shutdown.
     async fn until_closed(&self, work: impl Future<Output = ()>) {
         let mut work = pin!(work);
@@ -110,8 +137,8 @@ impl<Q, R> TypedRequests<Q, R> {
 impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
     /// Sends a request to a peer and waits for the response, for at most the [timeout](Self::with_timeout).
     ///
-    /// It waits until the peer is connected, but does not dial. It never sends a request twice. The future borrows
-    /// nothing, so it can be spawned. Dropping it cancels the request.
+    /// It dials a peer that is not connected, and waits for a connection even if that dial fails. It never sends a
+    /// request twice. The future borrows nothing, so it can be spawned. Dropping it cancels the request.
     ///
     /// # Errors
     /// See [`RequestError`], which tells whether the peer may have acted on the request.
@@ -124,7 +151,7 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
         let Self { requests, format, timeout, .. } = self.clone();
         let body = format.encode(request).map_err(RequestError::Unencodable);
         async move {
-            let response = requests.request(peer, body?, timeout).await?;
+            let response = requests.dial_and_request(peer, body?, timeout).await?;
             format.decode(&response).map_err(|error| RequestError::Undecodable { peer, error })
         }
     }
@@ -132,6 +159,9 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
 
 impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     /// Answers each request with the output of `handler`, in a task of its own. Returns at once.
+    ///
+    /// A server with state is simpler with [`next`](Self::next). Here, share it in an [`Arc`], as [`Node::serve`] shows:
+    /// each call of `handler` gets its own copy of a captured number.
     ///
     /// By default, at most 64 handlers run for one peer and 1,024 in all; further requests wait. A handler runs to its
     /// end even if the peer cancels. If it panics, only its request is refused.
@@ -147,10 +177,10 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     {
         let server = self.clone();
         let handler = Arc::new(handler);
-        self.requests.tasks.spawn("request server", async move {
+        self.requests.node.spawn("request server", async move {
             while let Some(request) = server.requests.next().await {
                 let task = server.clone().answer(request, handler.clone());
-                server.requests.tasks.spawn("request handler", task);
+                server.requests.node.spawn("request handler", task);
             }
         });
     }

@@ -1,14 +1,13 @@
 //! `serve`, `open` and `read_all`: the calls of a first program.
 
 use std::{
-    error::Error,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use septa_core::{Identity, Multiaddr, PeerId, ToMultiaddr, connection::codes};
+use septa_core::{AnyError, Identity, Multiaddr, PeerId, ToMultiaddr, connection::codes};
 use septa_driver::{
     Node, ReadError, Stream,
     node::{AcceptError, Event, EventFilter, EventKind, UndeliveredCause},
@@ -17,7 +16,7 @@ use septa_driver::{
 use super::{LONG, Nodes};
 use crate::world::{Conditions, ECHO, calm, conditions};
 
-type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
+type Outcome = Result<(), AnyError>;
 
 const LIMIT: usize = 1024;
 const SECOND: Duration = Duration::from_secs(1);
@@ -90,7 +89,8 @@ fn a_handler_that_fails_at_once_is_named_as_the_cause() {
             client.open(&address, ECHO).await?.read_all(LIMIT).await?;
             Ok(())
         });
-        let text = outcome.unwrap_err().to_string();
+        // As a `main` prints it.
+        let text = format!("{:?}", outcome.unwrap_err());
         assert!(text.contains("its handler has failed"), "{text}");
 
         let Some(Event::HandlerFailed { error, .. }) = world.run(failures.next()) else { panic!("no event") };
@@ -110,7 +110,7 @@ fn a_panic_resets_only_its_own_stream() {
     server.serve(ECHO, handler).unwrap();
 
     let response = world.run(ask(&client, &address, b""));
-    assert!(matches!(response, Err(ReadError::Reset(_))), "{response:?}");
+    assert_eq!(response, Err(ReadError::Reset(codes::stream::HANDLER_FAILED)));
     let response = world.run(ask(&client, &address, b"ab"));
     assert_eq!(response.unwrap(), "a");
 }
@@ -190,6 +190,8 @@ fn a_server_opens_a_stream_to_its_client_by_the_peer_id() {
 
     let response = world.run(ask(&server, client.peer_id(), b"back"));
     assert_eq!(response.unwrap(), "back");
+    let response = world.run(ask(&server, client.peer_id().to_string(), b"as text"));
+    assert_eq!(response.unwrap(), "as text");
     world.end();
 }
 
@@ -218,5 +220,9 @@ fn mistakes_are_errors_of_the_first_call() {
     assert_eq!(code(&address, "/misspelled/1"), "unsupported");
     assert_eq!(code(&address, ""), "invalid_argument");
     assert_eq!(code(&world.addr(0), "/echo/1"), "invalid_address");
+
+    let text = address.to_string();
+    let error = world.run(client.open(&text[..text.len() - 3], ECHO)).unwrap_err();
+    assert!(error.to_string().contains("copy the whole address"), "{error}");
     world.end();
 }

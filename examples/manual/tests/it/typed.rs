@@ -203,3 +203,23 @@ async fn a_panic_of_the_handler_refuses_only_its_request() -> Result<()> {
     assert_eq!(divide.request(peer, &2).await?, 3);
     Ok(())
 }
+
+#[test]
+fn a_request_dials_its_peer_and_tells_why_that_has_failed() {
+    with_server(|cx, server| async move {
+        server.typed_requests("/same/1", Format::Cbor)?.serve(|_peer, number: u8| ready(number));
+        let same = cx.node().typed_requests::<u8, u8>("/same/1", Format::Cbor)?;
+
+        cx.node().disconnect(server.peer_id())?;
+        cx.sleep(SECOND).await;
+        assert_eq!(same.request(server.peer_id(), &7).await?, 7);
+
+        // As after a restart of the server with a new key.
+        let old_peer = septa::Identity::from_ed25519_seed([77; 32]).peer_id();
+        let socket = cx.address("server").socket_addr().unwrap();
+        cx.node().keep(format!("{socket}/p2p/{old_peer}"))?;
+        let error = same.request(old_peer, &7).await.unwrap_err();
+        assert!(error.to_string().contains(&format!("found {}", server.peer_id())), "{error}");
+        Ok(())
+    });
+}

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    error::Error,
     fmt,
     ops::Range,
     pin::Pin,
@@ -11,13 +10,11 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{Instant, Multiaddr, PeerId, SeedStream};
+use septa_core::{AnyError, Instant, Multiaddr, PeerId, SeedStream};
 use septa_driver::{Disk, Node, Storage, runtime::Elapsed};
 
 use super::{progress::Progress, shared::Shared, signal::Signal};
 use crate::Boot;
-
-pub(super) type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The state that all hosts of one run have in common.
 pub(super) struct Common {
@@ -147,7 +144,7 @@ impl Context {
     /// Spawns a task, which ends if this host crashes. Its error or panic fails the run.
     ///
     /// The run waits for the task only if a client awaits the returned handle.
-    pub fn spawn(&self, task: impl Future<Output = Result<(), BoxError>> + Send + 'static) -> Task {
+    pub fn spawn(&self, task: impl Future<Output = Result<(), AnyError>> + Send + 'static) -> Task {
         let finished = Arc::new(Signal::default());
         let handle = Task(finished.clone());
         let cx = self.clone();
@@ -162,7 +159,7 @@ impl Context {
     }
 
     /// Fails the run, as if this host's program had returned the error. It is for code that cannot return one.
-    pub fn fail(&self, error: impl Into<BoxError>) {
+    pub fn fail(&self, error: impl Into<AnyError>) {
         self.progress().fail(self.name(), &*error.into());
     }
 

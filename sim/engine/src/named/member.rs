@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use septa_core::Identity;
+use septa_core::{AnyError, Identity};
 use septa_driver::{Node, NodeBuilder, Runtime, runtime::BoxFuture};
 
 use super::{
-    context::{BoxError, Common, Context},
+    context::{Common, Context},
     progress::Progress,
     shared::Shared,
 };
@@ -14,7 +14,7 @@ use crate::{Boot, Run};
 
 const PORT: u16 = 4001;
 
-pub(super) type Program = Arc<dyn Fn(Context) -> BoxFuture<'static, Result<(), BoxError>> + Send + Sync>;
+pub(super) type Program = Arc<dyn Fn(Context) -> BoxFuture<'static, Result<(), AnyError>> + Send + Sync>;
 pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync>;
 
 /// Members are numbered in this order, so that the targets of each kind of fault are the first ones.
@@ -87,7 +87,7 @@ impl Launcher {
         std::future::pending().await
     }
 
-    async fn run_program(&self, cx: &Context, runtime: Arc<dyn Runtime>) -> Result<(), BoxError> {
+    async fn run_program(&self, cx: &Context, runtime: Arc<dyn Runtime>) -> Result<(), AnyError> {
         let builder = Node::builder(Identity::from_ed25519_seed(self.key));
         let node = (self.configure)(cx, builder).build(runtime)?;
         if node.peer_id() != cx.peer_id(cx.name()) {

@@ -2,11 +2,11 @@
 
 use std::{fmt, ops::Range, panic::resume_unwind, sync::Arc, thread, time::Duration};
 
-use septa_core::multiaddr::Transport;
+use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
 
 use super::{
-    context::{BoxError, Context},
+    context::Context,
     member::{self, Configure, Member, Program, Role},
 };
 use crate::{Failed, Menu, Run, Scenario, Simulation, check::try_check, plan::FaultKind};
@@ -85,7 +85,7 @@ impl Test {
     #[track_caller]
     pub fn host<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
         self.add(Role::Host, name, Arc::new(move |cx| Box::pin(program(cx))))
     }
@@ -100,7 +100,7 @@ impl Test {
     #[track_caller]
     pub fn client<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
         self.add(Role::Client, name, Arc::new(move |cx| Box::pin(program(cx))))
     }
@@ -112,7 +112,7 @@ impl Test {
     #[track_caller]
     pub fn observer<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
         self.add(Role::Observer, name, Arc::new(move |cx| Box::pin(program(cx))))
     }

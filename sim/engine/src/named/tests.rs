@@ -1,9 +1,9 @@
 use std::{fs, future::pending, sync::Arc, time::Duration};
 
-use septa_core::{Identity, ProtocolId, multiaddr::Transport};
+use septa_core::{AnyError, Identity, ProtocolId, multiaddr::Transport};
 use septa_driver::Node;
 
-use super::{Context, Test, context::BoxError};
+use super::{Context, Test};
 use crate::{
     Scenario,
     check::check_with,
@@ -13,16 +13,16 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-async fn idle(_cx: Context) -> Result<(), BoxError> {
+async fn idle(_cx: Context) -> Result<(), AnyError> {
     Ok(())
 }
 
-async fn wait(cx: Context) -> Result<(), BoxError> {
+async fn wait(cx: Context) -> Result<(), AnyError> {
     cx.chaos().await;
     Ok(())
 }
 
-async fn ping(cx: &Context) -> Result<(), BoxError> {
+async fn ping(cx: &Context) -> Result<(), AnyError> {
     cx.node().connect_to(&cx.address("server")).await?.ping().await?;
     Ok(())
 }
