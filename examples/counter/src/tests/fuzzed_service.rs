@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use septa::{Identity, Node, PeerId, RequestOptions, Requests, fuzz::Fuzzer, sim::Simulation};
+use septa::{Bytes, Identity, Node, PeerId, RequestOptions, Requests, fuzz::Fuzzer, sim::Simulation};
 
 /// The application, as it runs on tokio. The bug: a request can divide by zero.
 async fn serve(requests: Requests) {
@@ -34,7 +34,7 @@ impl Service {
     }
 
     /// Returns whether the server has responded.
-    fn ask(&mut self, _peer: PeerId, message: &[u8]) -> bool {
+    fn ask(&mut self, _peer: PeerId, message: Bytes) -> bool {
         let request = self.client.request(self.server, message, Duration::from_secs(1));
         self.simulation.block_on(request).unwrap().is_ok()
     }
