@@ -39,7 +39,7 @@ fn every_crate_logs_and_the_golden_runs_stay_the_same() {
         ("DEBUG septa_driver::", "listening addr="),
         ("DEBUG septa_mesh::", "subscribed topic=news"),
         ("INFO septa_cluster::", "member joined peer=12D3"),
-        ("DEBUG septa_sim::", "fault began fault="),
+        ("DEBUG septa_sim_engine::", "fault began fault="),
     ] {
         assert!(lines.iter().any(|line| line.contains(source) && line.contains(message)), "{source} {message}");
     }
@@ -62,6 +62,7 @@ fn a_filter_takes_levels_and_modules() {
     assert!(enables("Warning, septa-cluster = DEBUG,", "septa_cluster::cache", Level::DEBUG));
     assert!(!enables("warn,septa_cluster=debug", "septa_core", Level::INFO));
     assert!(enables("septa_cluster=off", "septa_core", Level::INFO));
+    assert!(enables("septa_sim=debug", "septa_sim_engine::player", Level::DEBUG));
     assert!(!enables("", "septa_core", Level::DEBUG));
     for mistake in ["degub", "septa_core", "septa_core=", "info,septa_core=loud"] {
         assert!(mistake.parse::<Filter>().unwrap_err().contains("is not a level"), "{mistake}");
