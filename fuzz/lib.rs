@@ -1,6 +1,6 @@
 //! Code shared by the fuzz targets. Their bodies are in `testing::fuzz` of the pure crates, and beside the readers
 //! of files.
-#![allow(dead_code, reason = "the included files of the program have more than their readers")]
+#![allow(dead_code, unused_imports, reason = "the included files of the program have more than their readers")]
 
 #[path = "../capi/testing/counting_allocator.rs"]
 mod counting_allocator;
