@@ -1,8 +1,8 @@
 //! Dials a peer and opens a stream to it, in one call.
 
-use septa_core::{PeerId, ProtocolId, ToMultiaddr};
+use septa_core::{Multiaddr, PeerId, ProtocolId, ToMultiaddr};
 
-use super::{Node, OpenError};
+use super::{EventFilter, Node, OpenError};
 use crate::{connection::Stream, error::OpenStreamError};
 
 impl Node {
@@ -18,31 +18,53 @@ impl Node {
     /// See [`OpenError`]. No data was sent.
     pub async fn open(&self, address: impl ToMultiaddr, protocol: impl AsRef<str>) -> Result<Stream, OpenError> {
         let protocol = ProtocolId::new(protocol.as_ref()).map_err(OpenError::InvalidProtocol)?;
-        let peer = self.reach(address).await?;
+        let parsed = address.to_multiaddr().map_err(OpenError::InvalidAddress)?;
+        let (peer, address) = match parsed.peer_id() {
+            Some(peer) if parsed.protocols().count() == 1 => (peer, None),
+            _ => {
+                let (peer, address) = address.to_peer().map_err(OpenError::InvalidAddress)?;
+                (peer, Some(address))
+            }
+        };
 
-        match self.open_negotiated(peer, &protocol).await {
-            // The first use of an old connection reveals that the peer has restarted.
+        match self.dial_and_open(peer, address.as_ref(), &protocol).await {
+            // The first use of an old connection reveals that the peer has closed it or restarted.
             Err(
                 OpenError::NotConnected { .. }
                 | OpenError::Stream { error: OpenStreamError::Closing | OpenStreamError::ConnectionLost(_), .. },
-            ) => {
-                self.connect(peer).await.map_err(|error| OpenError::Unreachable(Box::new(error)))?;
-                self.open_negotiated(peer, &protocol).await
-            }
+            ) => self.dial_and_open(peer, address.as_ref(), &protocol).await,
             opened => opened,
         }
     }
 
-    async fn reach(&self, address: impl ToMultiaddr) -> Result<PeerId, OpenError> {
-        let parsed = address.to_multiaddr().map_err(OpenError::InvalidAddress)?;
-        let connected = match parsed.peer_id() {
-            Some(peer) if parsed.protocols().count() == 1 => self.connect(peer).await,
-            _ => {
-                let (_, address) = address.to_peer().map_err(OpenError::InvalidAddress)?;
-                self.connect_to(&address).await
-            }
+    async fn dial_and_open(
+        &self,
+        peer: PeerId,
+        address: Option<&Multiaddr>,
+        protocol: &ProtocolId,
+    ) -> Result<Stream, OpenError> {
+        self.wait_while_stale(peer).await;
+        let connected = match address {
+            Some(address) => self.connect_to(address).await,
+            None => self.connect(peer).await,
         };
-        let connection = connected.map_err(|error| OpenError::Unreachable(Box::new(error)))?;
-        Ok(connection.peer_id())
+        connected.map_err(|error| OpenError::Unreachable(Box::new(error)))?;
+
+        self.open_negotiated(peer, protocol).await
+    }
+
+    /// Waits until the node has heard that its connection to `peer` is ending, if it is. Before that, it would not dial.
+    pub(crate) async fn wait_while_stale(&self, peer: PeerId) {
+        let is_stale = || self.connection(&peer).is_some_and(|connection| connection.close_reason().is_some());
+        if !is_stale() {
+            return;
+        }
+
+        let mut events = self.subscribe(EventFilter::new().peer(peer));
+        while is_stale() {
+            if events.next().await.is_none() {
+                return;
+            }
+        }
     }
 }

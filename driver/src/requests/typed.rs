@@ -84,11 +84,14 @@ impl Requests {
     /// Sends a request, and dials the peer while it waits. A failure of the dial explains a missing connection.
     async fn dial_and_request(&self, peer: PeerId, body: Vec<u8>, timeout: Duration) -> Result<Bytes, RequestError> {
         let mut request = pin!(self.request(peer, body, timeout));
-        if self.node.connection(&peer).is_some() {
+        if self.node.connection(&peer).is_some_and(|connection| connection.close_reason().is_none()) {
             return request.await;
         }
 
-        let mut dial = pin!(self.node.connect(peer));
+        let mut dial = pin!(async {
+            self.node.wait_while_stale(peer).await;
+            self.node.connect(peer).await
+        });
         let mut dialed = Poll::Pending;
         let response = poll_fn(|cx| {
             let response = request.as_mut().poll(cx);

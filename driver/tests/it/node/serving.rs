@@ -197,17 +197,21 @@ fn a_server_opens_a_stream_to_its_client_by_the_peer_id() {
 
 #[test]
 fn open_reaches_a_server_that_has_restarted() {
-    let (world, server, client, address) = pair(calm());
-    server.serve(ECHO, echo).unwrap();
-    world.run(ask(&client, &address, b"")).unwrap();
+    for mut conditions in conditions(8) {
+        // The client opens its stream before it hears of the end of its connection.
+        conditions.link.latency = SECOND / 10;
+        let (world, server, client, address) = pair(conditions);
+        server.serve(ECHO, echo).unwrap();
+        world.run(ask(&client, &address, b"")).unwrap();
 
-    world.run(server.shutdown(Duration::ZERO));
-    let server = Node::builder(Identity::from_ed25519_seed([1; 32])).build(world.hosts[0].clone()).unwrap();
-    server.serve(ECHO, echo).unwrap();
-    world.run(server.listen(&world.addr(0))).unwrap();
+        world.run(server.shutdown(Duration::ZERO));
+        let server = Node::builder(Identity::from_ed25519_seed([1; 32])).build(world.hosts[0].clone()).unwrap();
+        server.serve(ECHO, echo).unwrap();
+        world.run(server.listen(&world.addr(0))).unwrap();
 
-    let response = world.run(ask(&client, &address, b"again"));
-    assert_eq!(response.unwrap(), "again");
+        let response = world.run(ask(&client, &address, b"again"));
+        assert_eq!(response.unwrap(), "again");
+    }
 }
 
 #[test]
