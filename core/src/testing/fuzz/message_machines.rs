@@ -21,6 +21,7 @@ pub(super) fn channel(mut input: Input<'_>) {
         ..channel::Config::default()
     };
     let keep = Duration::from_secs(20);
+    #[allow(clippy::needless_update, reason = "the feature `zstd` adds a field")]
     let options = ChannelOptions { config, max_peers: 3, max_received_bytes: 2048, keep, ..ChannelOptions::default() };
     let machine = match input.below(3) {
         0 => Channel::named(peer_id(9), "fuzz", options),
