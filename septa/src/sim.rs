@@ -63,7 +63,8 @@
 pub use septa_core::multiaddr::Transport;
 pub use septa_driver::{Disk, EventLoop};
 pub use septa_sim_engine::{
-    Context, Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, Test, check, main,
+    Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, check, main,
     plan::{FaultKind, Plan},
     plan_of, play,
 };
+pub use septa_sim_tokio::{Context, Test};

@@ -19,7 +19,7 @@
 //! | to | use |
 //! |---|---|
 //! | run async code in virtual time | [`Simulation`] |
-//! | test an application under random faults | [`Test`] |
+//! | test an application under random faults | `septa::sim::Test` |
 //! | control every step of such a test | implement [`Scenario`], and call [`check()`] |
 //! | run many seeds from a program | [`main()`]; or [`Campaign`] and [`Failure`] for output of your own |
 //! | write faults by hand, or replay them | [`plan`], [`play()`] |
@@ -39,10 +39,10 @@ pub use septa_sim_engine::Sights;
 #[doc(hidden)]
 pub use septa_sim_engine::output_file;
 pub use septa_sim_engine::{
-    Boot, Broken, Campaign, Context, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure,
+    Boot, Broken, Campaign, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure,
     FastCrypto, Filtering, Findings, Journal, LinkOptions, Mapping, Menu, NatOptions, Order, Outcome, PLAN_VARIABLE,
     Panicked, RUNS_THAT_PROVE, Referee, Router, Run, SEED_VARIABLE, Scenario, Simulation, Stalled, Stats, Summary,
-    Task, Test, TraceHash, Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported,
+    TraceHash, Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported,
     play_recorded, report,
 };
 use septa_sim_engine::{ip_of, without_peers};

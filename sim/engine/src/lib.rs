@@ -23,7 +23,6 @@ mod internet;
 mod invariant;
 mod link;
 mod menu;
-mod named;
 mod nat;
 mod network;
 #[doc(hidden)]
@@ -65,7 +64,6 @@ pub use host::{Boot, Journal};
 pub use invariant::{Broken, Referee};
 pub use link::{Cut, LinkOptions};
 pub use menu::Menu;
-pub use named::{Context, Task, Test};
 pub use nat::{Filtering, Mapping, NatOptions, Router};
 pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
 pub use player::Unplayable;
@@ -79,3 +77,7 @@ pub use trace::TraceHash;
 // For the scenarios of `septa-sim`.
 #[doc(hidden)]
 pub use {ids::ip_of, storage::without_peers};
+
+// For `septa-sim-tokio`.
+#[doc(hidden)]
+pub use {check::check_with, check::try_check, scenario::NO_HOST_FAILS};

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The invariant that [`Failed::Host`] breaks.
-pub(crate) const NO_HOST_FAILS: &str = "no host fails";
+pub const NO_HOST_FAILS: &str = "no host fails";
 
 /// A simulated situation that must recover from all faults on its [`Menu`].
 pub trait Scenario: Sync {
@@ -148,9 +148,8 @@ pub enum Failed {
          instead of `Simulation::host`, or take it out of `Menu::hosts`"
     )]
     NoProgram(Fault),
-    /// A host or a client of a [`Test`](crate::Test) returned an error.
+    /// A host or a client of a `Test` returned an error.
     #[error("'{name}' failed: {error}")]
-    #[non_exhaustive]
     Host {
         /// The name of the host or the client.
         name: String,

@@ -66,11 +66,12 @@ pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
 }
 
 /// Works like [`check`], but returns the failure.
-pub(crate) fn try_check(seeds: Range<u64>, scenario: &dyn Scenario) -> Result<(), String> {
+pub fn try_check(seeds: Range<u64>, scenario: &dyn Scenario) -> Result<(), String> {
     check_with(seeds, scenario, |name| env::var(name).ok(), &tell)
 }
 
-pub(crate) fn check_with(
+/// Works like [`try_check`], with other environment variables and another place for what it prints.
+pub fn check_with(
     seeds: Range<u64>,
     scenario: &dyn Scenario,
     environment: impl Fn(&str) -> Option<String>,

@@ -109,7 +109,8 @@ impl Menu {
     }
 
     /// Whether the menu has a host or a pair that a fault of this kind can strike.
-    pub(crate) fn has_target(&self, kind: FaultKind) -> bool {
+    #[doc(hidden)]
+    pub fn has_target(&self, kind: FaultKind) -> bool {
         self.fault(kind, self.hosts.first().copied(), &mut PlanRng::new(0)).is_some()
     }
 

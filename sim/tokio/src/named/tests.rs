@@ -4,9 +4,9 @@ use septa_core::{AnyError, Identity, ProtocolId, multiaddr::Transport};
 use septa_driver::Node;
 
 use super::{Context, Test};
-use crate::{
+use septa_sim_engine::{
     Scenario,
-    check::check_with,
+    check_with,
     plan::{FaultKind::*, Plan},
     plan_of, play,
 };
@@ -161,7 +161,6 @@ fn shared_values_are_dropped_even_if_they_hold_a_context() {
 fn settings_reach_the_nodes() {
     const TRANSPORTS: &[Transport] = &[
         Transport::WebSocket,
-        #[cfg(feature = "quic")]
         Transport::Quic,
     ];
     let test = with_server()

@@ -9,7 +9,7 @@ use super::{
     context::Context,
     member::{self, Configure, Member, Program, Role},
 };
-use crate::{Failed, Menu, Run, Scenario, Simulation, check::try_check, plan::FaultKind};
+use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, try_check, plan::FaultKind};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -18,7 +18,7 @@ type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 /// A test of named hosts and clients, which run real nodes in virtual time while faults strike.
 ///
 /// ```
-/// # use septa_sim_engine::Test;
+/// # use septa_sim_tokio::Test;
 /// Test::new()
 ///     .host("server", |_cx| async { Ok(()) })
 ///     .client("client", |cx| async move {
@@ -59,7 +59,7 @@ impl Test {
         Self::named(thread::current().name().unwrap_or_default())
     }
 
-    /// Creates a test with a name for its output and its files, and for `--scenario` of [`main`](crate::main()).
+    /// Creates a test with a name for its output and its files, and for `--scenario` of [`main`](septa_sim_engine::main()).
     pub fn named(name: &str) -> Self {
         // A plan holds the name as one word.
         let name = if name.is_empty() { "test".to_owned() } else { name.replace(char::is_whitespace, "-") };
@@ -172,7 +172,7 @@ impl Test {
         self
     }
 
-    /// Runs the test with each of these seeds, as [`check`](crate::check()) does.
+    /// Runs the test with each of these seeds, as [`check`](septa_sim_engine::check()) does.
     ///
     /// # Panics
     /// Panics if a seed fails, with the error, the fewest faults that cause it, and a command that replays the run.

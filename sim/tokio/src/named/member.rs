@@ -10,7 +10,7 @@ use super::{
     progress::Progress,
     shared::Shared,
 };
-use crate::{Boot, Run};
+use septa_sim_engine::{Boot, Run};
 
 const PORT: u16 = 4001;
 

@@ -14,7 +14,7 @@ use septa_core::{AnyError, Instant, Multiaddr, PeerId, SeedStream};
 use septa_driver::{Disk, Node, Storage, runtime::Elapsed};
 
 use super::{progress::Progress, shared::Shared, signal::Signal};
-use crate::Boot;
+use septa_sim_engine::Boot;
 
 /// The state that all hosts of one run have in common.
 pub(super) struct Common {
