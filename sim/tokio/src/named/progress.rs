@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::signal::Signal;
-use septa_sim_engine::{Failed, Referee, Run, Simulation, Stalled, NO_HOST_FAILS};
+use septa_sim_engine::{Failed, NO_HOST_FAILS, Referee, Run, Simulation, Stalled};
 
 /// How long dials wait at the start, so that every program can first read its disk and register its protocols.
 const STARTUP: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use super::{
     context::Context,
     member::{self, Configure, Member, Program, Role},
 };
-use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, try_check, plan::FaultKind};
+use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, plan::FaultKind, try_check};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 

@@ -5,8 +5,7 @@ use septa_driver::Node;
 
 use super::{Context, Test};
 use septa_sim_engine::{
-    Scenario,
-    check_with,
+    Scenario, check_with,
     plan::{FaultKind::*, Plan},
     plan_of, play,
 };
@@ -159,10 +158,7 @@ fn shared_values_are_dropped_even_if_they_hold_a_context() {
 
 #[test]
 fn settings_reach_the_nodes() {
-    const TRANSPORTS: &[Transport] = &[
-        Transport::WebSocket,
-        Transport::Quic,
-    ];
+    const TRANSPORTS: &[Transport] = &[Transport::WebSocket, Transport::Quic];
     let test = with_server()
         .faults([])
         .listen_on(TRANSPORTS)
