@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use septa_core::Identity;
 
-use super::system::OsSeeds;
+use super::{simulated, system::OsSeeds};
 use crate::{
     endpoint::{Endpoint, EndpointBuilder},
     error::ConfigErrors,
@@ -17,7 +17,7 @@ use crate::{
 /// # Errors
 /// See [`BuildError`].
 pub fn build<R: Runtime>(builder: EndpointBuilder, runtime: io::Result<R>) -> Result<Endpoint, BuildError> {
-    Ok(builder.build(Arc::new(runtime?))?)
+    Ok(builder.build(simulated_or(runtime)?)?)
 }
 
 /// Creates a node on `runtime` and spawns its task. Reads the node's storage, which blocks.
@@ -25,7 +25,7 @@ pub fn build<R: Runtime>(builder: EndpointBuilder, runtime: io::Result<R>) -> Re
 /// # Errors
 /// See [`BuildError`].
 pub fn build_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>) -> Result<Node, BuildError> {
-    Ok(builder.build(Arc::new(runtime?))?)
+    Ok(builder.build(simulated_or(runtime)?)?)
 }
 
 /// Creates a node on `runtime` and spawns its task. Reads the node's storage without blocking a task.
@@ -33,7 +33,7 @@ pub fn build_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>) -> R
 /// # Errors
 /// See [`BuildError`].
 pub async fn start_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>) -> Result<Node, BuildError> {
-    Ok(builder.start(Arc::new(runtime?)).await?)
+    Ok(builder.start(simulated_or(runtime)?).await?)
 }
 
 /// Starts a node with a new identity and the default settings.
@@ -41,8 +41,19 @@ pub async fn start_node<R: Runtime>(builder: NodeBuilder, runtime: io::Result<R>
 /// # Errors
 /// See [`BuildError`].
 pub async fn start<R: Runtime>(runtime: io::Result<R>) -> Result<Node, BuildError> {
-    let identity = Identity::generate(OsSeeds::new()?.draw());
+    let identity = match simulated::current() {
+        Some(host) => host.default_identity(),
+        None => Identity::generate(OsSeeds::new()?.draw()),
+    };
     start_node(Node::builder(identity), runtime).await
+}
+
+/// A node on the real runtime would take a simulated host to the real network.
+fn simulated_or<R: Runtime>(real: io::Result<R>) -> io::Result<Arc<dyn Runtime>> {
+    match simulated::current() {
+        Some(host) => Ok(host.runtime_for_node()),
+        None => Ok(Arc::new(real?)),
+    }
 }
 
 /// The endpoint or node was not created.

@@ -15,7 +15,7 @@ use std::{
 use septa_core::{Identity, identity};
 use zeroize::Zeroizing;
 
-use super::OsSeeds;
+use super::{OsSeeds, simulated};
 use crate::disk::{OperatingSystem, Steps, beside, directory, mode};
 
 /// Longest identity file that is read, in bytes; an Ed25519 key takes 68.
@@ -86,10 +86,16 @@ pub fn new_identity() -> Result<Identity, IdentityError> {
 /// If several processes call this at once, all get the same identity. It deletes the temporary files that killed
 /// ones have left.
 ///
+/// In a host of `septa::sim::Test`, it uses no real file, and returns the identity of that host.
+///
 /// # Errors
 /// The file exists but holds no identity, and is left unchanged. Or it cannot be read or written.
 pub fn load_or_create_identity(path: impl AsRef<Path>) -> Result<Identity, IdentityError> {
     let path = path.as_ref();
+    if let Some(host) = simulated::current() {
+        return Ok(host.stored_identity(path));
+    }
+
     match load_identity(path) {
         Err(IdentityError::Read { error, .. }) if error.kind() == ErrorKind::NotFound => {}
         loaded => {

@@ -9,6 +9,7 @@ mod identity;
 mod interfaces;
 mod listen;
 mod offload;
+mod simulated;
 mod sockets;
 mod system;
 mod timer;
@@ -29,6 +30,8 @@ pub use listen::listen;
 #[doc(hidden)]
 pub use offload::{Offload, UdpIo};
 pub use septa_tls::has_aes_instructions;
+#[doc(hidden)]
+pub use simulated::{SimulatedHost, replace_simulated_host};
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, new_seed, unix_time};
 pub use timer::SleepTimer;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use septa_core::crypto::{Provider, RustCrypto};
+use serde::{Deserialize, Serialize};
 
 /// The choice between real and fast ciphers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Crypto {
     /// The insecure ciphers of [`FastCrypto`](crate::FastCrypto).
     Fast,

@@ -5,6 +5,7 @@ use std::{fmt, io, net::SocketAddr, path::Path};
 use crate::{
     ids::{HostId, TaskId},
     plan::{Fault, FaultKind},
+    report::Level,
 };
 
 /// Something that happened in a simulation.
@@ -56,4 +57,6 @@ pub(crate) enum Event<'e> {
     Healed,
     /// A program wrote to its journal.
     Note { host: HostId, text: &'e str },
+    /// A program logged a line. It is not hashed, since the log level must not change a run.
+    Log { host: HostId, level: Level, text: &'e str },
 }

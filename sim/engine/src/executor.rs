@@ -14,6 +14,7 @@ use std::{
 use septa_driver::runtime::BoxFuture;
 
 use crate::{
+    environment::{Environment, Within},
     ids::{HostId, MAIN, NO_HOST, TaskId},
     schedule::Schedule,
 };
@@ -31,6 +32,7 @@ struct Tasks {
     panics: Vec<(String, String)>,
     /// For each paused host: the number of its pauses, and the tasks that have become due meanwhile.
     paused: BTreeMap<HostId, (u32, Vec<TaskId>)>,
+    environments: BTreeMap<HostId, Arc<dyn Environment>>,
 }
 
 struct Task {
@@ -52,6 +54,10 @@ impl Executor {
     /// Spawns a task that ends if its host crashes.
     pub(crate) fn spawn(&self, host: HostId, name: String, future: BoxFuture<'static, ()>) {
         let is_due = self.lock(|tasks| {
+            let future = match tasks.environments.get(&host) {
+                Some(environment) => Box::pin(Within::new(environment.clone(), future)),
+                None => future,
+            };
             tasks.last_id = tasks.last_id.checked_add(1).expect("fewer than 2^32 tasks");
             let is_due = TaskWaker::new(tasks.last_id, &self.schedule);
             let (name, waker, future) = (name.into(), is_due.clone().into(), Some(future));
@@ -60,6 +66,11 @@ impl Executor {
             is_due
         });
         is_due.wake_by_ref();
+    }
+
+    /// Sets the environment of the tasks that a host spawns from now until it crashes.
+    pub(crate) fn set_environment(&self, host: HostId, environment: Arc<dyn Environment>) {
+        self.lock(|tasks| tasks.environments.insert(host, environment));
     }
 
     /// Returns the waker of the main task.
@@ -140,6 +151,7 @@ impl Executor {
 
     /// Drops all tasks of a host, as a crash does. None of them may be running.
     pub(crate) fn end_host(&self, host: HostId) {
+        self.lock(|tasks| tasks.environments.remove(&host));
         let ended: Vec<Task> = self.lock(|tasks| {
             let of_host: Vec<TaskId> =
                 tasks.live.iter().filter(|(_, task)| task.host == host).map(|(id, _)| *id).collect();
@@ -192,6 +204,7 @@ impl Executor {
         loop {
             let live = self.lock(|tasks| std::mem::take(&mut tasks.live));
             if live.is_empty() {
+                self.lock(|tasks| std::mem::take(&mut tasks.environments));
                 return;
             }
             live.into_values().for_each(|task| self.end(task));

@@ -17,6 +17,7 @@ use crate::{
     event::Event,
     ids::{HostId, ip_of},
     plan::Restart,
+    report::Level,
     storage::SimStorage,
     world::World,
 };
@@ -50,7 +51,17 @@ pub struct Journal {
 impl Journal {
     /// Adds an entry at the current time.
     pub fn note(&self, text: &str) {
-        self.world.upgrade().into_iter().for_each(|world| world.note(self.host, text));
+        if let Some(world) = self.world.upgrade() {
+            world.note(self.host, text);
+        }
+    }
+
+    /// Adds an entry that is not part of the trace hash.
+    #[doc(hidden)]
+    pub fn log(&self, level: Level, text: &str) {
+        if let Some(world) = self.world.upgrade() {
+            world.sink.emit(Event::Log { host: self.host, level, text });
+        }
     }
 }
 

@@ -6,11 +6,12 @@ use std::{
 };
 
 use septa_core::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::world::World;
 
 /// A violation of an invariant.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[error("broken: {invariant}: {why} (step {step}, at {at:?})")]
 pub struct Broken {
     /// The name of the invariant.
@@ -20,6 +21,7 @@ pub struct Broken {
     /// The step after which it was detected.
     pub step: u64,
     /// The true time at which it was detected.
+    #[serde(with = "crate::encoding::instant")]
     pub at: Instant,
 }
 

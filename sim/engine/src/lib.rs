@@ -10,6 +10,8 @@ mod crypto;
 mod dial;
 pub mod direct;
 mod disk;
+mod encoding;
+mod environment;
 mod event;
 mod executor;
 mod export;
@@ -36,6 +38,8 @@ mod recorder;
 pub mod report;
 mod rng;
 mod runtime;
+#[doc(hidden)]
+pub mod sandbox;
 mod scenario;
 mod schedule;
 mod shrink;
@@ -80,4 +84,11 @@ pub use {ids::ip_of, storage::without_peers};
 
 // For `septa-sim-tokio`.
 #[doc(hidden)]
-pub use {check::check_with, check::try_check, scenario::NO_HOST_FAILS};
+pub use {
+    check::check_with,
+    environment::Environment,
+    play::{perform, play_explained},
+    quiet::is_quiet,
+    scenario::NO_HOST_FAILS,
+    simulation::NO_PANICS,
+};

@@ -5,10 +5,12 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
+
 use crate::{ids::HostId, rng::LazyRng};
 
 /// The maximum number of bytes that one read or write transfers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Cut {
     /// All bytes that are available or that fit.
     Whole,
@@ -32,7 +34,7 @@ impl Cut {
 }
 
 /// The behaviour of both directions of each new connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LinkOptions {
     /// Bytes that one direction holds, in flight or unread; 0 counts as 1. Writes block when it is full. Default: 64
     /// KiB.

@@ -48,6 +48,8 @@ struct State {
     /// The settings of new connections.
     common: Arc<Common>,
     listeners: BTreeMap<Port, Listening>,
+    /// The port that leads to any listener of a host.
+    forwarded_port: Option<u16>,
     names: BTreeMap<String, Vec<IpAddr>>,
     txt: BTreeMap<String, Vec<String>>,
     next_port: BTreeMap<HostId, u16>,
@@ -109,6 +111,7 @@ impl Network {
             seed,
             common: Arc::new(common),
             listeners: BTreeMap::new(),
+            forwarded_port: None,
             names: BTreeMap::new(),
             txt: BTreeMap::new(),
             next_port: BTreeMap::new(),
@@ -406,7 +409,7 @@ impl Network {
             let local_ip = if remote.ip().is_loopback() { remote.ip() } else { ip_of(host, remote.is_ipv6()) };
             let local = SocketAddr::new(local_ip, state.free_port(host)?);
             let (_, near, far) = state.pair(self, (host, local), (to, remote), is_full);
-            let listening = state.listeners.get_mut(&port_of(to, remote)).filter(|_| !is_full);
+            let listening = state.listener_for(to, remote).filter(|_| !is_full);
             match listening {
                 Some(listening) => {
                     listening.backlog.push_back(far);
@@ -419,6 +422,10 @@ impl Network {
         drop(far);
         waker.into_iter().for_each(Waker::wake);
         Ok(near)
+    }
+
+    pub(crate) fn forward_port(&self, port: u16) {
+        self.lock(|state| state.forwarded_port = Some(port));
     }
 
     pub(crate) fn share_port(&self, host: HostId, local: SocketAddr) {
@@ -450,7 +457,7 @@ impl Network {
     /// Queues a socket at the listener of its address, which must exist.
     pub(crate) fn offer(&self, host: HostId, socket: Socket) {
         let waker = self.lock(|state| {
-            let listening = state.listeners.get_mut(&port_of(host, socket.local))?;
+            let listening = state.listener_for(host, socket.local)?;
             listening.backlog.push_back(socket);
             listening.waker.take()
         });
@@ -485,10 +492,22 @@ impl State {
         })
     }
 
-    fn is_accepting(&self, to: HostId, remote: SocketAddr) -> bool {
-        let accepts = |bound: IpAddr| bound == remote.ip() || bound.is_unspecified();
-        let listening = self.listeners.get(&port_of(to, remote));
-        listening.is_some_and(|l| l.bound.is_some_and(accepts) && l.backlog.len() < BACKLOG)
+    fn is_accepting(&mut self, to: HostId, remote: SocketAddr) -> bool {
+        self.listener_for(to, remote).is_some_and(|listening| listening.backlog.len() < BACKLOG)
+    }
+
+    /// Returns the listener that a dial of `remote` reaches.
+    fn listener_for(&mut self, to: HostId, remote: SocketAddr) -> Option<&mut Listening> {
+        let port = port_of(to, remote);
+        let bound = self.listeners.get(&port).and_then(|listening| listening.bound);
+        if bound.is_some_and(|ip| ip == remote.ip() || ip.is_unspecified()) {
+            return self.listeners.get_mut(&port);
+        }
+        if self.forwarded_port != Some(remote.port()) {
+            return None;
+        }
+        let (_, first) = self.listeners.range_mut((to, 0, false)..=(to, u16::MAX, true)).next()?;
+        Some(first)
     }
 
     fn free_port(&mut self, host: HostId) -> io::Result<u16> {

@@ -8,12 +8,14 @@ use std::{
 };
 
 use septa_core::{Instant, multiaddr::Transport};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     Broken, Failed, Panicked, Run, Scenario, Simulation, Stats, TraceHash,
     export::Exported,
     plan::{FaultKind, Plan, fault_with_names},
     report::{Report, escape},
+    sandbox::{Explanation, Job, Output, Played},
     scenario::transport_of,
     simulation::NO_PANICS,
 };
@@ -22,7 +24,7 @@ use crate::{
 const MAX_WHY: usize = 1_000;
 
 /// The outcome of one run.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Outcome {
     /// The plan.
     pub plan: Plan,
@@ -35,6 +37,7 @@ pub struct Outcome {
     /// How often faults of each kind had an effect before the plan healed.
     pub fired: BTreeMap<FaultKind, u64>,
     /// How often the run met each [expected situation](Scenario::coverage), and what else it recorded.
+    #[serde(deserialize_with = "crate::encoding::counts")]
     pub seen: BTreeMap<&'static str, u64>,
     /// Whether the run succeeded.
     pub result: Result<(), Failed>,
@@ -63,34 +66,21 @@ pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
 
 /// Runs a plan once. Its simulation is dropped afterwards.
 pub fn play(scenario: &dyn Scenario, plan: &Plan) -> Outcome {
-    let (mut outcome, simulation) = play_in(Simulation::of_plan(plan), scenario, plan);
-    tear_down(simulation, &mut outcome);
-    outcome
+    without_export(scenario, plan, &Job::Play).outcome
 }
 
 /// Works like [`play`], and returns a report of the run. `command` is the one that replays it.
 ///
 /// It takes more time and memory (see [`Simulation::record`]), but has the same outcome.
 pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Report) {
-    let simulation = Simulation::of_plan(plan);
-    simulation.record();
-    let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let mut recording = simulation.recording().expect("recording was started above");
-    tear_down(simulation, &mut outcome);
+    let played = without_export(scenario, plan, &Job::Record { command: command.to_owned() });
+    (played.outcome, played.report.expect("the job asks for it"))
+}
 
-    let names = scenario.host_names();
-    for bar in &mut recording.faults {
-        bar.text = fault_with_names(&bar.text, &names);
-    }
-    let report = Report {
-        scenario: scenario.name().to_owned(),
-        seed: plan.seed,
-        plan: plan.with_legend(&names),
-        command: command.to_owned(),
-        failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
-        ..recording
-    };
-    (outcome, report)
+/// Works like [`play`], and describes the run for people. `command` is the one that replays it.
+pub fn play_explained(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Explanation) {
+    let played = without_export(scenario, plan, &Job::Explain { command: command.to_owned() });
+    (played.outcome, played.explanation.expect("the job asks for it"))
 }
 
 /// Works like [`play`], and writes down everything that happens; see [`Simulation::export`].
@@ -102,23 +92,99 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
 pub fn play_exported(
     scenario: &dyn Scenario,
     plan: &Plan,
-    mut out: impl io::Write + Send + 'static,
+    out: impl io::Write + Send + 'static,
 ) -> io::Result<(Outcome, Exported)> {
-    writeln!(out, "# {}, seed {}", scenario.name(), plan.seed)?;
-    plan.to_string().lines().try_for_each(|line| writeln!(out, "# plan: {line}"))?;
-    let simulation = Simulation::of_plan(plan);
-    simulation.export(out);
+    let played = dispatch(scenario, plan, &Job::Export, Box::new(out))?;
+    Ok((played.outcome, played.exported.expect("the job asks for it")))
+}
+
+fn without_export(scenario: &dyn Scenario, plan: &Plan, job: &Job) -> Played {
+    dispatch(scenario, plan, job, Box::new(io::sink())).expect("only an export can fail")
+}
+
+fn dispatch(scenario: &dyn Scenario, plan: &Plan, job: &Job, out: Output) -> io::Result<Played> {
+    match scenario.sandbox() {
+        Some(sandbox) => sandbox.play(scenario, plan, job, out),
+        None => perform(Simulation::of_plan(plan), scenario, plan, job, out),
+    }
+}
+
+/// Does a job on this thread, in a new simulation [of the plan](Simulation::of_plan).
+///
+/// # Errors
+/// The export could not be written.
+pub fn perform(
+    simulation: Simulation,
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    job: &Job,
+    mut out: Output,
+) -> io::Result<Played> {
+    match job {
+        Job::Play => {}
+        Job::Record { .. } | Job::Explain { .. } => simulation.record(),
+        Job::Export => {
+            write_header(&mut out, scenario, plan)?;
+            simulation.export(out);
+        }
+    }
+
+    // All jobs share this call, because some hashers take their seed from the depth of the stack.
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let ended = simulation.take_export();
+    let recording = simulation.recording();
+    let export = simulation.take_export();
     tear_down(simulation, &mut outcome);
-    let (exported, mut out) = ended?.expect("the export was started above");
+
+    let mut played = Played { outcome, report: None, explanation: None, exported: None };
+    let report = |command| complete(recording.expect("it was started above"), scenario, &played.outcome, command);
+    match job {
+        Job::Play => {}
+        Job::Record { command } => played.report = Some(report(command)),
+        Job::Explain { command } => played.explanation = Some(explain(&report(command))),
+        Job::Export => {
+            let (exported, mut out) = export?.expect("it was started above");
+            write_footer(&mut out, &played.outcome)?;
+            played.exported = Some(exported);
+        }
+    }
+    Ok(played)
+}
+
+/// Adds to a recording what its simulation does not know.
+fn complete(mut recording: Report, scenario: &dyn Scenario, outcome: &Outcome, command: &str) -> Report {
+    let names = scenario.host_names();
+    for bar in &mut recording.faults {
+        bar.text = fault_with_names(&bar.text, &names);
+    }
+    Report {
+        scenario: scenario.name().to_owned(),
+        seed: outcome.plan.seed,
+        plan: outcome.plan.with_legend(&names),
+        command: command.to_owned(),
+        failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
+        ..recording
+    }
+}
+
+fn explain(report: &Report) -> Explanation {
+    Explanation { html: report.to_html(), text: String::new() }
+}
+
+fn write_header(out: &mut Output, scenario: &dyn Scenario, plan: &Plan) -> io::Result<()> {
+    writeln!(out, "# {}, seed {}", scenario.name(), plan.seed)?;
+    for line in plan.to_string().lines() {
+        writeln!(out, "# plan: {line}")?;
+    }
+    Ok(())
+}
+
+fn write_footer(out: &mut Output, outcome: &Outcome) -> io::Result<()> {
     match &outcome.result {
         Ok(()) => writeln!(out, "# passed")?,
         Err(failed) => writeln!(out, "# FAILED: {}", escape::line(&failed.to_string(), MAX_WHY))?,
     }
     writeln!(out, "# hash: {}", outcome.hash)?;
-    out.flush()?;
-    Ok((outcome, exported))
+    out.flush()
 }
 
 fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Simulation) {

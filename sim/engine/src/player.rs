@@ -8,6 +8,7 @@ use std::{
 
 use septa_core::{Instant, SeedStream};
 use septa_driver::runtime::Timer as _;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     event::Event,
@@ -23,7 +24,7 @@ use crate::{
 const SPURIOUS_WAKES: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(20));
 
 /// A fault names a host that does not exist.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[error("'{0}' names a host that does not exist")]
 pub struct Unplayable(pub Fault);
 

@@ -22,6 +22,11 @@ pub(crate) fn quietly<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Whether this thread is replaying a run whose output was already shown.
+pub fn is_quiet() -> bool {
+    IS_QUIET.get()
+}
+
 struct Restore(bool);
 
 impl Drop for Restore {

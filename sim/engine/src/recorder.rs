@@ -130,13 +130,16 @@ impl Recorder {
             }
             Event::Fired { kind, from, to } => self.fired(kind, from, to),
             Event::Healed => self.heal = Some(now),
-            Event::Note { host, text } => self.note(now, host, text),
-            Event::DiskLoss { host, path, how } => self.note(now, host, &format!("the crash {how} {}", path.display())),
+            Event::Note { host, text } => self.note(now, host, Level::Info, text),
+            Event::Log { host, level, text } => self.note(now, host, level, text),
+            Event::DiskLoss { host, path, how } => {
+                self.note(now, host, Level::Info, &format!("the crash {how} {}", path.display()))
+            }
         }
     }
 
-    fn note(&mut self, at: Instant, host: HostId, text: &str) {
-        let note = Note { at, host: place(host), level: Level::Info, text: text.chars().take(MAX_NOTE_LEN).collect() };
+    fn note(&mut self, at: Instant, host: HostId, level: Level, text: &str) {
+        let note = Note { at, host: place(host), level, text: text.chars().take(MAX_NOTE_LEN).collect() };
         push(&mut self.notes, note, MAX_NOTES, &mut self.omitted);
     }
 

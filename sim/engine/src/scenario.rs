@@ -3,12 +3,14 @@
 use std::{collections::BTreeMap, fmt, sync::OnceLock, time::Duration};
 
 use septa_core::{Instant, multiaddr::Transport};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
     invariant::gist,
     plan::{Fault, FaultKind, Plan},
     report,
+    sandbox::Sandbox,
     simulation::NO_PANICS,
 };
 
@@ -72,6 +74,12 @@ pub trait Scenario: Sync {
         &[]
     }
 
+    /// Where its runs are played. Default: on the calling thread.
+    #[doc(hidden)]
+    fn sandbox(&self) -> Option<&dyn Sandbox> {
+        None
+    }
+
     /// Runs once: creates the hosts, lets [faults](Run::chaos) occur, and checks that everything recovers.
     ///
     /// # Errors
@@ -112,7 +120,7 @@ pub struct Run<'p> {
 }
 
 /// Why a run failed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Failed {
     /// The simulation did not reach the requested point.

@@ -12,6 +12,7 @@ use std::{
 };
 
 use septa_core::{Instant, Seed, SeedStream};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     growth,
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// The order of tasks and timers that are due at the same instant.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Order {
     /// The order in which they were scheduled.
     Fifo,

@@ -13,8 +13,10 @@ use std::{
 
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::Runtime;
+use serde::{Deserialize, Serialize};
 
 use crate::{
+    environment::Environment,
     event::Event,
     export::Exported,
     host::Boot,
@@ -37,7 +39,7 @@ use crate::{
 pub const DEFAULT_MAX_STEPS: u64 = 2_000_000;
 
 /// The invariant that [`Simulation::forbid_panics`] adds.
-pub(crate) const NO_PANICS: &str = "no task panics";
+pub const NO_PANICS: &str = "no task panics";
 
 /// A set of hosts with virtual time, an in-memory network and seeded randomness.
 ///
@@ -57,10 +59,13 @@ struct State {
     invariants: Vec<Invariant>,
     players: Vec<Arc<Player>>,
     has_played: bool,
+    create_environment: Option<CreateEnvironment>,
 }
 
+type CreateEnvironment = Arc<dyn Fn(&str, &Boot) -> Arc<dyn Environment> + Send + Sync>;
+
 /// The reason why a simulation stopped before the awaited future completed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Stalled {
     /// No task can run and no timer is armed.
@@ -106,6 +111,7 @@ impl Simulation {
             invariants: Vec::new(),
             players: Vec::new(),
             has_played: false,
+            create_environment: None,
         };
         Self { world, state: Mutex::new(state) }
     }
@@ -125,7 +131,13 @@ impl Simulation {
     /// # Panics
     /// Panics if there are already 65,535 hosts, which use all addresses.
     pub fn host(&self, name: &str) -> Arc<dyn Runtime> {
-        Arc::new(SimRuntime::new(self.world.clone(), self.world.add_host(name), 0))
+        let host = self.world.add_host(name);
+        let runtime = Arc::new(SimRuntime::new(self.world.clone(), host.clone(), 0));
+        if let Some(create) = self.lock(|state| state.create_environment.clone()) {
+            let boot = host.environment(&self.world, runtime.clone(), 0);
+            self.world.executor.set_environment(host.id, create(name, &boot));
+        }
+        runtime
     }
 
     /// Adds a host that runs `program` now and after each restart. Returns the number of the host.
@@ -138,12 +150,40 @@ impl Simulation {
     {
         let host = self.world.add_host(name);
         let id = host.id;
+        let program = Arc::new(program);
+        let create_environment = self.lock(|state| state.create_environment.clone());
         host.set_program(Arc::new(move |world, life| {
-            let runtime = Arc::new(SimRuntime::new(world.clone(), world.host(id), life));
-            Box::pin(program(world.host(id).environment(world, runtime, life)))
+            let host = world.host(id);
+            let runtime = Arc::new(SimRuntime::new(world.clone(), host.clone(), life));
+            let boot = host.environment(world, runtime, life);
+            let Some(create) = &create_environment else { return Box::pin(program(boot)) };
+
+            world.executor.set_environment(id, create(&host.name, &boot));
+            // The program is called in its task, where it has the environment.
+            let program = program.clone();
+            Box::pin(async move { program(boot).await })
         }));
         host.boot(&self.world);
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
+    }
+
+    /// Gives an environment to each life of the hosts that are added from now on. `create` receives the host's name.
+    #[doc(hidden)]
+    pub fn set_environments(&self, create: impl Fn(&str, &Boot) -> Arc<dyn Environment> + Send + Sync + 'static) {
+        self.lock(|state| state.create_environment = Some(Arc::new(create)));
+    }
+
+    /// Returns a function that reads the true time, and the true time since 1970.
+    #[doc(hidden)]
+    pub fn clocks(&self) -> impl Fn() -> (Instant, Duration) + Send + Sync + use<> {
+        let clock = self.world.clock.clone();
+        move || (clock.now(), clock.unix_time())
+    }
+
+    /// Leads dials of this TCP port to a host's listener with the lowest port, unless it has one for that address.
+    #[doc(hidden)]
+    pub fn forward_port(&self, port: u16) {
+        self.world.network.forward_port(port);
     }
 
     /// Whether faults were ever [scheduled](Self::play).

@@ -6,12 +6,13 @@ use std::{
 };
 
 use septa_core::Instant;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::event::Event;
 
 /// The hash of a run. It is equal for runs with the same events at the same times in the same order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TraceHash([u8; 32]);
 
 impl TraceHash {
@@ -108,6 +109,7 @@ impl Trace {
             | Event::DiskLoss { .. }
             | Event::FaultEnded { .. }
             | Event::Fired { .. }
+            | Event::Log { .. }
             | Event::Healed => {}
         }
     }

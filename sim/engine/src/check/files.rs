@@ -10,7 +10,7 @@ use std::{
 use septa_driver::text_file;
 
 use super::options::Options;
-use crate::{Scenario, output_file::Kind, plan::Plan, play_exported, play_recorded, quiet::quietly};
+use crate::{Scenario, output_file::Kind, plan::Plan, play_explained, play_exported, quiet::quietly};
 
 /// Maximum length of a plan, in bytes. Stops a wrong path, such as a log's, from filling memory.
 const MAX_PLAN_LEN: u64 = 4 << 20;
@@ -53,7 +53,7 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {
 pub(super) fn show(scenario: &dyn Scenario, plan: &Plan, command: &str, options: &Options) -> Result<String, String> {
     let mut lines = String::new();
     if let Some(path) = &options.report {
-        write(path, &quietly(|| play_recorded(scenario, plan, command)).1.to_html())?;
+        write(path, &quietly(|| play_explained(scenario, plan, command)).1.html)?;
         lines += &format!("the timeline is in {}\n", absolute(path));
     }
     if let Some(path) = &options.export {

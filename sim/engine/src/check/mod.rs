@@ -60,17 +60,12 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 /// Panics if there is nothing to run: no seeds, or a plan of another scenario.
 #[track_caller]
 pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
-    if let Err(failure) = try_check(seeds, scenario) {
+    if let Err(failure) = check_with(seeds, scenario, |name| env::var(name).ok(), &tell) {
         panic!("{failure}");
     }
 }
 
-/// Works like [`check`], but returns the failure.
-pub fn try_check(seeds: Range<u64>, scenario: &dyn Scenario) -> Result<(), String> {
-    check_with(seeds, scenario, |name| env::var(name).ok(), &tell)
-}
-
-/// Works like [`try_check`], with other environment variables and another place for what it prints.
+/// Works like [`check`], but returns the failure, and takes its environment and its terminal as parameters.
 pub fn check_with(
     seeds: Range<u64>,
     scenario: &dyn Scenario,
@@ -100,9 +95,9 @@ fn tell(text: &str) {
 ///
 /// ```no_run
 /// # mod septa { pub use septa_sim_engine as sim; }
-/// # fn scenario() -> septa::sim::Test { septa::sim::Test::named("example") }
+/// # fn scenario() -> &'static dyn septa::sim::Scenario { unimplemented!() }
 /// fn main() -> std::process::ExitCode {
-///     septa::sim::main(&[&scenario()])
+///     septa::sim::main(&[scenario()])
 /// }
 /// ```
 pub fn main(scenarios: &[&dyn Scenario]) -> ExitCode {

@@ -40,6 +40,13 @@ pub(super) struct Session<'s> {
 impl Session<'_> {
     /// Plays what the options say, or else `seeds`. The error explains the failure.
     pub(super) fn run(&self, seeds: Range<u64>) -> Result<(), String> {
+        match self.scenario.sandbox() {
+            Some(sandbox) => sandbox.check(self.scenario, &|| self.run_chosen(seeds.clone())),
+            None => self.run_chosen(seeds),
+        }
+    }
+
+    fn run_chosen(&self, seeds: Range<u64>) -> Result<(), String> {
         let (scenario, options, name) = (self.scenario, self.options, self.scenario.name());
         let plan = match (&options.plan, options.seed) {
             (Some(file), _) => {

@@ -15,6 +15,7 @@ use std::{
 };
 
 use septa_core::Instant;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use sealed::Sealed;
 use wire::Wire;
@@ -31,7 +32,7 @@ const MAX_TEXT: usize = 1_000;
 const COLUMN: usize = 12;
 
 /// The result of an export.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Exported {
     /// Lines that were written.
     pub lines: u64,
@@ -154,7 +155,7 @@ impl Exporter {
                 self.emit(moment, to, format_args!("a fault changes something on the way from {from}: {kind}"));
             }
             Event::Healed => self.emit(moment, 0, format_args!("all faults are over")),
-            Event::Note { host, text } => {
+            Event::Note { host, text } | Event::Log { host, text, .. } => {
                 let text = escape::line(text, MAX_TEXT);
                 self.emit(moment, host, format_args!("notes: {text}"));
             }

@@ -2,12 +2,14 @@
 
 use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
 
+use serde::{Deserialize, Serialize};
+
 use super::hosts::Hosts;
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
 ///
 /// A *lasting* fault stays in effect for its [length](super::Timed::length). A *one-shot* fault happens once.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Fault {
     /// Silently holds back all traffic from one host to another until the fault ends. Lasting.
@@ -166,7 +168,7 @@ pub enum Fault {
 }
 
 /// A way to disturb datagrams.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum UdpFault {
     /// Loses this percentage of them. 100 is a firewall that blocks UDP.
@@ -184,7 +186,7 @@ pub enum UdpFault {
 }
 
 /// A way to corrupt bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Tamper {
     /// Flips one bit of one byte.
@@ -198,7 +200,7 @@ pub enum Tamper {
 }
 
 /// How a dial fails.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DialFault {
     /// The connection is refused, as if the host were not listening.
@@ -214,7 +216,7 @@ pub enum DialFault {
 }
 
 /// How a crashed host restarts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Restart {
     /// With its previous identity and storage.
     Same,
@@ -223,7 +225,7 @@ pub enum Restart {
 }
 
 /// The kind of a fault, without its hosts or time. Faults are counted by kind.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FaultKind {
     /// [`Fault::Stall`].

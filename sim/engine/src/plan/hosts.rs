@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeSet, fmt, num::NonZeroU32};
 
+use serde::{Deserialize, Serialize};
+
 use crate::ids::MAX_HOSTS;
 
 /// Maximum number of ranges in a set, which keeps [`Fault`](super::Fault) small and `Copy`.
 const RANGES: usize = 8;
 
 /// A set of hosts. Plans write it as `1,2` or `1,5-9`.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hosts([(u16, u16); RANGES]);
 
 impl Hosts {

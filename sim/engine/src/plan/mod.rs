@@ -43,6 +43,8 @@ pub use hosts::Hosts;
 pub(crate) use names::fault_with_names;
 use text::{Words, Written, name_of};
 
+use serde::{Deserialize, Serialize};
+
 use crate::{Crypto, LinkOptions, Order};
 
 const ORDERS: [(&str, Order); 2] = [("fifo", Order::Fifo), ("seeded", Order::Seeded)];
@@ -54,7 +56,7 @@ const TOO_LATE: &str = "the fault must begin before the plan heals";
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The faults of a run and its other settings. See the [module](self).
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Plan {
     /// The name of the scenario, if it has one.
     pub scenario: Option<String>,
@@ -75,7 +77,7 @@ pub struct Plan {
 }
 
 /// A fault that occurs at a certain time.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Timed {
     /// Virtual time since the plan was [started](crate::Simulation::play), which can be later than the start of the
     /// run.

@@ -14,6 +14,7 @@ mod selection;
 mod tests;
 
 use septa_core::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::TraceHash;
 
@@ -21,7 +22,7 @@ use crate::TraceHash;
 ///
 /// Hosts are identified by their index in [`hosts`](Self::hosts). Any text may come from a remote peer, so all text is
 /// escaped and never interpreted.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Report {
     /// The name of the scenario.
     pub scenario: String,
@@ -34,10 +35,13 @@ pub struct Report {
     /// The command that reproduces the run.
     pub command: String,
     /// When the run began.
+    #[serde(with = "crate::encoding::instant")]
     pub begin: Instant,
     /// When the run ended.
+    #[serde(with = "crate::encoding::instant")]
     pub end: Instant,
     /// When the safety phase ended and the liveness phase began, if the run has both.
+    #[serde(with = "crate::encoding::optional_instant")]
     pub heal: Option<Instant>,
     /// The lanes, from top to bottom.
     pub hosts: Vec<HostLane>,
@@ -54,7 +58,7 @@ pub struct Report {
 }
 
 /// A host's lane on the timeline.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostLane {
     /// The host's name.
     pub name: String,
@@ -63,16 +67,18 @@ pub struct HostLane {
 }
 
 /// A period of time.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Span {
     /// The start.
+    #[serde(with = "crate::encoding::instant")]
     pub from: Instant,
     /// The end, or `None` if the period lasted until the end of the run.
+    #[serde(with = "crate::encoding::optional_instant")]
     pub to: Option<Instant>,
 }
 
 /// A connection between two hosts.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConnectionBar {
     /// The number shown for the connection.
     pub id: u64,
@@ -81,10 +87,13 @@ pub struct ConnectionBar {
     /// The host that accepted.
     pub listener: usize,
     /// When it was dialed.
+    #[serde(with = "crate::encoding::instant")]
     pub opened: Instant,
     /// When it became usable at both ends, or `None` if it never did.
+    #[serde(with = "crate::encoding::optional_instant")]
     pub established: Option<Instant>,
     /// When it closed, or `None` if it was still open at the end of the run.
+    #[serde(with = "crate::encoding::optional_instant")]
     pub closed: Option<Instant>,
     /// The close reason. Empty while the connection is open.
     pub end: String,
@@ -95,11 +104,13 @@ pub struct ConnectionBar {
 }
 
 /// A fault of the plan.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FaultBar {
     /// When the fault began.
+    #[serde(with = "crate::encoding::instant")]
     pub from: Instant,
     /// When the fault ended. Equal to `from` for a one-shot fault.
+    #[serde(with = "crate::encoding::instant")]
     pub to: Instant,
     /// The affected hosts. Empty if the fault applies to the whole run.
     pub hosts: Vec<usize>,
@@ -110,9 +121,10 @@ pub struct FaultBar {
 }
 
 /// An event at one instant, such as a state change or a close with its reason.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Note {
     /// When the event happened.
+    #[serde(with = "crate::encoding::instant")]
     pub at: Instant,
     /// The host, or `None` if the note applies to the whole run.
     pub host: Option<usize>,
@@ -123,7 +135,7 @@ pub struct Note {
 }
 
 /// The severity of a note.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Level {
     /// An expected event.
     Info,
@@ -132,9 +144,10 @@ pub enum Level {
 }
 
 /// An invariant violation.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Failure {
     /// When the violation was detected.
+    #[serde(with = "crate::encoding::instant")]
     pub at: Instant,
     /// The step in which it was detected.
     pub step: u64,

@@ -1,6 +1,6 @@
 //! The description of a test, and its form as a scenario.
 
-use std::{fmt, ops::Range, panic::resume_unwind, sync::Arc, thread, time::Duration};
+use std::{fmt, ops::Range, sync::Arc, thread, time::Duration};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
@@ -9,7 +9,7 @@ use super::{
     context::Context,
     member::{self, Configure, Member, Program, Role},
 };
-use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, plan::FaultKind, try_check};
+use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, check, plan::FaultKind};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -184,9 +184,7 @@ impl Test {
         if let Err(mistake) = self.validate() {
             panic!("{}: {mistake}", self.name);
         }
-        if let Err(failure) = on_new_thread(|| try_check(seeds, self)) {
-            panic!("{failure}");
-        }
+        check(seeds, self);
     }
 
     /// Finds the mistakes that need no run.
@@ -296,14 +294,4 @@ impl fmt::Debug for Test {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Test").field("name", &self.name).field("hosts", &self.host_names()).finish_non_exhaustive()
     }
-}
-
-/// Runs `work` outside of any real runtime. Within `#[tokio::test]`, `tokio::spawn` would silently leave the simulation.
-fn on_new_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    // The replay command takes the name of the test from the thread.
-    let name = thread::current().name().unwrap_or("main").to_owned();
-    thread::scope(|scope| {
-        let worker = thread::Builder::new().name(name).spawn_scoped(scope, work).expect("a thread can be started");
-        worker.join().unwrap_or_else(|panic| resume_unwind(panic))
-    })
 }
