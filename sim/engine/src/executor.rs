@@ -14,6 +14,7 @@ use std::{
 use septa_driver::runtime::BoxFuture;
 
 use crate::{
+    current_host::HostGuard,
     environment::{Environment, Within},
     ids::{HostId, MAIN, NO_HOST, TaskId},
     schedule::Schedule,
@@ -87,7 +88,7 @@ impl Executor {
     /// [`take_panics`](Self::take_panics). Returns its host instead if that is paused.
     pub(crate) fn run(&self, id: TaskId) -> Option<HostId> {
         let mut paused = None;
-        let Some((waker, mut future)) = self.lock(|tasks| {
+        let Some((host, waker, mut future)) = self.lock(|tasks| {
             let task = tasks.live.get_mut(&id)?;
             if let Some((_, held)) = tasks.paused.get_mut(&task.host) {
                 held.push(id);
@@ -95,10 +96,11 @@ impl Executor {
                 return None;
             }
             task.is_due.is_scheduled.store(false, Ordering::Relaxed);
-            Some((task.waker.clone(), task.future.take()?))
+            Some((task.host, task.waker.clone(), task.future.take()?))
         }) else {
             return paused;
         };
+        let _host = HostGuard::enter(host);
         let outcome = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut Context::from_waker(&waker))));
         match outcome {
             Ok(Poll::Pending) => self.lock(|tasks| {
@@ -161,6 +163,7 @@ impl Executor {
     }
 
     fn end(&self, task: Task) {
+        let _host = HostGuard::enter(task.host);
         let name = task.name.clone();
         self.contain(|| format!("{name}, when dropped"), Box::new(move || drop(task)));
     }

@@ -7,6 +7,8 @@ mod check;
 mod clock;
 mod coverage;
 mod crypto;
+mod current;
+mod current_host;
 mod dial;
 pub mod direct;
 mod disk;
@@ -60,6 +62,8 @@ pub use coverage::Coverage;
 #[allow(deprecated)]
 pub use coverage::Sights;
 pub use crypto::Crypto;
+#[doc(hidden)]
+pub use current::{Current, CurrentGuard};
 pub use disk::DISK_SIZE;
 pub use export::Exported;
 pub use failure::Failure;

@@ -16,6 +16,7 @@ use septa_driver::runtime::Runtime;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    current::Current,
     environment::Environment,
     event::Event,
     export::Exported,
@@ -218,6 +219,7 @@ impl Simulation {
     /// The simulation deadlocked, reached the step limit, or broke an [invariant](Self::add_invariant). The future is
     /// dropped.
     pub fn block_on<F: Future>(&self, future: F) -> Result<F::Output, Stalled> {
+        let _current = Current::of(&self.world).enter();
         let mut future = pin!(future);
         let waker = self.world.executor.main_waker();
         waker.wake_by_ref();
