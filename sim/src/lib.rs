@@ -36,8 +36,6 @@ pub mod suite;
 
 #[allow(deprecated)]
 pub use septa_sim_engine::Sights;
-#[doc(hidden)]
-pub use septa_sim_engine::output_file;
 pub use septa_sim_engine::{
     Boot, Broken, Campaign, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure, FastCrypto,
     Filtering, Findings, Journal, LinkOptions, Mapping, Menu, NatOptions, Order, Outcome, PLAN_VARIABLE, Panicked,
@@ -45,6 +43,8 @@ pub use septa_sim_engine::{
     Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported, play_recorded, report,
 };
 use septa_sim_engine::{ip_of, without_peers};
+#[doc(hidden)]
+pub use septa_sim_engine::{output_file, play_explained};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

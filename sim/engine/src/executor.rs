@@ -17,6 +17,7 @@ use crate::{
     current_host::HostGuard,
     environment::{Environment, Within},
     ids::{HostId, MAIN, NO_HOST, TaskId},
+    panics,
     schedule::Schedule,
 };
 
@@ -61,7 +62,9 @@ impl Executor {
             };
             tasks.last_id = tasks.last_id.checked_add(1).expect("fewer than 2^32 tasks");
             let is_due = TaskWaker::new(tasks.last_id, &self.schedule);
-            let (name, waker, future) = (name.into(), is_due.clone().into(), Some(future));
+            let name = name.into();
+            let waker = is_due.clone().into();
+            let future = Some(future);
             let task = Task { host, name, is_due: is_due.clone(), waker, future };
             tasks.live.insert(tasks.last_id, task);
             is_due
@@ -115,7 +118,7 @@ impl Executor {
                 self.contain(name, Box::new(move || drop(future)));
             }
             Err(payload) => {
-                let message = message(&*payload);
+                let message = panics::describe(&*payload);
                 let task = self.lock(|tasks| {
                     let task = tasks.live.remove(&id);
                     tasks.panics.extend(task.as_ref().map(|task| (task.name.to_string(), message)));
@@ -146,7 +149,7 @@ impl Executor {
     /// Runs `work` now. A panic is kept under `name` for [`take_panics`](Self::take_panics).
     pub(crate) fn contain(&self, name: impl FnOnce() -> String, work: Box<dyn FnOnce() + Send>) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(work)) {
-            let panic = (name(), message(&*payload));
+            let panic = (name(), panics::describe(&*payload));
             self.lock(|tasks| tasks.panics.push(panic));
         }
     }
@@ -159,7 +162,9 @@ impl Executor {
                 tasks.live.iter().filter(|(_, task)| task.host == host).map(|(id, _)| *id).collect();
             of_host.iter().filter_map(|id| tasks.live.remove(id)).collect()
         });
-        ended.into_iter().for_each(|task| self.end(task));
+        for task in ended {
+            self.end(task);
+        }
     }
 
     fn end(&self, task: Task) {
@@ -223,12 +228,6 @@ impl fmt::Debug for Executor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Executor").field("tasks", &self.names()).finish_non_exhaustive()
     }
-}
-
-/// Returns the message of a panic.
-pub(crate) fn message(payload: &(dyn std::any::Any + Send)) -> String {
-    let text = payload.downcast_ref::<&str>().copied().or_else(|| payload.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("a panic without a message").to_owned()
 }
 
 struct TaskWaker {

@@ -40,3 +40,13 @@ pub(crate) fn host_at(ip: IpAddr) -> Option<HostId> {
         },
     }
 }
+
+/// Returns the index of a host in a report, or `None` for the simulator itself.
+pub(crate) fn index_of(host: HostId) -> Option<usize> {
+    usize::try_from(host).ok()?.checked_sub(1)
+}
+
+/// Returns which end of its connection a socket is: 0 for the dialer, 1 for the listener.
+pub(crate) fn end_of(socket: u64) -> usize {
+    usize::from(socket % 2 == 1)
+}

@@ -8,11 +8,15 @@ use std::{
 use septa_core::Instant;
 use serde::{Deserialize, Serialize};
 
-use crate::world::World;
+use crate::{panics, world::World};
+
+/// The invariant that [`Simulation::forbid_panics`](crate::Simulation::forbid_panics) adds.
+pub const NO_PANICS: &str = "no task panics";
+/// The invariant that [`Failed::Host`](crate::Failed::Host) breaks.
+pub const NO_HOST_FAILS: &str = "no host fails";
 
 /// A violation of an invariant.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
-#[error("broken: {invariant}: {why} (step {step}, at {at:?})")]
 pub struct Broken {
     /// The name of the invariant.
     pub invariant: String,
@@ -25,6 +29,17 @@ pub struct Broken {
     pub at: Instant,
 }
 
+impl fmt::Display for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { invariant, why, step, at } = self;
+        match invariant.as_str() {
+            NO_PANICS => write!(f, "a task panicked: {why}"),
+            NO_HOST_FAILS => f.write_str(why),
+            _ => write!(f, "invariant broken: {invariant}: {why} (step {step}, at {at:?})"),
+        }
+    }
+}
+
 /// Maximum number of words and of characters in a gist.
 const GIST: (usize, usize) = (12, 100);
 
@@ -32,7 +47,8 @@ const GIST: (usize, usize) = (12, 100);
 pub(crate) fn gist(text: &str) -> String {
     let (words, characters) = GIST;
     let without_digits = |word: &str| word.chars().filter(|letter| !letter.is_ascii_digit()).collect::<String>();
-    let words: Vec<String> = text.split_whitespace().take(words).map(without_digits).collect();
+    let words: Vec<String> =
+        panics::without_location(text).split_whitespace().take(words).map(without_digits).collect();
     words.join(" ").chars().take(characters).collect()
 }
 

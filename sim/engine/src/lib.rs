@@ -16,6 +16,7 @@ mod encoding;
 mod environment;
 mod event;
 mod executor;
+mod explain;
 mod export;
 mod failure;
 mod fast_crypto;
@@ -31,6 +32,7 @@ mod nat;
 mod network;
 #[doc(hidden)]
 pub mod output_file;
+mod panics;
 mod pipe;
 pub mod plan;
 mod play;
@@ -44,15 +46,19 @@ mod runtime;
 pub mod sandbox;
 mod scenario;
 mod schedule;
+mod search;
 mod shrink;
 mod simulation;
 mod sink;
 mod socket;
+mod stalled;
+mod standstill;
 mod stats;
 mod storage;
 mod timer;
 mod trace;
 mod traffic;
+mod transcriber;
 mod udp;
 mod world;
 
@@ -78,7 +84,8 @@ pub use player::Unplayable;
 pub use scenario::{Failed, Run, Scenario};
 pub use schedule::Order;
 pub use shrink::minimize;
-pub use simulation::{DEFAULT_MAX_STEPS, Panicked, Simulation, Stalled};
+pub use simulation::{DEFAULT_MAX_STEPS, Panicked, Simulation};
+pub use stalled::Stalled;
 pub use stats::Stats;
 pub use trace::TraceHash;
 
@@ -91,8 +98,7 @@ pub use {ids::ip_of, storage::without_peers};
 pub use {
     check::check_with,
     environment::Environment,
+    invariant::{NO_HOST_FAILS, NO_PANICS},
     play::{perform, play_explained},
     quiet::is_quiet,
-    scenario::NO_HOST_FAILS,
-    simulation::NO_PANICS,
 };

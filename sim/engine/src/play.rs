@@ -11,13 +11,15 @@ use septa_core::{Instant, multiaddr::Transport};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Broken, Failed, Panicked, Run, Scenario, Simulation, Stats, TraceHash,
+    Broken, Failed, Run, Scenario, Simulation, Stats, TraceHash,
+    explain::explain,
     export::Exported,
+    invariant::NO_PANICS,
+    panics,
     plan::{FaultKind, Plan, fault_with_names},
     report::{Report, escape},
     sandbox::{Explanation, Job, Output, Played},
     scenario::transport_of,
-    simulation::NO_PANICS,
 };
 
 /// Maximum number of characters that an export shows of the reason of a failure.
@@ -53,7 +55,8 @@ impl Outcome {
 /// Returns the plan for a seed of a scenario, with `nodes` hosts or the default number.
 pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
     let hosts = nodes.unwrap_or_else(|| scenario.nodes());
-    let (menu, is_quic) = (scenario.menu(hosts), transport_of(scenario, seed) == Transport::Quic);
+    let menu = scenario.menu(hosts);
+    let is_quic = transport_of(scenario, seed) == Transport::Quic;
     let mut plan = if is_quic { menu.over_quic() } else { menu }.draw_among(seed, Some(hosts));
     if is_quic {
         // Jitter reorders datagrams, which QUIC takes for loss. Only a fault may do that, since the run must recover.
@@ -122,7 +125,11 @@ pub fn perform(
 ) -> io::Result<Played> {
     match job {
         Job::Play => {}
-        Job::Record { .. } | Job::Explain { .. } => simulation.record(),
+        Job::Record { .. } => simulation.record(),
+        Job::Explain { .. } => {
+            simulation.record();
+            simulation.transcribe();
+        }
         Job::Export => {
             write_header(&mut out, scenario, plan)?;
             simulation.export(out);
@@ -132,6 +139,7 @@ pub fn perform(
     // All jobs share this call, because some hashers take their seed from the depth of the stack.
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let recording = simulation.recording();
+    let mut transcript = simulation.take_transcript();
     let export = simulation.take_export();
     tear_down(simulation, &mut outcome);
 
@@ -140,7 +148,11 @@ pub fn perform(
     match job {
         Job::Play => {}
         Job::Record { command } => played.report = Some(report(command)),
-        Job::Explain { command } => played.explanation = Some(explain(&report(command))),
+        Job::Explain { command } => {
+            let failed = played.outcome.result.as_ref().err();
+            transcript.flood = transcript.flood.filter(|_| failed.is_some_and(Failed::can_be_flood));
+            played.explanation = Some(explain(report(command), transcript, failed.and_then(Failed::host_name)));
+        }
         Job::Export => {
             let (exported, mut out) = export?.expect("it was started above");
             write_footer(&mut out, &played.outcome)?;
@@ -166,10 +178,6 @@ fn complete(mut recording: Report, scenario: &dyn Scenario, outcome: &Outcome, c
     }
 }
 
-fn explain(report: &Report) -> Explanation {
-    Explanation { html: report.to_html(), text: String::new() }
-}
-
 fn write_header(out: &mut Output, scenario: &dyn Scenario, plan: &Plan) -> io::Result<()> {
     writeln!(out, "# {}, seed {}", scenario.name(), plan.seed)?;
     for line in plan.to_string().lines() {
@@ -192,8 +200,9 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
     let mut run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.transport = transport_of(scenario, plan.seed);
     run.simulation.forbid_panics();
+    run.simulation.stop_at_standstill();
     let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
-    let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(crate::executor::message(&*payload))));
+    let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(panics::describe(&*payload))));
     let Run { simulation, coverage, fired, .. } = run;
     let outcome = Outcome {
         plan: plan.clone(),
@@ -210,16 +219,17 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
 /// Drops the simulation of a run. If that causes a panic or breaks an invariant, the run has failed, unless it had
 /// failed before.
 fn tear_down(simulation: Simulation, outcome: &mut Outcome) {
-    let (step, at) = (simulation.stats().steps, simulation.now());
+    let step = simulation.stats().steps;
+    let at = simulation.now();
     let no_panics = |why| (NO_PANICS.to_owned(), why);
     let dropped = catch_unwind(AssertUnwindSafe(|| {
         let panics = simulation.end();
         let broken = simulation.take_broken();
         drop(simulation);
         let panic = panics.into_iter().next();
-        broken.or_else(|| panic.map(|Panicked { task, message }| no_panics(format!("{task}: {message}"))))
+        broken.or_else(|| panic.map(|(task, message)| no_panics(format!("{task}: {message}"))))
     }));
-    let broken = dropped.unwrap_or_else(|payload| Some(no_panics(crate::executor::message(&*payload))));
+    let broken = dropped.unwrap_or_else(|payload| Some(no_panics(panics::describe(&*payload))));
     if let (Some((invariant, why)), Ok(())) = (broken, &outcome.result) {
         outcome.result = Err(Broken { invariant, why, step, at }.into());
     }

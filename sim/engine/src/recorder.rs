@@ -12,7 +12,7 @@ use septa_core::Instant;
 
 use crate::{
     event::Event,
-    ids::HostId,
+    ids::{HostId, end_of, index_of},
     plan::{Fault, FaultKind},
     report::{ConnectionBar, FaultBar, HostLane, Level, Note, Report, Span},
     trace::TraceHash,
@@ -75,7 +75,9 @@ impl Recorder {
             notes: VecDeque::new(),
             omitted: 0,
         };
-        hosts.for_each(|(name, is_up)| recorder.add_host(now, name, is_up));
+        for (name, is_up) in hosts {
+            recorder.add_host(now, name, is_up);
+        }
         recorder
     }
 
@@ -126,7 +128,9 @@ impl Recorder {
             Event::FaultEnding { .. } => {}
             Event::FaultEnded { fault } => {
                 let lasting = self.faults.iter_mut().find(|recorded| recorded.fault == fault && recorded.to.is_none());
-                lasting.into_iter().for_each(|recorded| recorded.to = Some(now));
+                if let Some(recorded) = lasting {
+                    recorded.to = Some(now);
+                }
             }
             Event::Fired { kind, from, to } => self.fired(kind, from, to),
             Event::Healed => self.heal = Some(now),
@@ -139,7 +143,7 @@ impl Recorder {
     }
 
     fn note(&mut self, at: Instant, host: HostId, level: Level, text: &str) {
-        let note = Note { at, host: place(host), level, text: text.chars().take(MAX_NOTE_LEN).collect() };
+        let note = Note { at, host: index_of(host), level, text: text.chars().take(MAX_NOTE_LEN).collect() };
         push(&mut self.notes, note, MAX_NOTES, &mut self.omitted);
     }
 
@@ -174,7 +178,7 @@ impl Recorder {
 
     /// Starts a new life. The first life already began when the host was added.
     fn boot(&mut self, now: Instant, host: HostId) {
-        let Some(lane) = place(host).and_then(|place| self.hosts.get_mut(place)) else { return };
+        let Some(lane) = index_of(host).and_then(|place| self.hosts.get_mut(place)) else { return };
         if lane.lives.last().is_some_and(|life| life.to.is_none()) {
             return;
         }
@@ -186,7 +190,7 @@ impl Recorder {
     }
 
     fn connect(&mut self, now: Instant, socket: u64, dialer: HostId, listener: HostId) {
-        let (Some(dialer), Some(listener)) = (place(dialer), place(listener)) else { return };
+        let (Some(dialer), Some(listener)) = (index_of(dialer), index_of(listener)) else { return };
         if self.connections.len() >= MAX_CONNECTIONS {
             self.connections.pop_first();
             self.omitted += 1;
@@ -229,7 +233,7 @@ impl Recorder {
 
     /// Returns the latest life of a host.
     fn life(&mut self, host: HostId) -> Option<&mut Span> {
-        self.hosts.get_mut(place(host)?)?.lives.last_mut()
+        self.hosts.get_mut(index_of(host)?)?.lives.last_mut()
     }
 
     /// Attributes an effect to the latest matching fault, preferably an active one.
@@ -248,8 +252,8 @@ impl Recorder {
 
 impl Connection {
     fn add_sent(&mut self, end: usize, count: usize) {
-        let bytes = [&mut self.bar.sent, &mut self.bar.received].into_iter().nth(end);
-        bytes.into_iter().for_each(|bytes| *bytes += count as u64);
+        let bytes = if end == 0 { &mut self.bar.sent } else { &mut self.bar.received };
+        *bytes += count as u64;
     }
 
     fn read(&mut self, now: Instant, end: usize, count: usize) {
@@ -269,7 +273,7 @@ impl RecordedFault {
         FaultBar {
             from: self.from,
             to: self.to.unwrap_or(now),
-            hosts: self.fault.hosts().filter_map(|host| place(host.get())).collect(),
+            hosts: self.fault.hosts().filter_map(|host| index_of(host.get())).collect(),
             text: self.fault.to_string(),
             fired: self.fired,
         }
@@ -296,13 +300,4 @@ fn push<T>(list: &mut VecDeque<T>, entry: T, limit: usize, omitted: &mut u64) {
         *omitted += 1;
     }
     list.push_back(entry);
-}
-
-/// Returns the index of a host, or `None` for the simulator itself.
-fn place(host: HostId) -> Option<usize> {
-    usize::try_from(host).ok()?.checked_sub(1)
-}
-
-fn end_of(socket: u64) -> usize {
-    usize::from(socket % 2 == 1)
 }

@@ -4,6 +4,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::explain::Explanation;
 use crate::{Exported, Outcome, Scenario, plan::Plan, report::Report};
 
 /// The destination of an export.
@@ -50,13 +51,4 @@ pub struct Played {
     pub(crate) report: Option<Report>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) exported: Option<Exported>,
-}
-
-/// A description of a run for people.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Explanation {
-    /// The timeline, as a web page.
-    pub html: String,
-    /// The last events before a failure, as whole lines for a terminal.
-    pub text: String,
 }

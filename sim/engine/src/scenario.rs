@@ -7,15 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
-    invariant::gist,
+    invariant::{NO_HOST_FAILS, NO_PANICS, gist},
     plan::{Fault, FaultKind, Plan},
     report,
     sandbox::Sandbox,
-    simulation::NO_PANICS,
 };
-
-/// The invariant that [`Failed::Host`] breaks.
-pub const NO_HOST_FAILS: &str = "no host fails";
 
 /// A simulated situation that must recover from all faults on its [`Menu`].
 pub trait Scenario: Sync {
@@ -127,7 +123,7 @@ pub enum Failed {
     #[error(transparent)]
     Stalled(#[from] Stalled),
     /// Something that must recover did not do so in time.
-    #[error("not met: {wish}: {why}")]
+    #[error("expectation not met: {wish}: {why}")]
     #[doc(alias = "expectation")]
     Unmet {
         /// The expected state.
@@ -187,12 +183,35 @@ impl Failed {
         }
     }
 
+    /// Whether the run was stopped for taking too many steps.
+    pub(crate) fn is_endless(&self) -> bool {
+        matches!(self, Self::Stalled(Stalled::Endless { .. } | Stalled::Standstill { .. }))
+    }
+
+    /// Whether too many messages can be what has stopped the run.
+    pub(crate) fn can_be_flood(&self) -> bool {
+        matches!(self, Self::Stalled(Stalled::Endless { .. } | Stalled::Standstill { is_flood: true, .. }))
+    }
+
+    /// The name of the host that has failed, if the failure has one.
+    pub(crate) fn host_name(&self) -> Option<&str> {
+        match self {
+            Self::Host { name, .. } => Some(name),
+            // The name of a task begins with that of its host.
+            Self::Stalled(Stalled::Broken(Broken { invariant, why, .. })) if invariant == NO_PANICS => {
+                Some(why.split_once(": ")?.0)
+            }
+            _ => None,
+        }
+    }
+
     /// The broken expectation, for a report, which shows the details separately.
     fn invariant(&self) -> String {
         match self {
             Self::Stalled(Stalled::Broken(broken)) => broken.invariant.clone(),
             Self::Stalled(Stalled::Deadlock { .. }) => "deadlock".to_owned(),
             Self::Stalled(Stalled::Endless { .. }) => "endless".to_owned(),
+            Self::Stalled(Stalled::Standstill { .. }) => "time stands still".to_owned(),
             Self::Unmet { wish, .. } => wish.clone(),
             Self::Host { .. } => NO_HOST_FAILS.to_owned(),
             Self::Panicked(_) => "panic".to_owned(),

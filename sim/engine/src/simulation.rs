@@ -1,9 +1,12 @@
 //! The public handle of a simulation, and its main loop.
 
+mod network;
+mod observing;
+
 use std::{
     collections::BTreeMap,
-    fmt, io,
-    net::{IpAddr, SocketAddr},
+    fmt,
+    net::IpAddr,
     num::NonZeroU32,
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
@@ -13,24 +16,22 @@ use std::{
 
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::Runtime;
-use serde::{Deserialize, Serialize};
 
 use crate::{
     current::Current,
     environment::Environment,
     event::Event,
-    export::Exported,
     host::Boot,
     ids::{MAIN, NO_HOST, ip_of},
-    invariant::{Broken, Invariant, Referee},
-    link::LinkOptions,
+    invariant::{Broken, Invariant, NO_PANICS, Referee},
+    panics,
     plan::{FaultKind, Plan, Timed},
     player::{Player, Unplayable},
-    report::Report,
     runtime::SimRuntime,
     schedule::{Due, Order},
+    stalled::Stalled,
+    standstill::Watchdog,
     stats::Stats,
-    trace::TraceHash,
     world::World,
 };
 
@@ -38,9 +39,6 @@ use crate::{
 ///
 /// Without a limit, tasks that wake each other forever would hang a test.
 pub const DEFAULT_MAX_STEPS: u64 = 2_000_000;
-
-/// The invariant that [`Simulation::forbid_panics`] adds.
-pub const NO_PANICS: &str = "no task panics";
 
 /// A set of hosts with virtual time, an in-memory network and seeded randomness.
 ///
@@ -56,6 +54,8 @@ pub struct Simulation {
 
 struct State {
     max_steps: u64,
+    stops_at_standstill: bool,
+    describe_message: DescribeMessage,
     is_panic_fatal: bool,
     invariants: Vec<Invariant>,
     players: Vec<Arc<Player>>,
@@ -63,28 +63,8 @@ struct State {
     create_environment: Option<CreateEnvironment>,
 }
 
+type DescribeMessage = Arc<dyn Fn(&str, &[u8]) -> Option<String> + Send + Sync>;
 type CreateEnvironment = Arc<dyn Fn(&str, &Boot) -> Arc<dyn Environment> + Send + Sync>;
-
-/// The reason why a simulation stopped before the awaited future completed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Stalled {
-    /// No task can run and no timer is armed.
-    #[error("deadlock: no task can run and no timer is set; waiting tasks: {}", tasks.join(", "))]
-    Deadlock {
-        /// The names of the waiting tasks, without the awaited future.
-        tasks: Vec<String>,
-    },
-    /// The [step limit](Simulation::set_max_steps) was reached.
-    #[error("step limit reached; live tasks: {}", tasks.join(", "))]
-    Endless {
-        /// The names of the live tasks.
-        tasks: Vec<String>,
-    },
-    /// An invariant was broken.
-    #[error(transparent)]
-    Broken(#[from] Broken),
-}
 
 /// A panic of a spawned task. The other tasks keep running.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -108,6 +88,8 @@ impl Simulation {
         let world = Arc::new(World::new(order, Seed::from_bytes(bytes)));
         let state = State {
             max_steps: DEFAULT_MAX_STEPS,
+            stops_at_standstill: false,
+            describe_message: Arc::new(|_, _| None),
             is_panic_fatal: false,
             invariants: Vec::new(),
             players: Vec::new(),
@@ -223,7 +205,10 @@ impl Simulation {
         let mut future = pin!(future);
         let waker = self.world.executor.main_waker();
         waker.wake_by_ref();
-        let (max_steps, is_panic_fatal) = self.lock(|state| (state.max_steps, state.is_panic_fatal));
+        let max_steps = self.lock(|state| state.max_steps);
+        let is_panic_fatal = self.lock(|state| state.is_panic_fatal);
+        let mut watchdog = self.lock(|state| state.stops_at_standstill).then(|| Watchdog::new(self.now()));
+
         for _ in 0..max_steps {
             let Some(due) = self.world.schedule.next() else {
                 self.check(self.stats().steps, true)?;
@@ -253,6 +238,9 @@ impl Simulation {
                             self.world.sink.fired(FaultKind::Pause, paused);
                         }
                         self.clean_up(is_panic_fatal);
+                    }
+                    if let Some(watchdog) = &mut watchdog {
+                        watchdog.count(&self.world, id)?;
                     }
                 }
             }
@@ -304,12 +292,23 @@ impl Simulation {
     }
 
     /// Sets the step limit of each call of [`block_on`](Self::block_on). Default: [`DEFAULT_MAX_STEPS`].
+    ///
+    /// Without this call, the run of a scenario also stops if [time stands still](Stalled::Standstill): after 200,000
+    /// polls at one instant, plus 2,000 for each host and 200 for each connection.
     pub fn set_max_steps(&self, max_steps: u64) {
-        self.lock(|state| state.max_steps = max_steps);
+        self.lock(|state| {
+            state.max_steps = max_steps;
+            state.stops_at_standstill = false;
+        });
     }
 
-    /// Treats a panic of any task as a broken invariant from now on.
+    pub(crate) fn stop_at_standstill(&self) {
+        self.lock(|state| state.stops_at_standstill = true);
+    }
+
+    /// Treats a panic of any task as a broken invariant from now on. Its text ends with the file and the line.
     pub fn forbid_panics(&self) {
+        panics::install_hook();
         self.lock(|state| state.is_panic_fatal = true);
     }
 
@@ -348,10 +347,10 @@ impl Simulation {
         Err(Broken { invariant, why, step, at: now })
     }
 
-    /// Drops all tasks and programs. Returns the panics since the last [`take_panics`](Self::take_panics).
-    pub(crate) fn end(&self) -> Vec<Panicked> {
+    /// Drops all tasks and programs. Returns the task and the description of each panic that was not yet taken.
+    pub(crate) fn end(&self) -> Vec<(String, String)> {
         self.world.end();
-        self.take_panics()
+        self.world.executor.take_panics()
     }
 
     /// Takes the name and the description of a violation that was reported since the last step.
@@ -360,7 +359,7 @@ impl Simulation {
     }
 
     fn blame_panics(&self) {
-        for Panicked { task, message } in self.take_panics() {
+        for (task, message) in self.world.executor.take_panics() {
             self.world.break_invariant(NO_PANICS, format!("{task}: {message}"));
         }
     }
@@ -388,44 +387,10 @@ impl Simulation {
     /// Returns the panics since the last call.
     pub fn take_panics(&self) -> Vec<Panicked> {
         let panics = self.world.executor.take_panics();
-        panics.into_iter().map(|(task, message)| Panicked { task, message }).collect()
-    }
-
-    /// Sets the behaviour of future connections, and the latency and jitter of future datagrams.
-    pub fn set_link(&self, options: LinkOptions) {
-        self.world.network.set_options(options);
-    }
-
-    /// Makes `name` resolve to `addrs`. Names that were not added do not resolve.
-    pub fn add_name(&self, name: &str, addrs: Vec<IpAddr>) {
-        self.world.network.add_name(name, addrs);
-    }
-
-    /// Sets the TXT records of `name`. Names that were not added have none.
-    pub fn add_txt(&self, name: &str, records: Vec<String>) {
-        self.world.network.add_txt(name, records);
-    }
-
-    /// Silently stops delivery on all connections. Dials hang. Datagrams are lost.
-    pub fn cut_network(&self) {
-        self.world.network.set_cut(true);
-    }
-
-    /// Ends [`cut_network`](Self::cut_network), and delivers the data that was written meanwhile.
-    pub fn heal_network(&self) {
-        self.world.network.set_cut(false);
-    }
-
-    /// Resets every connection.
-    pub fn reset_connections(&self) {
-        self.world.network.reset_all();
-    }
-
-    /// Makes the next `count` accepts of the listener at `addr` fail with `kind`.
-    ///
-    /// `addr` must be a host's own address. Returns false and changes nothing if it has no listener.
-    pub fn fail_accepts(&self, addr: SocketAddr, kind: io::ErrorKind, count: usize) -> bool {
-        self.world.network.fail_accepts(addr, kind, count)
+        panics
+            .into_iter()
+            .map(|(task, text)| Panicked { task, message: panics::without_location(&text).to_owned() })
+            .collect()
     }
 
     /// Schedules faults, with their times relative to now. Each ends after its length.
@@ -445,7 +410,9 @@ impl Simulation {
     /// Ends the active faults and cancels the future ones. Crashed hosts restart.
     pub fn heal(&self) {
         let players = self.lock(|state| std::mem::take(&mut state.players));
-        players.iter().for_each(|player| player.stop());
+        for player in players {
+            player.stop();
+        }
         self.world.cancel_faults();
         self.world.sink.emit(Event::Healed);
     }
@@ -473,60 +440,6 @@ impl Simulation {
     /// Returns the number of live tasks of a host.
     pub fn tasks_of(&self, host: NonZeroU32) -> usize {
         self.world.executor.count_of(host.get())
-    }
-
-    /// Returns a hash of all polls and transfers so far, in order. Equal seeds give equal hashes.
-    pub fn trace(&self) -> TraceHash {
-        self.world.sink.hash()
-    }
-
-    /// Starts collecting events in memory for [`recording`](Self::recording). This does not change the run.
-    ///
-    /// It keeps the first 20,000 hosts with the last 1,000 lives of each, the last 20,000 connections, the last 20,000
-    /// notes and the last 1,000 faults. Omitted entries are counted. Notes are silently cut after 1,000 characters.
-    pub fn record(&self) {
-        self.world.record();
-    }
-
-    /// Returns the events since [`record`](Self::record) in true time, or `None` if it was not called.
-    ///
-    /// The caller fills in the scenario, seed, plan, command and failure.
-    pub fn recording(&self) -> Option<Report> {
-        self.world.sink.report()
-    }
-
-    /// Starts writing every event to `out` as a line of text, including polls and decoded traffic.
-    ///
-    /// This does not change the run. Lines are written one by one, so `out` should be buffered.
-    ///
-    /// ```text
-    ///      0.020000000s       41  alice         connection 1 > yamux data SYN stream 3 length 20 "\x13/multistream/1.0.0\n"
-    /// ```
-    ///
-    /// Each line begins with the true time and the step. Encrypted data is decoded if its provider was obtained after
-    /// this call, from a host or from [`readable`](Self::readable). The first 128 bytes of each Yamux frame are shown.
-    /// After 1 GiB, further lines are only counted.
-    pub fn export(&self, out: impl io::Write + Send + 'static) {
-        self.world.export(Box::new(out));
-    }
-
-    /// Ends the export, if there is one, and flushes and drops its writer.
-    ///
-    /// # Errors
-    /// A write failed. Nothing was written after it.
-    pub fn end_export(&self) -> io::Result<Exported> {
-        Ok(self.take_export()?.map(|(exported, _)| exported).unwrap_or_default())
-    }
-
-    pub(crate) fn take_export(&self) -> io::Result<Option<(Exported, Box<dyn io::Write + Send>)>> {
-        self.world.sink.end_export()
-    }
-
-    /// Wraps a provider so that a running export can show the plaintext of its records.
-    ///
-    /// The providers that [hosts return](Runtime::provider) are already wrapped.
-    pub fn readable(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
-        self.world.sink.watch(provider)
     }
 
     fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {

@@ -22,9 +22,10 @@ use crate::{
     stats::{Counters, Stats},
     trace::{Trace, TraceHash},
     traffic::Traffic,
+    transcriber::Transcriber,
 };
 
-/// Turns events into the trace hash, the counters and, on request, a recording and an export.
+/// Turns events into the trace hash, the counters and, on request, a recording, a transcript and an export.
 ///
 /// It changes nothing in the simulation and only reads its time, so callers can emit while they hold a lock.
 pub(crate) struct Sink {
@@ -44,6 +45,7 @@ pub(crate) struct Sink {
 struct Observers {
     recorder: Option<Recorder>,
     exporter: Option<Exporter>,
+    transcriber: Option<Transcriber>,
 }
 
 impl Sink {
@@ -156,22 +158,39 @@ impl Sink {
         self.is_observed.load(Ordering::Relaxed) && self.lock(|observers| observers.exporter.is_some())
     }
 
-    /// Wraps a provider so that a running export can show the plaintext of its records.
-    pub(crate) fn watch(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
-        let sealed = self.lock(|observers| observers.exporter.as_ref().map(|exporter| exporter.sealed().clone()));
-        match sealed {
-            Some(sealed) => sealed.watch(provider),
-            None => provider,
-        }
+    pub(crate) fn transcribe(&self) {
+        self.lock(|observers| observers.transcriber = Some(Transcriber::default()));
+        self.is_observed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_transcriber(&self) -> Option<Transcriber> {
+        self.lock(|observers| observers.transcriber.take())
+    }
+
+    /// Wraps a provider so that a running export or transcript can show the plaintext of its records.
+    pub(crate) fn watch(&self, mut provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
+        self.lock(|observers| {
+            if let Some(exporter) = &observers.exporter {
+                provider = exporter.sealed().watch(provider);
+            }
+            if let Some(transcriber) = &observers.transcriber {
+                provider = transcriber.sealed.watch(provider);
+            }
+            provider
+        })
     }
 
     pub(crate) fn report(&self) -> Option<Report> {
-        let (now, hash) = (self.now(), self.hash());
+        let now = self.now();
+        let hash = self.hash();
         self.lock(|observers| observers.recorder.as_ref().map(|recorder| recorder.report(now, hash)))
     }
 
     fn notify_observers(&self, now: Instant, event: Event<'_>) {
-        self.lock(|Observers { recorder, exporter }| {
+        self.lock(|Observers { recorder, exporter, transcriber }| {
+            if let Some(transcriber) = transcriber {
+                transcriber.handle(now, event);
+            }
             if let Some(recorder) = recorder {
                 recorder.handle(now, event);
             }

@@ -19,7 +19,7 @@ use septa_driver::text_file;
 use septa_sim::{
     Campaign, Failure as Found, Findings, Scenario, Summary,
     plan::{FaultKind, Plan},
-    play, suite,
+    play, play_explained, suite,
 };
 use serde_json::json;
 
@@ -34,7 +34,8 @@ use crate::{args::SimArgs, escape, failure::Failure, output::Output, shell, smal
 pub(crate) fn run(args: &SimArgs, output: Output) -> Result<(), Failure> {
     if args.list {
         for scenario in suite::all() {
-            let (name, nodes) = (scenario.name(), scenario.nodes());
+            let name = scenario.name();
+            let nodes = scenario.nodes();
             output.print(format_args!("{name} ({nodes} nodes)"), json!({ "scenario": name, "nodes": nodes }));
         }
         return Ok(());
@@ -48,7 +49,8 @@ pub(crate) fn run(args: &SimArgs, output: Output) -> Result<(), Failure> {
 
 /// Refuses numbers of nodes that would take all memory or exceed the number of addresses.
 fn check_nodes(scenario: &dyn Scenario, nodes: Option<u32>) -> Result<(), Failure> {
-    let (name, most) = (scenario.name(), scenario.max_nodes());
+    let name = scenario.name();
+    let most = scenario.max_nodes();
     match nodes {
         Some(nodes) if nodes > most => {
             Err(Failure::usage(format!("{name} supports at most {most} nodes, not {nodes}")))
@@ -64,9 +66,12 @@ fn play_all(scenarios: &[Box<dyn Scenario>], args: &SimArgs, output: Output) -> 
         return Err(Failure::usage("--minutes must be more than 0"));
     }
     let deadline = args.minutes.and_then(|limit| Instant::now().checked_add(limit));
-    let (mut table, mut failed, mut unplayed) = (Table::default(), Vec::new(), Vec::new());
+    let mut table = Table::default();
+    let mut failed = Vec::new();
+    let mut unplayed = Vec::new();
     // The first failed run, and the first run of all.
-    let (mut first_failure, mut first_run) = (None, None);
+    let mut first_failure = None;
+    let mut first_run = None;
     for (place, scenario) in scenarios.iter().enumerate() {
         let scenario = &**scenario;
         let now = Instant::now();
@@ -80,7 +85,7 @@ fn play_all(scenarios: &[Box<dyn Scenario>], args: &SimArgs, output: Output) -> 
         let unseen = row.summary.never_seen();
         if let Some(found) = found {
             failed.push(scenario.name());
-            report_failure(&found, args, first_failure.is_none(), output)?;
+            report_failure(scenario, &found, args, first_failure.is_none(), output)?;
             let command = replay_command(&found, args, first_failure.is_none());
             first_failure.get_or_insert(Shown { scenario, plan: found.smallest.plan, command });
         } else if !idle.is_empty() || !unseen.is_empty() {
@@ -189,7 +194,12 @@ fn replay(args: &SimArgs, plan_file: &Path, output: Output) -> Result<(), Failur
     output.note(&table);
     match &outcome.result {
         Ok(()) => Ok(()),
-        Err(failed) => Err(Failure::new(failed, "add --report FILE or --export FILE to inspect the run")),
+        Err(failed) => {
+            for line in play_explained(&*scenario, &plan, "").1.text.lines() {
+                output.note(line);
+            }
+            Err(Failure::new(failed, "add --report FILE or --export FILE to inspect the run"))
+        }
     }
 }
 
@@ -207,8 +217,14 @@ fn tell_untested(name: &str, idle: &[FaultKind], unseen: &[&str], output: Output
 }
 
 /// Prints a failed seed. Saves the plan of the first one if `--save-plan` is given.
-fn report_failure(found: &Found, args: &SimArgs, is_first: bool, output: Output) -> Result<(), Failure> {
-    output.note(found);
+fn report_failure(
+    scenario: &dyn Scenario,
+    found: &Found,
+    args: &SimArgs,
+    is_first: bool,
+    output: Output,
+) -> Result<(), Failure> {
+    output.note(format_args!("{found}{}", play_explained(scenario, &found.smallest.plan, "").1.text));
     output.json_only(|| json::shrunk(found));
     output.note(format_args!("replay the seed with: {}", seed_command(&found.found)));
     if let Some(file) = args.save_plan.as_ref().filter(|_| is_first) {

@@ -2,7 +2,7 @@
 
 use std::{fs::File, io::BufWriter, path::Path};
 
-use septa_sim::{Scenario, plan::Plan, play_exported, play_recorded};
+use septa_sim::{Scenario, plan::Plan, play_explained, play_exported};
 
 use super::{cannot_write, write};
 use crate::{args::SimArgs, failure::Failure};
@@ -19,7 +19,7 @@ impl Shown<'_> {
     /// Writes the requested files. Each takes a replay, which observing does not change.
     pub(super) fn write_files(&self, args: &SimArgs) -> Result<(), Failure> {
         if let Some(file) = &args.report {
-            write(file, &play_recorded(self.scenario, &self.plan, &self.command).1.to_html())?;
+            write(file, &play_explained(self.scenario, &self.plan, &self.command).1.html)?;
         }
         if let Some(file) = &args.export {
             self.export(file)?;

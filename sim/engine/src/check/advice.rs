@@ -17,7 +17,7 @@ hint: some links have no latency, so a loop must sleep for virtual time to pass.
 /// Returns whole lines, or nothing.
 pub(super) fn of(failed: &Failed) -> &'static str {
     match failed {
-        Failed::Stalled(Stalled::Endless { .. }) => LET_TIME_PASS,
+        Failed::Stalled(Stalled::Endless { .. } | Stalled::Standstill { .. }) => LET_TIME_PASS,
         _ if failed.to_string().contains(NO_TOKIO) => USE_THE_HOST,
         _ => "",
     }

@@ -16,7 +16,8 @@ use crate::{Scenario, output_file::Kind, plan::Plan, play_explained, play_export
 const MAX_PLAN_LEN: u64 = 4 << 20;
 
 pub(super) fn read_plan(path: &Path) -> Result<Plan, String> {
-    let (file, mut bytes) = (path.display(), Vec::new());
+    let file = path.display();
+    let mut bytes = Vec::new();
     let read = File::open(path).and_then(|opened| opened.take(MAX_PLAN_LEN + 1).read_to_end(&mut bytes));
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.into());
     if read.map_err(|error| format!("cannot read {}: {error}", absolute.display()))? as u64 > MAX_PLAN_LEN {
@@ -50,10 +51,16 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {
 }
 
 /// Writes the timeline and the events that the options name, by replaying the plan. Returns a line for each.
+///
+/// If the run fails, its last log lines and messages come first.
 pub(super) fn show(scenario: &dyn Scenario, plan: &Plan, command: &str, options: &Options) -> Result<String, String> {
     let mut lines = String::new();
     if let Some(path) = &options.report {
-        write(path, &quietly(|| play_explained(scenario, plan, command)).1.html)?;
+        let (outcome, explanation) = quietly(|| play_explained(scenario, plan, command));
+        write(path, &explanation.html)?;
+        if outcome.result.is_err() {
+            lines += &explanation.text;
+        }
         lines += &format!("the timeline is in {}\n", absolute(path));
     }
     if let Some(path) = &options.export {

@@ -47,7 +47,9 @@ impl Session<'_> {
     }
 
     fn run_chosen(&self, seeds: Range<u64>) -> Result<(), String> {
-        let (scenario, options, name) = (self.scenario, self.options, self.scenario.name());
+        let scenario = self.scenario;
+        let options = self.options;
+        let name = self.scenario.name();
         let plan = match (&options.plan, options.seed) {
             (Some(file), _) => {
                 let plan = files::read_plan(file)?;
@@ -70,12 +72,15 @@ impl Session<'_> {
     }
 
     fn check_nodes(&self, nodes: Option<u32>) -> Result<(), String> {
-        let (name, most) = (self.scenario.name(), self.scenario.max_nodes());
+        let name = self.scenario.name();
+        let most = self.scenario.max_nodes();
         nodes.filter(|nodes| *nodes > most).map_or(Ok(()), |_| Err(format!("{name} supports at most {most} nodes")))
     }
 
     fn run_seeds(&self, seeds: Range<u64>) -> Result<(), String> {
-        let (scenario, options, name) = (self.scenario, self.options, self.scenario.name());
+        let scenario = self.scenario;
+        let options = self.options;
+        let name = self.scenario.name();
         let seeds = options.seeds.clone().unwrap_or(seeds.start..options.budget.map_or(seeds.end, |_| u64::MAX));
         if seeds.is_empty() {
             return Err(format!("{name}: there are no seeds in {seeds:?}"));
@@ -85,7 +90,8 @@ impl Session<'_> {
         campaign.threads = options.threads.unwrap_or(campaign.threads);
         let nodes = options.nodes.unwrap_or_else(|| scenario.nodes());
         let menu = scenario.menu(nodes);
-        let (mut covered, mut lowest) = (Covered::new(menu.clone()), BTreeMap::new());
+        let mut covered = Covered::new(menu.clone());
+        let mut lowest = BTreeMap::new();
         let deadline = options.budget.and_then(|budget| Instant::now().checked_add(budget));
         let Findings { mut summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, _| {
             covered.add(outcome);
@@ -123,7 +129,8 @@ impl Session<'_> {
     }
 
     fn explain(&self, failure: &Failure) -> String {
-        let (plan, again) = (&failure.smallest.plan, self.replay(&failure.found));
+        let plan = &failure.smallest.plan;
+        let again = self.replay(&failure.found);
         let details = match failure.smallest.result {
             Err(Failed::NotDeterministic { .. }) => difference::describe(self.scenario, plan),
             Err(Failed::NoProgram(_)) => String::new(),
@@ -148,7 +155,7 @@ impl Session<'_> {
         let command = self.plan_command(&path);
         let report = Some(report.unwrap_or_else(|| files::default_path(plan, &format!("{tag}.html"))));
         let shown = files::show(self.scenario, plan, &command, &Options { report, ..self.options.clone() })?;
-        Ok(format!("this plan is saved; play it with\n  {command}\n{shown}"))
+        Ok(format!("{shown}the plan is saved; play it with\n  {command}\n"))
     }
 
     /// Writes the files that were asked for, of a run that has passed.

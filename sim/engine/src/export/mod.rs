@@ -1,5 +1,6 @@
 //! Exports every event of a run as a line of text.
 
+mod listener;
 mod plain;
 mod sealed;
 #[cfg(test)]
@@ -17,8 +18,9 @@ use std::{
 use septa_core::Instant;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use listener::{Frame, Listener};
 pub(crate) use sealed::Sealed;
-use wire::Wire;
+pub(crate) use wire::{Stop, Wire, line};
 
 use crate::{event::Event, ids::HostId, report::escape, stats::Counters};
 
@@ -176,7 +178,7 @@ impl Exporter {
         self.emit_for_socket(moment, id, format_args!("sends {} bytes", bytes.len()));
         let Some(mut socket) = self.sockets.remove(&id) else { return };
         let sealed = self.sealed.clone();
-        socket.wire.take(bytes, &sealed, &mut |what| {
+        socket.wire.take(bytes, &sealed, &mut |what: &str| {
             self.emit(moment, socket.host, format_args!("connection {} > {what}", id / 2));
         });
         self.sockets.insert(id, socket);
@@ -192,8 +194,10 @@ impl Exporter {
         if self.error.is_some() {
             return;
         }
-        let (nanos, step) = (moment.at.as_nanos(), moment.step);
-        let (seconds, rest) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
+        let nanos = moment.at.as_nanos();
+        let step = moment.step;
+        let seconds = nanos / 1_000_000_000;
+        let rest = nanos % 1_000_000_000;
         let mut line = String::with_capacity(128);
         // Writing to a `String` cannot fail.
         let _ = writeln!(line, "{seconds:>6}.{rest:09}s {step:>8}  {:<COLUMN$}  {what}", self.name(host));

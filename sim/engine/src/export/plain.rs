@@ -2,13 +2,19 @@
 
 use septa_core::yamux;
 
-use super::wire::{self, Stop};
+use super::{
+    listener::{Frame, Listener},
+    wire::{self, Stop},
+};
 
 /// Maximum number of body bytes shown for a frame.
 const SHOWN: usize = 128;
 const YAMUX: &[u8] = b"/yamux/1.0.0";
 /// The type of frames that have a body.
 const DATA: u8 = 0;
+const WINDOW_UPDATE: u8 = 1;
+/// A longer body is passed on in parts, since a peer can announce any length.
+const MAX_BODY: usize = 64 * 1024;
 
 /// A decoder for one direction's plaintext.
 ///
@@ -22,8 +28,10 @@ pub(super) struct Plain {
     state: State,
     /// Incomplete input: part of a header, of a body's shown bytes, or of a line.
     buffer: Vec<u8>,
-    /// Remaining bytes of the current body, which are skipped.
+    /// Remaining bytes of the current body, which its description skips.
     skipped: usize,
+    /// The frame whose body is incomplete.
+    frame: Option<Frame>,
 }
 
 #[derive(Default, PartialEq, Eq)]
@@ -42,7 +50,11 @@ impl Plain {
         self.buffer = Vec::new();
     }
 
-    pub(super) fn take(&mut self, bytes: &[u8], emit: &mut dyn FnMut(&str)) {
+    pub(super) fn is_opaque(&self) -> bool {
+        self.state == State::Opaque
+    }
+
+    pub(super) fn take(&mut self, bytes: &[u8], out: &mut dyn Listener) {
         if self.state == State::Opaque {
             return;
         }
@@ -50,14 +62,12 @@ impl Plain {
         buffer.extend_from_slice(bytes);
         let mut rest = buffer.as_slice();
         loop {
-            let skipped = self.skipped.min(rest.len());
-            self.skipped -= skipped;
-            rest = rest.split_at(skipped).1;
-            match self.step(rest, emit) {
+            rest = self.body(rest, out);
+            match self.step(rest, out) {
                 Ok(left) => rest = left,
                 Err(Stop::Incomplete) => break,
                 Err(Stop::Foreign) => {
-                    emit("something else than Yamux");
+                    out.describe("something else than Yamux");
                     return self.give_up();
                 }
             }
@@ -67,8 +77,26 @@ impl Plain {
         }
     }
 
+    /// Continues the body of the current frame, and returns the remaining bytes.
+    fn body<'b>(&mut self, bytes: &'b [u8], out: &mut dyn Listener) -> &'b [u8] {
+        let Some(mut frame) = self.frame.take() else { return bytes };
+        let (part, rest) = bytes.split_at(self.skipped.min(bytes.len()));
+        self.skipped -= part.len();
+        frame.body.extend_from_slice(part);
+
+        if self.skipped == 0 {
+            out.frame(frame);
+        } else if frame.body.len() < MAX_BODY {
+            self.frame = Some(frame);
+        } else {
+            self.frame = Some(Frame { stream: frame.stream, flags: frame.flags & !Frame::SYN, body: Vec::new() });
+            out.frame(Frame { flags: frame.flags & Frame::SYN, ..frame });
+        }
+        rest
+    }
+
     /// Decodes one line or frame and returns the remaining bytes.
-    fn step<'b>(&mut self, bytes: &'b [u8], emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    fn step<'b>(&mut self, bytes: &'b [u8], out: &mut dyn Listener) -> Result<&'b [u8], Stop> {
         match self.state {
             State::Undecided => {
                 // Yamux begins with its version, a line with its length.
@@ -80,18 +108,18 @@ impl Plain {
             }
             State::Negotiating => {
                 let (line, rest) = wire::line(bytes)?;
-                emit(&format!("multistream {}", line.escape_ascii()));
+                out.describe(&format!("multistream {}", line.escape_ascii()));
                 if line == YAMUX {
                     self.state = State::Frames;
                 }
                 Ok(rest)
             }
-            State::Frames => self.frame(bytes, emit),
+            State::Frames => self.frame(bytes, out),
             State::Opaque => Err(Stop::Foreign),
         }
     }
 
-    fn frame<'b>(&mut self, bytes: &'b [u8], emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    fn frame<'b>(&mut self, bytes: &'b [u8], out: &mut dyn Listener) -> Result<&'b [u8], Stop> {
         let (header, rest) = bytes.split_first_chunk::<{ yamux::HEADER_LEN }>().ok_or(Stop::Incomplete)?;
         let [version, kind, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3] = *header;
         if version != 0 {
@@ -101,7 +129,12 @@ impl Plain {
         let body_len = if kind == DATA { usize::try_from(length).unwrap_or(usize::MAX) } else { 0 };
         let (shown, rest) = rest.split_at_checked(body_len.min(SHOWN)).ok_or(Stop::Incomplete)?;
         self.skipped = body_len - shown.len();
-        let (flags, stream) = (u16::from_be_bytes([f0, f1]), u32::from_be_bytes([s0, s1, s2, s3]));
+        let flags = u16::from_be_bytes([f0, f1]);
+        let stream = u32::from_be_bytes([s0, s1, s2, s3]);
+        if matches!(kind, DATA | WINDOW_UPDATE) {
+            self.frame = Some(Frame { stream, flags, body: shown.to_vec() });
+        }
+
         let mut text = format!("yamux {}{} stream {stream} length {length}", name(kind), names(flags));
         if !shown.is_empty() {
             text.push_str(&format!(" \"{}\"", shown.escape_ascii()));
@@ -109,7 +142,7 @@ impl Plain {
         if self.skipped > 0 {
             text.push_str(&format!(" and {} bytes more", self.skipped));
         }
-        emit(&text);
+        out.describe(&text);
         Ok(rest)
     }
 }
@@ -117,7 +150,7 @@ impl Plain {
 fn name(kind: u8) -> String {
     match kind {
         DATA => "data".to_owned(),
-        1 => "window update".to_owned(),
+        WINDOW_UPDATE => "window update".to_owned(),
         2 => "ping".to_owned(),
         3 => "go away".to_owned(),
         other => format!("type {other}"),

@@ -165,7 +165,7 @@ fn dialer(sealed: &Arc<Sealed>, plaintexts: &[Vec<u8>]) -> Vec<u8> {
 fn said(wire: &[u8], sealed: &Sealed, at_once: usize) -> Vec<String> {
     let mut said = Vec::new();
     let mut dialer = Wire::dialer();
-    wire.chunks(at_once).for_each(|bytes| dialer.take(bytes, sealed, &mut |what| said.push(what.to_owned())));
+    wire.chunks(at_once).for_each(|bytes| dialer.take(bytes, sealed, &mut |what: &str| said.push(what.to_owned())));
     said
 }
 

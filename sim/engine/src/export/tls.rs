@@ -1,6 +1,6 @@
 //! Decodes the TLS records that one end of a connection sends.
 
-use super::{plain::Plain, sealed::Sealed, wire::Stop};
+use super::{listener::Listener, plain::Plain, sealed::Sealed, wire::Stop};
 
 const CHANGE_CIPHER_SPEC: u8 = 20;
 const ALERT: u8 = 21;
@@ -18,7 +18,7 @@ pub(super) fn record<'b>(
     bytes: &'b [u8],
     plain: &mut Plain,
     sealed: &Sealed,
-    emit: &mut dyn FnMut(&str),
+    out: &mut dyn Listener,
 ) -> Result<&'b [u8], Stop> {
     let (&[outer_type, _, _, high, low], rest) = bytes.split_first_chunk().ok_or(Stop::Incomplete)?;
     let (body, rest) = rest.split_at_checked(u16::from_be_bytes([high, low]).into()).ok_or(Stop::Incomplete)?;
@@ -26,16 +26,16 @@ pub(super) fn record<'b>(
     let inner = if outer_type == APPLICATION_DATA { sealed.take(body) } else { Some([body, &[outer_type]].concat()) };
     match inner.as_deref() {
         Some([data @ .., APPLICATION_DATA]) => {
-            emit(&format!("tls record, {} bytes", data.len()));
-            plain.take(data, emit);
+            out.describe(&format!("tls record, {} bytes", data.len()));
+            plain.take(data, out);
         }
-        Some([KEY_UPDATE, .., HANDSHAKE]) => emit("tls key update"),
-        Some([messages @ .., HANDSHAKE]) => emit(&format!("tls handshake, {} bytes", messages.len())),
-        Some([_, alert, ALERT]) => emit(&format!("tls alert {}", septa_core::tls::Alert(*alert))),
-        Some([_, CHANGE_CIPHER_SPEC]) => emit("tls change cipher spec"),
+        Some([KEY_UPDATE, .., HANDSHAKE]) => out.describe("tls key update"),
+        Some([messages @ .., HANDSHAKE]) => out.describe(&format!("tls handshake, {} bytes", messages.len())),
+        Some([_, alert, ALERT]) => out.describe(&format!("tls alert {}", septa_core::tls::Alert(*alert))),
+        Some([_, CHANGE_CIPHER_SPEC]) => out.describe("tls change cipher spec"),
         Some(_) => return Err(Stop::Foreign),
         None => {
-            emit(&format!("tls record, {} bytes, sealed by somebody else", body.len()));
+            out.describe(&format!("tls record, {} bytes, sealed by somebody else", body.len()));
             plain.give_up();
         }
     }

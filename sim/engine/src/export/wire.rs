@@ -2,7 +2,7 @@
 
 use septa_core::{noise, varint};
 
-use super::{plain::Plain, sealed::Sealed, tls};
+use super::{listener::Listener, plain::Plain, sealed::Sealed, tls};
 
 /// Longest multistream-select line, in bytes. Anything longer is treated as another protocol.
 const MAX_LINE: u64 = 1024;
@@ -15,7 +15,7 @@ const MAX_LINE: u64 = 1024;
 /// | `Negotiating` | `Tls` | a TLS record follows a line |
 /// | `Handshake` | `Records` | this end's last handshake message was sent |
 /// | any | `Opaque` | the bytes are not recognised |
-pub(super) struct Wire {
+pub(crate) struct Wire {
     state: State,
     /// Incomplete input, at most one record.
     buffer: Vec<u8>,
@@ -36,7 +36,7 @@ enum State {
 }
 
 /// Why decoding stopped.
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// More bytes are needed.
     Incomplete,
     /// The bytes do not match the expected protocol.
@@ -44,16 +44,25 @@ pub(super) enum Stop {
 }
 
 impl Wire {
-    pub(super) fn dialer() -> Self {
+    pub(crate) fn dialer() -> Self {
         Self { state: State::Negotiating, buffer: Vec::new(), messages: &[1, 3] }
     }
 
-    pub(super) fn listener() -> Self {
+    pub(crate) fn listener() -> Self {
         Self { state: State::Negotiating, buffer: Vec::new(), messages: &[2] }
     }
 
-    /// Decodes sent bytes and calls `emit` with a description of each complete item.
-    pub(super) fn take(&mut self, bytes: &[u8], sealed: &Sealed, emit: &mut dyn FnMut(&str)) {
+    /// Whether decoding has stopped for good.
+    pub(crate) fn is_opaque(&self) -> bool {
+        match &self.state {
+            State::Negotiating | State::Handshake(_) => false,
+            State::Records(plain) | State::Tls(plain) => plain.is_opaque(),
+            State::Opaque => true,
+        }
+    }
+
+    /// Decodes sent bytes and passes each complete item to `out`.
+    pub(crate) fn take(&mut self, bytes: &[u8], sealed: &Sealed, out: &mut dyn Listener) {
         if let State::Opaque = self.state {
             return;
         }
@@ -61,11 +70,14 @@ impl Wire {
         buffer.extend_from_slice(bytes);
         let mut rest = buffer.as_slice();
         loop {
-            match self.step(rest, sealed, emit) {
-                Ok(left) => rest = left,
+            match self.step(rest, sealed, out) {
+                Ok(left) => {
+                    rest = left;
+                    out.end_of_record(rest.len());
+                }
                 Err(Stop::Incomplete) => break,
                 Err(Stop::Foreign) => {
-                    emit("something else than libp2p");
+                    out.describe("something else than libp2p");
                     self.state = State::Opaque;
                     return;
                 }
@@ -80,16 +92,16 @@ impl Wire {
     }
 
     /// Decodes one line, handshake message or record, and returns the remaining bytes.
-    fn step<'b>(&mut self, bytes: &'b [u8], sealed: &Sealed, emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    fn step<'b>(&mut self, bytes: &'b [u8], sealed: &Sealed, out: &mut dyn Listener) -> Result<&'b [u8], Stop> {
         match &mut self.state {
             State::Negotiating if tls::starts_record(*bytes.first_chunk().ok_or(Stop::Incomplete)?) => {
                 self.state = State::Tls(Plain::default());
                 Ok(bytes)
             }
-            State::Tls(plain) => tls::record(bytes, plain, sealed, emit),
+            State::Tls(plain) => tls::record(bytes, plain, sealed, out),
             State::Negotiating => {
                 let (line, rest) = line(bytes)?;
-                emit(&format!("multistream {}", line.escape_ascii()));
+                out.describe(&format!("multistream {}", line.escape_ascii()));
                 if line == noise::PROTOCOL.as_str().as_bytes() {
                     self.state = State::Handshake(0);
                 }
@@ -98,7 +110,7 @@ impl Wire {
             State::Handshake(sent) => {
                 let (message, rest) = message(bytes)?;
                 let number = self.messages.get(*sent).copied().unwrap_or_default();
-                emit(&format!("noise handshake message {number}, {} bytes", message.len()));
+                out.describe(&format!("noise handshake message {number}, {} bytes", message.len()));
                 *sent += 1;
                 if *sent == self.messages.len() {
                     self.state = State::Records(Plain::default());
@@ -109,11 +121,11 @@ impl Wire {
                 let (record, rest) = message(bytes)?;
                 match sealed.take(record) {
                     Some(plaintext) => {
-                        emit(&format!("noise record, {} bytes", plaintext.len()));
-                        plain.take(&plaintext, emit);
+                        out.describe(&format!("noise record, {} bytes", plaintext.len()));
+                        plain.take(&plaintext, out);
                     }
                     None => {
-                        emit(&format!("noise record, {} bytes, sealed by somebody else", record.len()));
+                        out.describe(&format!("noise record, {} bytes, sealed by somebody else", record.len()));
                         plain.give_up();
                     }
                 }
@@ -125,7 +137,7 @@ impl Wire {
 }
 
 /// Returns a multistream-select line without its length and newline, and the remaining bytes.
-pub(super) fn line(bytes: &[u8]) -> Result<(&[u8], &[u8]), Stop> {
+pub(crate) fn line(bytes: &[u8]) -> Result<(&[u8], &[u8]), Stop> {
     let decoded = varint::decode(bytes, MAX_LINE).map_err(|_| Stop::Foreign)?;
     let (len, prefix) = decoded.ok_or(Stop::Incomplete)?;
     let len = usize::try_from(len).map_err(|_| Stop::Foreign)?;

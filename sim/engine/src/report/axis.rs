@@ -15,6 +15,8 @@ const STEPS_SHOWN: u64 = 8;
 /// Runs that end at or after this instant get clock-style labels, such as `2:30`.
 const CLOCK_FROM: u64 = 2 * MINUTE;
 const UNITS: [(u64, &str); 4] = [(SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns")];
+/// The part of a run by which the axis goes on after a failure, so that the edge does not cut its marker.
+const MARGIN_ONE_IN: u64 = 25;
 /// The rightmost position with room for a label.
 const LAST_LABEL: Percent = Percent(95 * Percent::ONE);
 
@@ -65,7 +67,10 @@ pub(super) struct Tick {
 impl Axis {
     pub(super) fn new(report: &Report) -> Self {
         let begin = report.begin.as_nanos();
-        Self { begin, span: report.end.as_nanos().saturating_sub(begin).max(1) }
+        let length = report.end.as_nanos().saturating_sub(begin).max(1);
+        let failed = report.failure.as_ref().map_or(0, |failure| failure.at.as_nanos().saturating_sub(begin));
+        let failed = failed.min(length);
+        Self { begin, span: length.max(failed.saturating_add(failed / MARGIN_ONE_IN)) }
     }
 
     pub(super) fn begin(self) -> u64 {
@@ -118,7 +123,9 @@ fn label(at: u64, step: u64, last: u64) -> String {
         let (unit, name) = UNITS.into_iter().find(|(unit, _)| last >= *unit).unwrap_or((1, "ns"));
         return format!("{}{} {name}", at / unit, fraction(at, step, unit));
     }
-    let (hours, minutes, seconds) = (at / HOUR, at % HOUR / MINUTE, at % MINUTE / SECOND);
+    let hours = at / HOUR;
+    let minutes = at % HOUR / MINUTE;
+    let seconds = at % MINUTE / SECOND;
     let fraction = fraction(at, step, SECOND);
     if last < HOUR {
         format!("{minutes}:{seconds:02}{fraction}")

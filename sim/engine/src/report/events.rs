@@ -5,6 +5,7 @@ use std::{fmt::Write as _, time::Duration};
 use septa_core::Instant;
 
 use super::{ConnectionBar, FaultBar, Level, Report, escape};
+use crate::invariant::{NO_HOST_FAILS, NO_PANICS};
 
 /// Maximum number of characters shown of one text. A peer can make a close reason arbitrarily long.
 pub(super) const TEXT_LIMIT: usize = 400;
@@ -39,7 +40,7 @@ pub(super) fn events(report: &Report) -> Vec<Event> {
         events.push(Event { at: heal, host: None, what: "the safety phase ends, liveness begins".to_owned() });
     }
     if let Some(failure) = &report.failure {
-        let invariant = escape::line(&failure.invariant, TEXT_LIMIT);
+        let invariant = headline(&failure.invariant);
         let message = escape::line(&failure.message, TEXT_LIMIT);
         let what = format!("FAILED in step {}: {invariant}: {message}", failure.step);
         events.push(Event { at: failure.at, host: failure.host, what });
@@ -113,6 +114,15 @@ pub(super) fn names(report: &Report, hosts: &[usize]) -> String {
     names.join(", ")
 }
 
+/// Names a failure. The built-in invariants would read as if nothing had failed.
+pub(super) fn headline(invariant: &str) -> String {
+    match invariant {
+        NO_PANICS => "a panic".to_owned(),
+        NO_HOST_FAILS => "an error".to_owned(),
+        _ => escape::line(invariant, TEXT_LIMIT),
+    }
+}
+
 /// Formats an instant like `1.5s`.
 pub(super) fn time(at: Instant) -> String {
     if at == Instant::EPOCH { "0s".to_owned() } else { format!("{:?}", Duration::from_nanos(at.as_nanos())) }
@@ -157,7 +167,8 @@ pub(super) fn lines(report: &Report, events: &[Event]) -> Vec<String> {
     let width = (0..report.hosts.len()).map(|host| report.name(host).chars().count()).max().unwrap_or(1).min(COLUMN);
     let line = |event: &Event| {
         let nanos = event.at.as_nanos();
-        let (seconds, rest) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
+        let seconds = nanos / 1_000_000_000;
+        let rest = nanos % 1_000_000_000;
         let host = event.host.map_or_else(|| "-".to_owned(), |host| report.name(host));
         format!("{seconds:>6}.{rest:09}s  {host:<width$}  {}", event.what)
     };

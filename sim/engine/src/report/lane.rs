@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{
-    ConnectionBar, Failure, FaultBar, Level, NAME_LIMIT, Note, Report,
+    ConnectionBar, Failure, FaultBar, Level, Note, Report,
     axis::Axis,
     escape,
     events::{self, time},
@@ -80,7 +80,8 @@ impl<'r> Lanes<'r> {
                 self.unfit += 1;
                 continue;
             };
-            (bar.top, bar.height) = (HEAD_HEIGHT + row * height, Some(height - 1));
+            bar.top = HEAD_HEIGHT + row * height;
+            bar.height = Some(height - 1);
             if height < LABEL_HEIGHT {
                 bar.label.clear();
             }
@@ -95,7 +96,8 @@ impl<'r> Lanes<'r> {
     }
 
     fn phases(&self) -> Vec<Item> {
-        let (begin, end) = (self.report.begin, self.report.end);
+        let begin = self.report.begin;
+        let end = self.report.end;
         let phase = |class, from, to, name: &str| Item {
             class,
             key: format!("phase-{name}"),
@@ -181,7 +183,8 @@ impl<'r> Lanes<'r> {
 
     fn connection(&self, index: usize, connection: &ConnectionBar, host: usize) -> Item {
         let (from, to) = lifetime(self.report, connection);
-        let (dialer, listener) = (self.report.name(connection.dialer), self.report.name(connection.listener));
+        let dialer = self.report.name(connection.dialer);
+        let listener = self.report.name(connection.listener);
         let (class, arrow, other) = if connection.dialer == host {
             ("connection dialed", "\u{2192}", &listener)
         } else {
@@ -269,7 +272,7 @@ fn mark(index: usize, note: &Note) -> Item {
 }
 
 fn failed(failure: &Failure) -> Item {
-    let invariant = escape::line(&failure.invariant, NAME_LIMIT);
+    let invariant = events::headline(&failure.invariant);
     let message = escape::line(&failure.message, events::TEXT_LIMIT);
     Item {
         class: "mark failure",

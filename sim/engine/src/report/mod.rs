@@ -6,16 +6,21 @@
 mod axis;
 pub(crate) mod escape;
 mod events;
+mod excerpt;
 mod item;
 mod lane;
 mod page;
 mod selection;
+mod sequence;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transcript;
+mod wording;
 
 use septa_core::Instant;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::{excerpt::excerpt, page::html};
 use crate::TraceHash;
 
 /// A record of a run, for display.

@@ -8,7 +8,7 @@
   const SVG = "http://www.w3.org/2000/svg";
   const SECOND = 1e9, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE;
   const UNITS = [[SECOND, "s"], [1e6, "ms"], [1e3, "µs"], [1, "ns"]];
-  const STEPS_SHOWN = 8, LAST_LABEL = 95, LEAST_PIXELS = 3, LEAST_SPAN = 8;
+  const STEPS_SHOWN = 8, LAST_LABEL = 95, LEAST_PIXELS = 3, LEAST_SPAN = 8, FAULTS_SHOWN = 3;
   // A position left of the visible area.
   const AWAY = "-101%";
 
@@ -136,11 +136,22 @@
     changed();
   };
 
+  // The page opens with the last faults that had an effect, the failure, and a margin on both sides.
+  let opening = null;
+  const showOpening = () => {
+    const at = Number(failure.dataset.from);
+    const faults = [...timeline.querySelectorAll(".fault:not(.idle)")].map((fault) => Number(fault.dataset.from));
+    const recent = faults.filter((from) => from < at).sort((one, other) => one - other).slice(-FAULTS_SHOWN);
+    const length = Math.max(SECOND, recent.length ? at - recent[0] : at / 4);
+    show(Math.max(0, at - 1.25 * length), Math.min(span, at + 0.1 * length));
+    opening = view;
+  };
+
   // A link to the current view: #from=1000&to=2000&hosts=alice
   const remember = () => {
     const hosts = byId("filter").value;
     const state = new URLSearchParams();
-    if (view.from > 0 || view.to < span) {
+    if (view !== opening && (view.from > 0 || view.to < span)) {
       state.set("from", view.from);
       state.set("to", view.to);
     }
@@ -274,6 +285,19 @@
   makeReachable(failure ?? timeline.querySelector("[data-key]"));
   if (failure) describe(failure);
   recall();
+  if (failure && !location.hash) showOpening();
   draw();
+
+  const sequence = byId("sequence");
+  if (sequence) {
+    byId("protocols").hidden = false;
+    byId("protocols").addEventListener("change", ({ target }) => {
+      for (const row of sequence.children) {
+        if (row.dataset.group === target.value) row.hidden = !target.checked;
+      }
+      sequence.scrollTop = sequence.scrollHeight;
+    });
+    sequence.scrollTop = sequence.scrollHeight;
+  }
   root.dataset.ready = "true";
 })();

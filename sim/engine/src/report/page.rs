@@ -11,6 +11,9 @@ use super::{
     events::{self, TEXT_LIMIT, time},
     lane::Lanes,
     selection::{self, MAX_LINES, Selection},
+    sequence,
+    transcript::Transcript,
+    wording,
 };
 
 const STYLE: &str = include_str!("page.css");
@@ -27,24 +30,32 @@ impl Report {
     /// 3,000 notes and 5,000 lines of text. It prefers the entries nearest to the failure and states how many it
     /// omitted. Equal reports give equal pages.
     pub fn to_html(&self) -> String {
-        html(self)
+        html(self, &Transcript::default())
     }
 }
 
-fn html(report: &Report) -> String {
+pub(crate) fn html(report: &Report, transcript: &Transcript) -> String {
     let selection = Selection::new(report);
     let mut out = String::new();
     head(report, &mut out);
     out.push_str("<body>\n<header>\n");
     verdict(report, &mut out);
-    facts(report, &mut out);
+    if let Some(flood) = &transcript.flood {
+        let _ = writeln!(out, "<pre id=\"flood\">{}</pre>", escaped(&wording::flood(report, flood)));
+    }
     out.push_str("</header>\n<main>\n");
+    sequence::write(report, transcript, &mut out);
+
+    out.push_str("<section>\n<h2>Timeline</h2>\n");
     out.push_str(CONTROLS);
     let unfit = timeline(report, &selection, &mut out);
     left_out(report, &selection, unfit, &mut out);
     out.push_str(
         "<div id=\"details\" role=\"status\" aria-live=\"polite\">Hover over an item to see its details.</div>\n",
     );
+    out.push_str("</section>\n");
+
+    facts(report, &mut out);
     listing(report, &mut out);
     let _ = write!(out, "</main>\n<script>{SCRIPT}</script>\n</body>\n</html>\n");
     out
@@ -53,7 +64,8 @@ fn html(report: &Report) -> String {
 fn head(report: &Report, out: &mut String) {
     let verdict = if report.failure.is_some() { "failed" } else { "passed" };
     let scenario = escaped(&escape::line(&report.scenario, TEXT_LIMIT));
-    let (style, script) = (source_hash(STYLE), source_hash(SCRIPT));
+    let style = source_hash(STYLE);
+    let script = source_hash(SCRIPT);
     let _ = write!(
         out,
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -92,7 +104,7 @@ fn verdict(report: &Report, out: &mut String) {
         out.push_str("<p id=\"verdict\" class=\"passed\">\u{2713} Passed: no invariant was broken.</p>\n");
         return;
     };
-    let invariant = escaped(&escape::line(&failure.invariant, TEXT_LIMIT));
+    let invariant = escaped(&events::headline(&failure.invariant));
     let place = failure.host.map_or_else(String::new, |host| format!(" at {}", escaped(&report.name(host))));
     let _ = write!(
         out,
@@ -152,7 +164,8 @@ fn timeline(report: &Report, selection: &Selection, out: &mut String) -> usize {
         axis.span,
         steps.join(" ")
     );
-    let (mut labels, mut lines) = (String::new(), String::new());
+    let mut labels = String::new();
+    let mut lines = String::new();
     for tick in axis.ticks() {
         let place = tick.place;
         let _ = write!(lines, "<line x1=\"{place}\" x2=\"{place}\" y2=\"100%\"/>");
@@ -168,7 +181,8 @@ fn timeline(report: &Report, selection: &Selection, out: &mut String) -> usize {
     );
     let instants = report.heal.map(|at| (at, "heal")).into_iter();
     for (at, id) in instants.chain(report.failure.as_ref().map(|failure| (failure.at, "failure"))) {
-        let (offset, place) = (axis.offset(at), axis.place(at));
+        let offset = axis.offset(at);
+        let place = axis.place(at);
         let _ = write!(
             out,
             "<svg id=\"{id}-line\" class=\"instant\" data-from=\"{offset}\" data-to=\"{offset}\" x=\"{place}\">\

@@ -1,0 +1,48 @@
+//! Changes the network of a simulation by hand, without a plan.
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+};
+
+use super::Simulation;
+use crate::link::LinkOptions;
+
+impl Simulation {
+    /// Sets the behaviour of future connections, and the latency and jitter of future datagrams.
+    pub fn set_link(&self, options: LinkOptions) {
+        self.world.network.set_options(options);
+    }
+
+    /// Makes `name` resolve to `addrs`. Names that were not added do not resolve.
+    pub fn add_name(&self, name: &str, addrs: Vec<IpAddr>) {
+        self.world.network.add_name(name, addrs);
+    }
+
+    /// Sets the TXT records of `name`. Names that were not added have none.
+    pub fn add_txt(&self, name: &str, records: Vec<String>) {
+        self.world.network.add_txt(name, records);
+    }
+
+    /// Silently stops delivery on all connections. Dials hang. Datagrams are lost.
+    pub fn cut_network(&self) {
+        self.world.network.set_cut(true);
+    }
+
+    /// Ends [`cut_network`](Self::cut_network), and delivers the data that was written meanwhile.
+    pub fn heal_network(&self) {
+        self.world.network.set_cut(false);
+    }
+
+    /// Resets every connection.
+    pub fn reset_connections(&self) {
+        self.world.network.reset_all();
+    }
+
+    /// Makes the next `count` accepts of the listener at `addr` fail with `kind`.
+    ///
+    /// `addr` must be a host's own address. Returns false and changes nothing if it has no listener.
+    pub fn fail_accepts(&self, addr: SocketAddr, kind: io::ErrorKind, count: usize) -> bool {
+        self.world.network.fail_accepts(addr, kind, count)
+    }
+}

@@ -1,0 +1,121 @@
+//! Collects the [`Transcript`] of a run from its events.
+//!
+//! Messages are read from the wire, as in an export. They need no hook in the code under test, which runs unchanged.
+
+mod connection;
+mod content;
+mod protocols;
+mod rows;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod websocket;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use septa_core::Instant;
+
+use self::{connection::Connection, content::Formatter, rows::Rows};
+use crate::{
+    event::Event,
+    export::Sealed,
+    ids::{HostId, end_of, index_of},
+    plan::Fault,
+    report::{
+        Level,
+        transcript::{Line, LineKind, Transcript},
+    },
+};
+
+/// Maximum number of open connections that are followed.
+const MAX_CONNECTIONS: usize = 10_000;
+/// Maximum number of characters that are kept of a log line.
+const MAX_LINE_LEN: usize = 2_000;
+/// The port of mDNS, whose datagrams hold no messages of the application.
+const MDNS_PORT: u16 = 5353;
+
+#[derive(Default)]
+pub(crate) struct Transcriber {
+    pub(crate) sealed: Arc<Sealed>,
+    /// By connection number.
+    connections: BTreeMap<u64, Connection>,
+    rows: Rows,
+    has_opaque_traffic: bool,
+}
+
+impl Transcriber {
+    pub(crate) fn handle(&mut self, now: Instant, event: Event<'_>) {
+        match event {
+            Event::Connected { socket, dialer, listener, .. } => self.connect(now, socket, [dialer, listener]),
+            Event::Sent { socket, bytes, tampered } => {
+                let Some(connection) = self.connections.get_mut(&(socket / 2)) else { return };
+                if let Some(tampered) = tampered {
+                    connection.tamper(end_of(socket), bytes, tampered);
+                }
+                connection.send(now, end_of(socket), bytes, &self.sealed, &mut self.rows);
+                self.has_opaque_traffic |= connection.is_opaque();
+            }
+            Event::Read { socket, count } => {
+                if let Some(connection) = self.connections.get_mut(&(socket / 2)) {
+                    connection.read(now, end_of(socket), count, &mut self.rows);
+                }
+            }
+            Event::Failed { socket, why, is_write: false } => self.close(now, socket, &why.to_string()),
+            Event::Closed { socket, .. } => self.close(now, socket, "connection closed"),
+            Event::Datagram { to, .. } => self.has_opaque_traffic |= to.port() != MDNS_PORT,
+
+            Event::Note { host, text } => self.line(now, LineKind::Log(Level::Info), &[host], text),
+            Event::Log { host, level, text } => self.line(now, LineKind::Log(level), &[host], text),
+
+            Event::FaultBegins { fault } => self.fault(now, LineKind::FaultBegins, fault),
+            // The restart that follows says the same.
+            Event::FaultEnding { fault: Fault::Crash { .. } } => {}
+            Event::FaultEnding { fault } if fault.lasts() => self.fault(now, LineKind::FaultEnds, fault),
+            Event::Crash { host } => self.line(now, LineKind::Effect, &[host], "goes down"),
+            Event::Boot { host, life: 1.. } => self.line(now, LineKind::Effect, &[host], "starts again"),
+            Event::DiskLoss { host, path, how } => {
+                self.line(now, LineKind::Effect, &[host], &format!("the crash {how} {}", path.display()));
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn finish(self, now: Instant, formatter: Formatter<'_>) -> Transcript {
+        let flood = self.rows.flood(now);
+        Transcript { rows: self.rows.finish(formatter), has_opaque_traffic: self.has_opaque_traffic, flood }
+    }
+
+    fn connect(&mut self, now: Instant, socket: u64, hosts: [HostId; 2]) {
+        let [Some(dialer), Some(listener)] = hosts.map(index_of) else { return };
+        if self.connections.len() == MAX_CONNECTIONS {
+            self.has_opaque_traffic = true;
+            return;
+        }
+        self.connections.insert(socket / 2, Connection::new([dialer, listener]));
+        self.line(now, LineKind::Connection, &hosts, "connected");
+    }
+
+    fn close(&mut self, now: Instant, socket: u64, why: &str) {
+        let Some(connection) = self.connections.get_mut(&(socket / 2)) else { return };
+        if connection.open_ends() == 2 {
+            let line = Line { kind: LineKind::Connection, hosts: connection.hosts.to_vec(), text: why.to_owned() };
+            self.rows.add_line(now, line);
+            // A reset or a partition can end a connection long after it began.
+            self.rows.mark_fault();
+        }
+        connection.close(end_of(socket), &mut self.rows);
+        if connection.open_ends() == 0 {
+            self.connections.remove(&(socket / 2));
+        }
+    }
+
+    fn fault(&mut self, now: Instant, kind: LineKind, fault: Fault) {
+        let hosts = Vec::from_iter(fault.hosts().map(|host| host.get()));
+        self.line(now, kind, &hosts, &fault.to_string());
+    }
+
+    fn line(&mut self, now: Instant, kind: LineKind, hosts: &[HostId], text: &str) {
+        let hosts = hosts.iter().copied().filter_map(index_of).collect();
+        self.rows.add_line(now, Line { kind, hosts, text: text.trim_end().chars().take(MAX_LINE_LEN).collect() });
+    }
+}
