@@ -8,7 +8,7 @@ import { sha256 } from 'multiformats/hashes/sha2'
 
 /**
  * @typedef {object} Internals  Public members of the class that its exported interface leaves out.
- * @property {Record<'add' | 'find', (peer: unknown) => Promise<unknown>>} routingTable
+ * @property {Record<'find', (peer: unknown) => Promise<unknown>>} routingTable
  */
 
 /** @param {string[]} options */
@@ -47,14 +47,8 @@ async function addresses (query) {
  */
 export function commands (started) {
   const dht = /** @type {import('@libp2p/kad-dht').KadDHT & Internals} */ (started)
-  /** @param {string} peer */
-  const knows = async peer => await dht.routingTable.find(peerIdFromString(peer)) !== undefined
   return {
-    knows,
-    adds: async peer => {
-      await dht.routingTable.add(peerIdFromString(peer))
-      return knows(peer)
-    },
+    knows: async peer => await dht.routingTable.find(peerIdFromString(peer)) !== undefined,
     find: peer => addresses(dht.findPeer(peerIdFromString(peer))),
     provide: async name => addresses(dht.provide(await key(name))),
     holders: async name => addresses(dht.findProviders(await key(name)))

@@ -28,6 +28,9 @@ const node = await createLibp2p({
   transports: [isWebSocket ? (await import('@libp2p/websockets')).webSockets() : tcp()],
   connectionEncrypters: [tls?.encrypter(options) ?? noise()],
   streamMuxers: [yamux()],
+  // The monitor and the DHT both ping, but only one ping stream is allowed. When they coincide, js-libp2p forgets the
+  // new server or aborts the connection, whatever its peer does.
+  connectionMonitor: { enabled: mode !== 'dht' },
   services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) },
   ...nat?.settings(port, options)
 })

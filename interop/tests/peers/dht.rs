@@ -18,9 +18,7 @@ async fn introduce(peer: &mut Peer, server: &Peer) {
 }
 
 async fn until_known(peer: &mut Peer, server: &Peer) {
-    // js-libp2p tries only once to add a new server, and on a busy machine has failed with one of its own kind.
-    let verb = if [peer.program, server.program] == [Program::Js; 2] { "adds" } else { "knows" };
-    until_listed(peer, &format!("{verb} {}", server.id()), "true").await;
+    until_listed(peer, &format!("knows {}", server.id()), "true").await;
 }
 
 /// Starts a node that is told of `server` alone.
