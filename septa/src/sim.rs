@@ -67,4 +67,4 @@ pub use septa_sim_engine::{
     plan::{FaultKind, Plan},
     plan_of, play,
 };
-pub use septa_sim_tokio::{Context, Test};
+pub use septa_sim_tokio::{Context, Isolated, Test};

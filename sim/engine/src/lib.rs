@@ -100,5 +100,5 @@ pub use {
     environment::Environment,
     invariant::{NO_HOST_FAILS, NO_PANICS},
     play::{perform, play_explained},
-    quiet::is_quiet,
+    quiet::{is_quiet, quietly},
 };

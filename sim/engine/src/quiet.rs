@@ -3,7 +3,7 @@
 use crate::panics::{IS_QUIET, install_hook};
 
 /// Runs `work` without printing the panics of this thread. Other threads print theirs as before.
-pub(crate) fn quietly<T>(work: impl FnOnce() -> T) -> T {
+pub fn quietly<T>(work: impl FnOnce() -> T) -> T {
     install_hook();
     let _restore = Restore(IS_QUIET.replace(true));
     work()

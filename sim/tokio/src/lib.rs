@@ -1,6 +1,19 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+/// The fallback of other systems is tested on Linux too.
+#[cfg(all(test, target_os = "linux"))]
+#[path = "platform.rs"]
+mod fallback;
+mod host;
+mod isolated;
+mod logs;
 mod named;
+#[cfg_attr(
+    all(target_os = "linux", target_env = "gnu", target_pointer_width = "64", not(target_feature = "crt-static")),
+    path = "linux/mod.rs"
+)]
+mod platform;
 
+pub use isolated::Isolated;
 pub use named::{Context, Task, Test};

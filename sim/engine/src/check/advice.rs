@@ -2,12 +2,25 @@
 
 use crate::{Failed, Stalled};
 
-/// Part of the panic of every call that needs a tokio runtime. A panic has no type that could be matched instead.
-const NO_TOKIO: &str = "context of a Tokio";
+/// Parts of the panics of other crates, with their advice. A panic has no type that could be matched instead.
+const FOR_PANICS: [(&str, &str); 5] = [
+    ("context of a Tokio", USE_A_TEST),
+    ("Cannot start a runtime from within", SPLIT_MAIN),
+    ("global default trace dispatcher has already been set", SPLIT_MAIN),
+    ("SetLoggerError", SPLIT_MAIN),
+    ("only when running on the multi-threaded runtime", USE_SPAWN_BLOCKING),
+];
 
-const USE_THE_HOST: &str = "\
-hint: tokio does not run in the simulator. Use `sleep`, `timeout` and `spawn` of `cx`, or those of `node.runtime()`,
-  which also work on tokio. Use `cx.node()` instead of starting a node.
+const USE_A_TEST: &str = "\
+hint: tokio runs in the hosts of a `septa::sim::Test`, and in those of a scenario that is wrapped in `Isolated::new`.
+  See docs/guide/simulating.md.
+";
+const SPLIT_MAIN: &str = "\
+hint: each host already has a runtime and a log. Keep `#[tokio::main]` and the setup of logging in `main`, and simulate
+  the `async fn` that it calls.
+";
+const USE_SPAWN_BLOCKING: &str = "\
+hint: the tasks of a host share one thread, as in `#[tokio::test]`. Use `spawn_blocking` instead of `block_in_place`.
 ";
 const LET_TIME_PASS: &str = "\
 hint: some links have no latency, so a loop must sleep for virtual time to pass. If the run is only long, call
@@ -18,7 +31,9 @@ hint: some links have no latency, so a loop must sleep for virtual time to pass.
 pub(super) fn of(failed: &Failed) -> &'static str {
     match failed {
         Failed::Stalled(Stalled::Endless { .. } | Stalled::Standstill { .. }) => LET_TIME_PASS,
-        _ if failed.to_string().contains(NO_TOKIO) => USE_THE_HOST,
-        _ => "",
+        _ => {
+            let text = failed.to_string();
+            FOR_PANICS.iter().find(|(part, _)| text.contains(part)).map_or("", |(_, advice)| advice)
+        }
     }
 }

@@ -4,53 +4,63 @@ use std::{
     collections::BTreeMap,
     fmt,
     ops::Range,
-    pin::Pin,
-    sync::{Arc, Mutex, OnceLock, PoisonError, Weak},
-    task::{self, Poll},
+    pin::{Pin, pin},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{self, Poll, Waker},
     time::Duration,
 };
 
-use septa_core::{AnyError, Instant, Multiaddr, PeerId, SeedStream};
-use septa_driver::{Disk, Node, Storage, runtime::Elapsed};
+use septa_core::{AnyError, Identity, Instant, Multiaddr, PeerId, SeedStream};
+use septa_driver::{Disk, Node, NodeBuilder, Runtime, Storage, adapter::SimulatedHost, runtime::Elapsed};
+use septa_sim_engine::Boot;
 
 use super::{progress::Progress, shared::Shared, signal::Signal};
-use septa_sim_engine::Boot;
+use crate::host::Host;
+
+pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync>;
 
 /// The state that all hosts of one run have in common.
 pub(super) struct Common {
     pub(super) peers: BTreeMap<String, (PeerId, Multiaddr)>,
+    pub(super) configure: Configure,
     pub(super) progress: Progress,
     /// Weak, because a shared value can hold a [`Context`].
     pub(super) shared: Weak<Shared>,
 }
 
-/// The node, clocks, randomness and disk of one host in a [`Test`](crate::Test). Clones are cheap.
+/// The handle of one host in a [`Test`](crate::Test), for addresses, faults and shared records. Clones are cheap.
 ///
-/// Take time, tasks and randomness only from here, or from [`Node::runtime`], which also works outside the simulator.
-/// The timers and tasks of tokio fail the run. `std::time::Instant` does not follow virtual time, so a bug that depends
-/// on it stays hidden.
+/// A program can use tokio, std's clocks and `rand` as it does in production. The tasks, clocks and randomness of this type
+/// are for tests that must also replay on systems other than Linux.
 #[derive(Clone)]
 pub struct Context(Arc<Life>);
 
 /// A host from its start until it crashes.
 struct Life {
-    name: String,
+    host: Arc<Host>,
     boot: Boot,
     node: OnceLock<Node>,
+    has_spawned: AtomicBool,
     disk: Disk,
     rng: Mutex<SeedStream>,
     common: Arc<Common>,
 }
 
 impl Context {
-    pub(super) fn new(name: String, boot: Boot, common: Arc<Common>) -> Self {
+    pub(super) fn new(host: Arc<Host>, boot: Boot, common: Arc<Common>) -> Self {
         let disk = Disk::new(boot.runtime.clone());
         let rng = Mutex::new(boot.runtime.seed().public_stream());
-        Self(Arc::new(Life { name, boot, node: OnceLock::new(), disk, rng, common }))
+        let has_spawned = AtomicBool::new(false);
+        Self(Arc::new(Life { host, boot, node: OnceLock::new(), has_spawned, disk, rng, common }))
     }
 
-    pub(super) fn set_node(&self, node: Node) {
-        self.0.node.get_or_init(|| node);
+    /// Whether the host has neither a node, nor a task that could start one.
+    pub(super) fn is_empty(&self) -> bool {
+        let tokio_tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+        !self.0.host.has_node() && !self.0.has_spawned.load(Ordering::Relaxed) && tokio_tasks == 0
     }
 
     pub(super) fn progress(&self) -> &Progress {
@@ -59,19 +69,57 @@ impl Context {
 
     /// Returns the name of this host.
     pub fn name(&self) -> &str {
-        &self.0.name
+        &self.0.host.name
     }
 
-    /// Returns the node of this host, which already listens at its [address](Self::address).
+    /// Returns a node that listens at this host's [address](Self::address), for a program that starts none itself.
+    ///
+    /// The first call starts it. It keeps running after the program has returned.
     ///
     /// # Panics
-    /// Panics within [`Test::configure`](crate::Test::configure), which runs before the node exists.
+    /// Panics if the program has started its own node before, and within [`Test::configure`](crate::Test::configure).
     #[track_caller]
     pub fn node(&self) -> &Node {
-        self.0.node.get().expect("`Test::configure` runs before the node exists")
+        if let Some(node) = self.0.node.get() {
+            return node;
+        }
+        assert!(!self.0.host.has_node(), "`cx.node()` would be a second node; use the one that this host is starting");
+        match self.start_node() {
+            Ok(node) => self.0.node.get_or_init(|| node),
+            Err(error) => panic!("cannot start the node: {error}"),
+        }
+    }
+
+    fn start_node(&self) -> Result<Node, AnyError> {
+        let runtime = self.0.host.runtime_for_node();
+        let node = (self.0.common.configure)(self, Node::builder(self.identity())).build(runtime)?;
+        if node.peer_id() != self.peer_id(self.name()) {
+            return Err("`Test::configure` must return the builder that it was given, which has the identity".into());
+        }
+
+        let address = self.address(self.name()).without_peer().expect("it begins with an IP address");
+        match pin!(node.listen(&address)).poll(&mut task::Context::from_waker(Waker::noop())) {
+            Poll::Ready(listening) => listening?,
+            Poll::Pending => unreachable!("a simulated socket is bound at once"),
+        };
+        Ok(node)
+    }
+
+    /// Returns the identity of this host, for a program that takes one as a parameter. It stays the same after a crash.
+    ///
+    /// `septa::load_or_create_identity` returns the same, and the host's first `septa::start` uses it.
+    pub fn identity(&self) -> Identity {
+        self.0.host.identity()
+    }
+
+    /// Returns the sockets, timers and tasks of this host.
+    pub fn runtime(&self) -> Arc<dyn Runtime> {
+        self.0.boot.runtime.clone()
     }
 
     /// Returns the address of a host or a client, with its peer ID. It stays the same after a crash.
+    ///
+    /// Its port is 4001. If the host listens elsewhere, TCP connections are forwarded to its lowest port.
     ///
     /// # Panics
     /// Panics if the test has no such name.
@@ -145,6 +193,7 @@ impl Context {
     ///
     /// The run waits for the task only if a client awaits the returned handle.
     pub fn spawn(&self, task: impl Future<Output = Result<(), AnyError>> + Send + 'static) -> Task {
+        self.0.has_spawned.store(true, Ordering::Relaxed);
         let finished = Arc::new(Signal::default());
         let handle = Task(finished.clone());
         let cx = self.clone();
@@ -200,8 +249,7 @@ impl Context {
     /// Calls `access` with the value of type `T` that all hosts of this run share.
     ///
     /// Each run starts with `T::default()`, and the value survives crashes. Record in it what the hosts have done, and
-    /// check that in a client. There is one value of each type, so define a struct for it. Do not capture a mutex
-    /// instead: all seeds would share it, and they run in parallel.
+    /// check that in a client. There is one value of each type, so define a struct for it.
     ///
     /// # Panics
     /// Panics if `access` asks for the same type again, or if the run has ended.

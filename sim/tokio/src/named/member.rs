@@ -1,21 +1,21 @@
-//! Starts the hosts and clients of a test, each with a listening node.
+//! Starts the hosts and clients of a test.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, pin::Pin, sync::Arc};
 
+use send_wrapper::SendWrapper;
 use septa_core::{AnyError, Identity};
-use septa_driver::{Node, NodeBuilder, Runtime, runtime::BoxFuture};
+use septa_sim_engine::{Boot, Run};
 
 use super::{
-    context::{Common, Context},
+    context::{Common, Configure, Context},
     progress::Progress,
     shared::Shared,
 };
-use septa_sim_engine::{Boot, Run};
+use crate::host::Host;
 
 const PORT: u16 = 4001;
 
-pub(super) type Program = Arc<dyn Fn(Context) -> BoxFuture<'static, Result<(), AnyError>> + Send + Sync>;
-pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync>;
+pub(super) type Program = Arc<dyn Fn(Context) -> Pin<Box<dyn Future<Output = Result<(), AnyError>>>> + Send + Sync>;
 
 /// Members are numbered in this order, so that the targets of each kind of fault are the first ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +35,7 @@ pub(super) struct Member {
 /// Adds the members to the simulation of a run.
 pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure) -> Arc<Common> {
     let simulation = &run.simulation;
+    simulation.forward_port(PORT);
     let mut keys = Vec::new();
     let mut peers = BTreeMap::new();
     for (number, member) in (1..).zip(members) {
@@ -50,16 +51,11 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
     let clients = members.iter().filter(|member| member.role != Role::Host).map(|member| member.name.clone());
     let progress = Progress::new(clients.collect(), simulation.referee());
     let shared = Arc::new(Shared::default());
-    let common = Arc::new(Common { peers, progress, shared: Arc::downgrade(&shared) });
+    let common = Arc::new(Common { peers, configure: configure.clone(), progress, shared: Arc::downgrade(&shared) });
 
     for (member, key) in members.iter().zip(keys) {
-        let launcher = Arc::new(Launcher {
-            member: member.clone(),
-            key,
-            configure: configure.clone(),
-            common: common.clone(),
-            _shared: shared.clone(),
-        });
+        let launcher =
+            Arc::new(Launcher { member: member.clone(), key, common: common.clone(), _shared: shared.clone() });
         simulation.boot(&member.name, move |boot| launcher.clone().live(boot));
     }
     common
@@ -69,7 +65,6 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
 struct Launcher {
     member: Member,
     key: [u8; 32],
-    configure: Configure,
     common: Arc<Common>,
     /// Keeps the shared values until the simulation has dropped its tasks.
     _shared: Arc<Shared>,
@@ -77,26 +72,20 @@ struct Launcher {
 
 impl Launcher {
     async fn live(self: Arc<Self>, boot: Boot) {
-        let runtime = boot.runtime.clone();
-        let cx = Context::new(self.member.name.clone(), boot, self.common.clone());
-        match self.run_program(&cx, runtime).await {
+        let host = Host::current().expect("a scenario that plays a `Test` must be wrapped in `Isolated`");
+        host.set_identity(&Identity::from_ed25519_seed(self.key));
+        let cx = Context::new(host, boot, self.common.clone());
+
+        // As in `#[tokio::main]`, the future stays on one thread.
+        let program = SendWrapper::new((self.member.program)(cx.clone()));
+        match program.await {
             Ok(()) => cx.progress().returned(cx.name()),
             Err(error) => cx.fail(error),
         }
+        if cx.is_empty() {
+            cx.node();
+        }
         // The context holds the node, which must outlive the program.
         std::future::pending().await
-    }
-
-    async fn run_program(&self, cx: &Context, runtime: Arc<dyn Runtime>) -> Result<(), AnyError> {
-        let builder = Node::builder(Identity::from_ed25519_seed(self.key));
-        let node = (self.configure)(cx, builder).build(runtime)?;
-        if node.peer_id() != cx.peer_id(cx.name()) {
-            return Err("`Test::configure` must return the builder that it was given, which has the identity".into());
-        }
-
-        let address = cx.address(cx.name()).without_peer().expect("it begins with an IP address");
-        node.listen(&address).await?;
-        cx.set_node(node);
-        (self.member.program)(cx.clone()).await
     }
 }

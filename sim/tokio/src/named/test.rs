@@ -4,18 +4,19 @@ use std::{fmt, ops::Range, sync::Arc, thread, time::Duration};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
+use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, check, plan::FaultKind, sandbox::Sandbox};
 
 use super::{
-    context::Context,
-    member::{self, Configure, Member, Program, Role},
+    context::{Configure, Context},
+    member::{self, Member, Program, Role},
 };
-use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, check, plan::FaultKind};
+use crate::{isolated::STEP_TIMEOUT, platform::Isolation};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 
-/// A test of named hosts and clients, which run real nodes in virtual time while faults strike.
+/// A test of named hosts and clients, which run ordinary tokio programs in virtual time while faults strike.
 ///
 /// ```
 /// # use septa_sim_tokio::Test;
@@ -33,13 +34,21 @@ type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 ///
 /// Each seed is one run, which has these phases:
 ///
-/// 1. Every name gets a node that listens on port 4001, and its program starts. Dials wait for the first 100 ms, so a
-///    server can read its disk and register its protocols in time. The order of the hosts and clients has no effect.
+/// 1. The programs start. Dials wait for the first 100 ms, so a server can read its disk, listen and register its
+///    protocols in time. The order of the hosts and clients has no effect.
 /// 2. The faults begin when the first program calls [`Context::chaos`] or [`Context::chaos_for`].
 /// 3. The faults end, and the run passes once all clients have returned `Ok`.
 ///
 /// An error or a panic of any program fails the run. Shrinking regards two errors as the same bug if their texts agree
 /// up to the first colon, apart from digits.
+///
+/// # Processes
+///
+/// Each run has a process of its own, so the test function does not see what a program does to captured values. Check them
+/// in a client. The hosts of one run share its statics.
+///
+/// To create those processes, the test program starts once more and repeats the test function up to its first run. So create
+/// the test on the thread of a `#[test]` function or of `main`, and let the code before it do the same each time.
 #[must_use = "a test runs only when `check` is called"]
 pub struct Test {
     name: String,
@@ -51,6 +60,8 @@ pub struct Test {
     transports: &'static [Transport],
     configure: Configure,
     setups: Vec<Setup>,
+    step_timeout: Duration,
+    isolation: Isolation,
 }
 
 impl Test {
@@ -72,20 +83,25 @@ impl Test {
             transports: &[Transport::Tcp],
             configure: Arc::new(|_, builder| builder),
             setups: Vec::new(),
+            step_timeout: STEP_TIMEOUT,
+            isolation: Isolation::new(STEP_TIMEOUT),
         }
     }
 
     /// Adds a host, which every kind of fault can strike. The run does not wait for its program.
     ///
-    /// The node keeps running after the program has returned `Ok`. After a crash, the program starts again with a new
-    /// node, and with the same identity, address and disk. The simulated DNS resolves the name to the host.
+    /// The program starts its own node, or uses [`Context::node`]. Its tasks keep running after it has returned `Ok`. If it
+    /// has started neither a node nor a task by then, the host gets that node.
+    ///
+    /// A crash drops all tasks, and the program starts again with the same identity, address and disk. The simulated DNS
+    /// resolves the name to the host.
     ///
     /// # Panics
     /// Panics if the name is in use.
     #[track_caller]
     pub fn host<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), AnyError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + 'static,
     {
         self.add(Role::Host, name, Arc::new(move |cx| Box::pin(program(cx))))
     }
@@ -100,7 +116,7 @@ impl Test {
     #[track_caller]
     pub fn client<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), AnyError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + 'static,
     {
         self.add(Role::Client, name, Arc::new(move |cx| Box::pin(program(cx))))
     }
@@ -112,7 +128,7 @@ impl Test {
     #[track_caller]
     pub fn observer<F>(self, name: &str, program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<(), AnyError>> + Send + 'static,
+        F: Future<Output = Result<(), AnyError>> + 'static,
     {
         self.add(Role::Observer, name, Arc::new(move |cx| Box::pin(program(cx))))
     }
@@ -124,7 +140,7 @@ impl Test {
 
         let index = self.members.partition_point(|member| (member.role, member.name.as_str()) < (role, name));
         self.members.insert(index, Member { role, name: name.to_owned(), program });
-        self
+        self.changed()
     }
 
     /// Sets the kinds of faults; `[]` turns them off. Default: those of [`Menu::standard`].
@@ -134,19 +150,27 @@ impl Test {
     pub fn faults(mut self, kinds: impl IntoIterator<Item = FaultKind>) -> Self {
         let keeping_disk = |kind| if kind == FaultKind::Crash { FaultKind::Reboot } else { kind };
         self.faults = Some(kinds.into_iter().map(keeping_disk).collect());
-        self
+        self.changed()
     }
 
     /// Sets how long faults strike. Make it at least three times your longest timeout. Default: 3 minutes.
     pub fn chaos_length(mut self, length: Duration) -> Self {
         self.chaos_length = Some(length);
-        self
+        self.changed()
     }
 
     /// Sets the virtual time that clients can take before the faults, and again after them. Default: 10 minutes.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
-        self
+        self.changed()
+    }
+
+    /// Sets the real CPU time that a host can use without waiting, before the run fails as hung. Default: 10 s.
+    ///
+    /// A host that is blocked in a real system call, or stopped by a debugger, gets 30 s more.
+    pub fn step_timeout(mut self, timeout: Duration) -> Self {
+        self.step_timeout = timeout;
+        self.changed()
     }
 
     /// Sets the transports, of which each seed draws one for all addresses. Default: TCP.
@@ -154,22 +178,22 @@ impl Test {
     /// QUIC needs the feature `quic`. [`Scenario::transports`] describes its faults.
     pub fn listen_on(mut self, transports: &'static [Transport]) -> Self {
         self.transports = transports;
-        self
+        self.changed()
     }
 
-    /// Changes the settings of every node before it starts. [`Context::name`] tells which node it is.
+    /// Changes the settings of each [`Context::node`] before it starts. [`Context::name`] tells whose it is.
     ///
     /// Several calls apply in their order.
     pub fn configure(mut self, change: impl Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync + 'static) -> Self {
         let earlier = self.configure;
         self.configure = Arc::new(move |cx, builder| change(cx, earlier(cx, builder)));
-        self
+        self.changed()
     }
 
     /// Calls `setup` in each run before the programs start, for example to raise the step limit or to add DNS records.
     pub fn setup(mut self, setup: impl Fn(&Simulation) + Send + Sync + 'static) -> Self {
         self.setups.push(Box::new(setup));
-        self
+        self.changed()
     }
 
     /// Runs the test with each of these seeds, as [`check`](septa_sim_engine::check()) does.
@@ -185,6 +209,12 @@ impl Test {
             panic!("{}: {mistake}", self.name);
         }
         check(seeds, self);
+    }
+
+    /// A test can be changed after it was played. The processes that have played it know only its old form.
+    fn changed(mut self) -> Self {
+        self.isolation = Isolation::new(self.step_timeout);
+        self
     }
 
     /// Finds the mistakes that need no run.
@@ -259,6 +289,10 @@ impl Scenario for Test {
 
     fn transports(&self) -> &'static [Transport] {
         self.transports
+    }
+
+    fn sandbox(&self) -> Option<&dyn Sandbox> {
+        Some(&self.isolation)
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {

@@ -1,4 +1,4 @@
-use std::{fs, future::pending, sync::Arc, time::Duration};
+use std::{fs, future::pending, time::Duration};
 
 use septa_core::{AnyError, Identity, ProtocolId, multiaddr::Transport};
 use septa_driver::Node;
@@ -146,14 +146,18 @@ fn a_host_restarts_with_its_identity_and_disk_and_runs_share_nothing() {
 
 #[test]
 fn shared_values_are_dropped_even_if_they_hold_a_context() {
-    let token = Arc::new(());
-    let weak = Arc::downgrade(&token);
-    let test = Test::new().faults([]).client("client", move |cx| {
-        cx.shared(|kept: &mut Vec<_>| kept.push((cx.clone(), weak.upgrade())));
+    struct Kept(Context);
+    impl Drop for Kept {
+        fn drop(&mut self) {
+            panic!("dropped for {}", self.0.name());
+        }
+    }
+
+    let test = Test::new().faults([]).client("client", |cx| {
+        cx.shared(|kept: &mut Vec<_>| kept.push(Kept(cx.clone())));
         idle(cx)
     });
-    test.check(0..1);
-    assert_eq!(Arc::strong_count(&token), 1);
+    assert_contains(&failure(test), "dropped for client");
 }
 
 #[test]
@@ -236,16 +240,4 @@ fn mistakes_in_a_program_are_explained() {
 #[should_panic = "already has a host or a client named \"server\""]
 fn a_name_is_used_once() {
     let _ = with_server().client("server", idle);
-}
-
-#[test]
-#[should_panic = "hint: tokio does not run in the simulator"]
-fn tokio_gets_advice_even_within_its_runtime() {
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let _entered = runtime.enter();
-    let test = Test::new().faults([]).client("client", |_| async {
-        tokio::spawn(async {});
-        Ok(())
-    });
-    test.check(0..1);
 }

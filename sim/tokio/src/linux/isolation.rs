@@ -1,0 +1,182 @@
+//! The test's side: sends plans to a worker, and turns a run that dies into a failure.
+
+use std::{
+    io::{self, Write},
+    sync::{
+        Once, OnceLock,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use rustix::process::Signal;
+use septa_sim_engine::{
+    Failed, Run, Scenario, Simulation, is_quiet, perform,
+    plan::Plan,
+    sandbox::{Job, Output, Played, Sandbox},
+};
+
+use super::{
+    origin::Origin,
+    wire::{self, Answer, Cause, Files, Request, Stop},
+    worker::{self, Worker},
+};
+
+const NO_HANG: &str = "no host hangs";
+const NO_ABORT: &str = "no host ends the process";
+
+/// The replays of a hang wait this much longer than twice the slowest step before it.
+const REPLAY_MARGIN: Duration = Duration::from_millis(250);
+/// Number of printed lines that are quoted for an abort. Rust names a stack overflow or a failed allocation in them.
+const LAST_LINES: usize = 2;
+
+pub(crate) struct Isolation {
+    origin: Origin,
+    worker: OnceLock<io::Result<Worker>>,
+    step_timeout: Duration,
+    /// A shorter timeout, once a run has hung. Shrinking plays that hang dozens of times.
+    replay_timeout: OnceLock<Duration>,
+    checks: AtomicU64,
+    is_checking: AtomicBool,
+    file_warning: Once,
+}
+
+impl Isolation {
+    pub(crate) fn new(step_timeout: Duration) -> Self {
+        Self {
+            origin: Origin::next(),
+            worker: OnceLock::new(),
+            step_timeout,
+            replay_timeout: OnceLock::new(),
+            checks: AtomicU64::new(0),
+            is_checking: AtomicBool::new(false),
+            file_warning: Once::new(),
+        }
+    }
+
+    fn worker(&self, name: &str) -> Result<&Worker, String> {
+        let worker = self.worker.get_or_init(|| Worker::start(&self.origin, name));
+        worker.as_ref().map_err(|error| cannot_play(name, error))
+    }
+
+    /// Returns the result of a run, and its export.
+    fn play_in(&self, worker: &Worker, name: &str, plan: &Plan, job: &Job) -> io::Result<(Played, String)> {
+        let is_quiet = is_quiet();
+        let step_timeout = self.replay_timeout.get().filter(|_| is_quiet).copied().unwrap_or(self.step_timeout);
+        let request = Request { plan: plan.clone(), job: job.clone(), is_quiet, step_timeout, stop: None };
+        let (files, death) = worker.run(&request)?;
+        let printed = wire::text_of(&files.printed)?;
+        if !is_quiet {
+            print!("{printed}");
+        }
+        let Some(death) = death else { return self.read_answer(name, &files) };
+
+        if let Cause::Timeout { longest_earlier_step } = death.cause {
+            self.replay_timeout.get_or_init(|| self.step_timeout.min(2 * longest_earlier_step + REPLAY_MARGIN));
+        }
+        let (invariant, why) = self.describe(death.cause, &printed);
+        let stop = Stop { progress: death.progress, invariant: invariant.to_owned(), why };
+        let is_in_host = death.progress % 2 == 1;
+        if is_in_host {
+            let again = Request { stop: Some(stop.clone()), step_timeout: self.step_timeout, ..request };
+            if let (files, None) = worker.run(&again)? {
+                return self.read_answer(name, &files);
+            }
+        }
+        let played = perform(Simulation::of_plan(plan), &Died { name, stop }, plan, job, Box::new(io::sink()))?;
+        Ok((played, "# FAILED: the process of the run has died\n".to_owned()))
+    }
+
+    fn read_answer(&self, name: &str, files: &Files) -> io::Result<(Played, String)> {
+        let answer: Answer = serde_json::from_str(&wire::text_of(&files.answer)?)?;
+        if let Some((host, path)) = answer.real_file {
+            let warning = format!(
+                "{name}: warning: '{host}' used the real file {path:?}. Faults do not reach real files, and all hosts \
+                 and runs share them; use `septa::Disk`\n"
+            );
+            // `cargo test` would hide the output of `eprint!`.
+            self.file_warning.call_once(|| _ = io::stderr().write_all(warning.as_bytes()));
+        }
+        Ok((answer.played, wire::text_of(&files.export)?))
+    }
+
+    /// Returns the broken invariant, and a sentence without its subject.
+    fn describe(&self, cause: Cause, printed: &str) -> (&'static str, String) {
+        match cause {
+            Cause::Timeout { .. } => {
+                let advice = "Virtual time passes only while it waits. If it is only slow, raise `step_timeout`";
+                (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}", self.step_timeout))
+            }
+            Cause::Deadlock => {
+                let advice = "Look for `block_on`, a blocking `recv`, or a lock that is held across an `.await`";
+                (NO_HANG, format!("blocked the thread that all its tasks share. {advice}"))
+            }
+            Cause::Exit(code) => (NO_ABORT, format!("exited with code {code}")),
+            Cause::Signal(signal) if signal == Signal::ABORT.as_raw() => {
+                let lines = Vec::from_iter(printed.lines());
+                let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("; ");
+                (NO_ABORT, if last.is_empty() { "aborted".to_owned() } else { format!("aborted after {last:?}") })
+            }
+            Cause::Signal(signal) => (NO_ABORT, format!("was killed by signal {signal}")),
+        }
+    }
+}
+
+impl Sandbox for Isolation {
+    fn play(&self, scenario: &dyn Scenario, plan: &Plan, job: &Job, mut out: Output) -> io::Result<Played> {
+        if self.origin.is_assigned() {
+            worker::serve(scenario);
+        }
+        let name = scenario.name();
+        let play = || self.play_in(self.worker(name)?, name, plan, job).map_err(|error| cannot_play(name, &error));
+        let result = if self.is_checking.load(Ordering::Relaxed) {
+            play()
+        } else {
+            self.origin.remember(&format!("{job:?} {plan}"), play)
+        };
+
+        // This is no outcome of the plan, so it must not be shrunk or taken for a bug that was found.
+        let (played, export) = result.unwrap_or_else(|error| panic!("{error}"));
+        out.write_all(export.as_bytes())?;
+        out.flush()?;
+        Ok(played)
+    }
+
+    fn check(&self, scenario: &dyn Scenario, check: &dyn Fn() -> Result<(), String>) -> Result<(), String> {
+        if self.origin.is_assigned() {
+            worker::serve(scenario);
+        }
+        let number = self.checks.fetch_add(1, Ordering::Relaxed);
+        self.origin.remember(&format!("check {number}"), || {
+            self.worker(scenario.name())?;
+            self.is_checking.store(true, Ordering::Relaxed);
+            let result = check();
+            self.is_checking.store(false, Ordering::Relaxed);
+            result
+        })
+    }
+}
+
+fn cannot_play(name: &str, error: &io::Error) -> String {
+    format!("cannot play {name}: {error}")
+}
+
+/// Stands in for a run that has died outside the code of its hosts, and so has left no events.
+struct Died<'n> {
+    name: &'n str,
+    stop: Stop,
+}
+
+impl Scenario for Died<'_> {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn nodes(&self) -> u32 {
+        0
+    }
+
+    fn play(&self, _run: &Run<'_>) -> Result<(), Failed> {
+        Err(Failed::Unmet { wish: self.stop.invariant.clone(), why: format!("the scenario {}", self.stop.why) })
+    }
+}

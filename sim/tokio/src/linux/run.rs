@@ -1,0 +1,93 @@
+//! The process of one run.
+
+use std::{
+    fs::File,
+    io::{self, BufWriter},
+    panic,
+    sync::{Arc, atomic::AtomicU64},
+    thread,
+};
+
+use rustix::{
+    process::{Resource, Rlimit, getrlimit, setrlimit},
+    stdio::{dup2_stderr, dup2_stdin, dup2_stdout},
+};
+use septa_sim_engine::{Scenario, Simulation, perform};
+use septa_sim_libc::set_kernel;
+
+use super::{
+    kernel::SimulatedKernel,
+    progress::Progress,
+    runtime,
+    threads::with_real_kernel,
+    wire::{self, Answer, Files, Request},
+};
+use crate::{
+    host::{Host, blame_panic},
+    logs,
+};
+
+/// Twice the usual stack of a main thread, on which the program's future lies in production.
+const STACK_SIZE: usize = 16 << 20;
+
+pub(super) fn main(scenario: &dyn Scenario, request: &Request, files: &Files, progress: &'static AtomicU64) {
+    prepare_process(request, files).expect("the process of a run can be prepared");
+
+    // `HashMap` and `rand` seed themselves once for each thread, and this thread has done so with real randomness.
+    let thread = thread::Builder::new().name("simulation".to_owned()).stack_size(STACK_SIZE);
+    thread::scope(|scope| {
+        let spawned = thread.spawn_scoped(scope, || {
+            play(scenario, request, files, progress).expect("the files of a run can be written");
+            // The program's thread-locals must not be dropped outside the simulation.
+            septa_sim_libc::exit(0);
+        });
+        spawned.expect("the thread of a run can be started");
+    });
+}
+
+fn prepare_process(request: &Request, files: &Files) -> io::Result<()> {
+    dup2_stdin(File::open("/dev/null")?)?;
+    dup2_stdout(&files.printed)?;
+    dup2_stderr(&files.printed)?;
+
+    // Each tokio runtime has a few descriptors, and each replay of an abort would leave a core dump.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+
+    let is_quiet = request.is_quiet;
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        blame_panic(info);
+        if !is_quiet {
+            // A backtrace reads real files.
+            with_real_kernel(|| print(info));
+        }
+    }));
+    Ok(())
+}
+
+fn play(scenario: &dyn Scenario, request: &Request, files: &Files, counter: &'static AtomicU64) -> io::Result<()> {
+    let simulation = Simulation::of_plan(&request.plan);
+    let kernel =
+        &*Box::leak(Box::new(SimulatedKernel::new(&simulation, request.plan.seed, files.printed.try_clone()?)));
+    let progress = Arc::new(Progress::new(counter, request.stop.clone()));
+    let export = Box::new(BufWriter::new(files.export.try_clone()?));
+
+    let referee = simulation.referee();
+    let progress_of_hosts = progress.clone();
+    simulation.set_environments(move |name, boot| {
+        runtime::start(Host::new(name, boot, referee.clone()), progress_of_hosts.clone(), kernel)
+    });
+
+    set_kernel(Some(kernel));
+    let _logs = tracing::dispatcher::set_default(&logs::subscriber());
+    let played = perform(simulation, scenario, &request.plan, &request.job, export);
+    set_kernel(None);
+
+    // A replay that has not reached the step in which the first run died must not pass in its place.
+    if progress.has_missed_stop() {
+        return Ok(());
+    }
+    wire::write(&files.answer, &Answer { played: played?, real_file: kernel.real_file() })
+}

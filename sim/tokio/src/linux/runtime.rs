@@ -1,0 +1,155 @@
+//! Gives each life of a host a tokio runtime, which one task of the simulator runs and a crash drops.
+
+use std::{
+    future::poll_fn,
+    mem,
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use septa_core::Instant;
+use septa_driver::runtime::Timer;
+use septa_sim_engine::{Current, Environment};
+use septa_sim_libc::set_kernel;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tracing::{Dispatch, dispatcher};
+
+use super::{
+    kernel::SimulatedKernel,
+    life::Life,
+    progress::Progress,
+    threads::{FOREVER, with_real_kernel},
+};
+use crate::host::Host;
+
+/// Starts the runtime of a host, and returns the environment of the host's other tasks.
+pub(super) fn start(
+    host: Arc<Host>,
+    progress: Arc<Progress>,
+    kernel: &'static SimulatedKernel,
+) -> Arc<dyn Environment> {
+    let life = Life::new(host.clone());
+    let tokio = build(&life, kernel);
+    let environment = Arc::new(WithTokio { life, tokio: tokio.handle().clone(), progress });
+    let task = TokioTask {
+        environment: environment.clone(),
+        tokio: Some(tokio),
+        created: host.runtime.now(),
+        timer: host.runtime.timer(),
+    };
+    host.runtime.spawn("tokio", Box::pin(task));
+    environment
+}
+
+fn build(life: &Arc<Life>, kernel: &'static SimulatedKernel) -> Runtime {
+    // The engine's current host is only set within a task, so the first task that starts a thread provides it.
+    let of_engine = Arc::new(OnceLock::new());
+
+    let before_start = {
+        let life = life.clone();
+        let of_engine = of_engine.clone();
+        move || {
+            of_engine.get_or_init(Current::get);
+            life.wake();
+            with_real_kernel(|| life.threads.expect_one())
+        }
+    };
+    let after_start = {
+        let life = life.clone();
+        let logs = dispatcher::get_default(Dispatch::clone);
+        move || {
+            life.threads.arrive();
+            // The thread stays with its host until the process ends.
+            mem::forget(life.enter());
+            mem::forget(dispatcher::set_default(&logs));
+            if let Some(Some(current)) = of_engine.get() {
+                mem::forget(current.enter());
+            }
+            set_kernel(Some(kernel));
+        }
+    };
+
+    let _life = life.enter();
+    Builder::new_current_thread()
+        .enable_all()
+        .thread_keep_alive(2 * FOREVER)
+        .thread_name_fn(before_start)
+        .on_thread_start(after_start)
+        .build()
+        .expect("each host needs four file descriptors; raise `ulimit -Hn`")
+}
+
+struct WithTokio {
+    life: Arc<Life>,
+    tokio: Handle,
+    progress: Arc<Progress>,
+}
+
+impl Environment for WithTokio {
+    fn enter(&self, work: &mut dyn FnMut()) {
+        let Some(_step) = self.progress.begin_step(&self.life.host) else { return };
+        let _life = self.life.enter();
+        let _tokio = self.tokio.enter();
+        work();
+    }
+}
+
+struct TokioTask {
+    environment: Arc<WithTokio>,
+    tokio: Option<Runtime>,
+    created: Instant,
+    timer: Box<dyn Timer>,
+}
+
+impl TokioTask {
+    /// Runs the threads and the tasks that can continue. Returns when that is needed again.
+    fn run(&self) -> Option<Instant> {
+        let life = &self.environment.life;
+        let threads = &life.threads;
+        if life.host.runtime.now() < threads.now() {
+            // A task has slept on its thread.
+            return Some(threads.now());
+        }
+
+        with_real_kernel(|| threads.run());
+        let tokio = self.tokio.as_ref().expect("only `drop` takes it");
+        let timeout = tokio.block_on(poll_fn(|cx| life.poll_parked(cx)));
+
+        // Tokio counts whole milliseconds since its creation.
+        let age = threads.now().saturating_duration_since(self.created);
+        let age = Duration::new(age.as_secs(), age.subsec_millis() * 1_000_000);
+        let next_timer = timeout.map(|timeout| self.created.saturating_add(age + timeout));
+        next_timer.into_iter().chain(with_real_kernel(|| threads.next_deadline())).min()
+    }
+}
+
+impl Future for TokioTask {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut deadline = None;
+        self.environment.enter(&mut || deadline = self.run());
+
+        self.environment.life.sleep(cx.waker());
+        self.timer.reset(deadline);
+        if self.timer.poll_expired(cx).is_ready() {
+            self.environment.life.wake();
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for TokioTask {
+    fn drop(&mut self) {
+        self.environment.life.end();
+        self.environment.enter(&mut || {
+            if let Some(tokio) = self.tokio.take() {
+                tokio.shutdown_background();
+            }
+        });
+        // It is left if the run was stopped.
+        mem::forget(self.tokio.take());
+    }
+}

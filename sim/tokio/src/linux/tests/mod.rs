@@ -1,0 +1,67 @@
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests are about such calls")]
+
+mod escapes;
+mod faults;
+mod habits;
+mod processes;
+
+use std::time::Duration;
+
+use septa_core::AnyError;
+use septa_sim_engine::{Scenario, check_with, plan::Plan, play};
+
+use crate::{Context, Test};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn wait(cx: Context) -> Result<(), AnyError> {
+    cx.chaos().await;
+    Ok(())
+}
+
+/// Returns a test that runs a program as host 1.
+fn hosting<F: Future<Output = Result<(), AnyError>> + 'static>(
+    program: impl Fn(Context) -> F + Send + Sync + 'static,
+) -> Test {
+    Test::new().host("app", program).observer("judge", wait)
+}
+
+fn plan(faults: &str) -> Plan {
+    format!("seed 1\norder seeded\nheal 30s\n{faults}").parse().unwrap()
+}
+
+/// Returns the failure of one run without faults.
+fn failure(scenario: &dyn Scenario) -> String {
+    play(scenario, &plan("")).result.unwrap_err().to_string()
+}
+
+/// Returns the failure of a check of 20 seeds, with these environment variables.
+fn checked(scenario: &dyn Scenario, variables: &[(&str, &str)]) -> String {
+    let environment = |name: &str| variables.iter().find(|(it, _)| *it == name).map(|(_, value)| value.to_string());
+    check_with(0..20, scenario, environment, &|_| {}).unwrap_err()
+}
+
+/// Returns the notes and the log lines of a run that passes.
+fn lines(scenario: &dyn Scenario, plan: &Plan) -> Vec<String> {
+    let (outcome, report) = septa_sim_engine::play_recorded(scenario, plan, "");
+    assert_eq!(outcome.result, Ok(()));
+    report.notes.into_iter().map(|note| note.text).collect()
+}
+
+/// Runs the current test in another program, and returns all that it prints. There, this returns `None`.
+fn output_of_second_program() -> Option<String> {
+    if std::env::var_os("IS_SECOND_PROGRAM").is_some() {
+        return None;
+    }
+    let output = std::process::Command::new(std::env::current_exe().unwrap())
+        .args([std::thread::current().name().unwrap(), "--exact", "--nocapture"])
+        .env("IS_SECOND_PROGRAM", "1")
+        .output()
+        .unwrap();
+    Some(String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in:\n{text}");
+}

@@ -1,0 +1,57 @@
+//! Puts the events of `tracing` into the log of their host.
+
+use std::{env, io};
+
+use septa_sim_engine::report;
+use tracing::{Dispatch, Level, Metadata, dispatcher, subscriber::NoSubscriber};
+use tracing_subscriber::{
+    filter::Targets,
+    fmt::{self, MakeWriter},
+    layer::SubscriberExt,
+};
+
+use crate::host::Host;
+
+/// Returns the subscriber for the threads of a run. If the test has installed a global one, that one stays.
+pub(crate) fn subscriber() -> Dispatch {
+    let installed = dispatcher::get_default(Dispatch::clone);
+    if !installed.is::<NoSubscriber>() {
+        return installed;
+    }
+
+    let requested =
+        env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty()).and_then(|filter| filter.parse().ok());
+    // The timeline already shows the connections that Septa would log.
+    let filter = requested.unwrap_or(Targets::new().with_default(Level::INFO).with_target("septa_", Level::WARN));
+    let lines = fmt::layer().without_time().with_ansi(false).with_writer(Log(report::Level::Info));
+    Dispatch::new(tracing_subscriber::registry().with(lines).with(filter))
+}
+
+/// Receives each event in one write.
+#[derive(Clone, Copy)]
+struct Log(report::Level);
+
+impl MakeWriter<'_> for Log {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        *self
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Self {
+        if *event.level() <= Level::WARN { Self(report::Level::Warning) } else { *self }
+    }
+}
+
+impl io::Write for Log {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if let Some(host) = Host::current() {
+            host.journal.log(self.0, String::from_utf8_lossy(line).trim());
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,154 @@
+//! The fallback for systems whose libc is not replaced: a thread for each run, and tokio's paused clock.
+
+use std::{
+    io::{self, Write},
+    panic,
+    sync::{Arc, Once},
+    thread,
+    time::Duration,
+};
+
+use septa_sim_engine::{
+    DEFAULT_MAX_STEPS, Environment, Scenario, Simulation, is_quiet, perform,
+    plan::Plan,
+    quietly,
+    sandbox::{Job, Output, Played, Sandbox},
+};
+use tokio::{
+    runtime::{Builder, Handle, Runtime},
+    sync::Notify,
+};
+
+use crate::{
+    host::{Host, blame_panic},
+    logs,
+};
+
+/// How often the clock of tokio advances. Tokio does not tell when its next timer is due.
+const TICK: Duration = Duration::from_millis(10);
+/// The ticks count as steps.
+const MAX_STEPS: u64 = 10 * DEFAULT_MAX_STEPS;
+
+const STAYS_REAL: &str = "\
+warning: on this system, only Septa and tokio's tasks and timers are simulated. std's clocks, `rand`, the order of `HashMap`
+  and `select!`, `spawn_blocking`, threads, sockets and files stay real, and runs share their statics. So a bug can stay
+  hidden, and a seed may not replay. Run this test on 64-bit Linux with glibc too.
+";
+
+pub(crate) struct Isolation;
+
+impl Isolation {
+    /// A thread cannot be stopped, so steps have no timeout here.
+    pub(crate) fn new(_step_timeout: Duration) -> Self {
+        Self
+    }
+}
+
+impl Sandbox for Isolation {
+    fn play(&self, scenario: &dyn Scenario, plan: &Plan, job: &Job, out: Output) -> io::Result<Played> {
+        static PREPARED: Once = Once::new();
+        PREPARED.call_once(prepare_process);
+
+        let play = || {
+            let simulation = Simulation::of_plan(plan);
+            let referee = simulation.referee();
+            simulation.set_max_steps(MAX_STEPS);
+            simulation.set_environments(move |name, boot| Life::start(Host::new(name, boot, referee.clone())));
+            let _logs = tracing::dispatcher::set_default(&logs::subscriber());
+            perform(simulation, scenario, plan, job, out)
+        };
+        let is_quiet = is_quiet();
+        // The caller's thread can be within a real runtime, where no other one can run.
+        let played = thread::scope(|scope| scope.spawn(|| if is_quiet { quietly(play) } else { play() }).join());
+        played.unwrap_or_else(|payload| panic::resume_unwind(payload))
+    }
+
+    fn check(&self, _scenario: &dyn Scenario, check: &dyn Fn() -> Result<(), String>) -> Result<(), String> {
+        check()
+    }
+}
+
+fn prepare_process() {
+    // `cargo test` would hide the output of `eprint!`.
+    let _ = io::stderr().write_all(STAYS_REAL.as_bytes());
+
+    // The engine's hook must come first, because it keeps the panics of replays from earlier hooks.
+    quietly(|| {});
+    let previous = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        blame_panic(info);
+        previous(info);
+    }));
+}
+
+struct Life {
+    host: Arc<Host>,
+    tokio: Handle,
+    /// Tells that another task of the host has run, and may have woken those of tokio.
+    activity: Notify,
+}
+
+impl Life {
+    fn start(host: Arc<Host>) -> Arc<Self> {
+        let tokio = Builder::new_current_thread()
+            .enable_all()
+            .start_paused(true)
+            .build()
+            .expect("the system allows another tokio runtime");
+        let life = Arc::new(Self { host: host.clone(), tokio: tokio.handle().clone(), activity: Notify::new() });
+        host.runtime.spawn("tokio", Box::pin(life.clone().drive(tokio)));
+        life
+    }
+
+    async fn drive(self: Arc<Self>, tokio: Runtime) {
+        let runtime = &self.host.runtime;
+        let mut advanced_to = runtime.now();
+        loop {
+            let behind = runtime.now().saturating_duration_since(advanced_to);
+            advanced_to = runtime.now();
+            self.run_tasks(&tokio, behind);
+            let _ = runtime.timeout(TICK, self.activity.notified()).await;
+        }
+    }
+
+    fn run_tasks(&self, tokio: &Runtime, elapsed: Duration) {
+        let _host = self.host.enter();
+        // This future never waits, because an idle runtime would skip to its next timer.
+        tokio.block_on(async {
+            tokio::time::advance(elapsed).await;
+            tokio::task::yield_now().await;
+        });
+    }
+}
+
+impl Environment for Life {
+    fn enter(&self, work: &mut dyn FnMut()) {
+        let _host = self.host.enter();
+        let _tokio = self.tokio.enter();
+        work();
+        self.activity.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Test;
+
+    #[test]
+    fn tasks_and_timers_follow_virtual_time_and_a_panic_fails_the_run() {
+        let test = Test::new().faults([]).host("server", |_| async { Ok(()) }).client("client", |cx| async move {
+            tokio::spawn(async move {
+                let node = septa_tokio::start().await.unwrap();
+                node.connect_to(&cx.address("server")).await.unwrap();
+                tokio::time::sleep(Duration::from_secs(5)).await;
+                panic!("after {} s", cx.now().as_nanos() / 1_000_000_000);
+            });
+            std::future::pending().await
+        });
+
+        let played = Isolation::new(Duration::MAX).play(&test, &Plan::calm(1), &Job::Play, Box::new(io::sink()));
+        let played = format!("{:?}", played.unwrap());
+        assert!(played.contains("client: after 5 s (at "), "{played}");
+    }
+}
