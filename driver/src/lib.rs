@@ -71,6 +71,7 @@ pub mod registry;
 pub mod requests;
 pub mod runtime;
 mod services;
+mod simulated;
 pub mod storage;
 mod system_error;
 mod tasks;

@@ -25,7 +25,7 @@
 //!     .check(0..10);
 //! ```
 //!
-//! Each name in a [`Test`] gets a listening [`Node`](crate::Node) and runs its closure. A host can crash, and then runs its
+//! Each name in a [`Test`] runs its closure, and can use a listening [`Node`](crate::Node). A host can crash, and then runs its
 //! closure again. A client never crashes, and the run passes once all clients have returned `Ok`. An error or a panic in
 //! any closure fails the run.
 //!
@@ -37,27 +37,19 @@
 //! the error, the fewest faults that cause it, and a command that replays the run. [`check()`] lists the environment
 //! variables that choose other seeds, and [`main()`] makes a program for long campaigns.
 //!
-//! # Keeping a run repeatable
+//! # Ordinary programs
 //!
-//! Tokio does not run in the simulator, and the system's clock does not follow virtual time.
+//! A host can run the `async fn` of your application unchanged, with `septa::start`, tokio's tasks and timers, std's clocks,
+//! `rand`, `HashMap` and `tracing`. A real socket or thread fails the run, and a real file gets a warning. For that, each run
+//! has [a process of its own](Test#processes), in which some functions of libc are replaced.
 //!
-//! | instead of | use |
-//! |---|---|
-//! | `septa::start` | [`Context::node`], with settings from [`Test::configure`] |
-//! | `tokio::spawn`, `tokio::time` | [`Context::spawn`], [`Context::sleep`], [`Context::timeout`] |
-//! | `Instant::now`, `SystemTime::now` | [`Context::now`], [`Context::unix_time`] |
-//! | `rand` | [`Context::random`] |
-//! | `std::fs` | [`Context::disk`] |
-//! | a static, or a mutex that closures capture | [`Context::shared`] |
-//! | iterating over a `HashMap` | a `BTreeMap` |
-//! | `tokio::select!` | the same with `biased;` |
-//!
-//! Code that also runs in production takes its time, tasks and randomness from [`Node::runtime`](crate::Node::runtime).
+//! This needs Linux. On other systems only Septa and tokio's tasks and timers are simulated, and the test says so.
 //!
 //! # More control
 //!
 //! A [`Scenario`] creates its own hosts in a [`Simulation`], for example behind NATs, and has its own [`Menu`] of faults.
 //! There, an [`EventLoop`] gives sockets to a [`Host`](crate::host::Host).
+//! Unless it is [`Isolated`], it has no tokio, and std's clocks stay real, so that a lease never expires.
 //! [`play()`] runs a single [`Plan`], which you can write by hand or draw with [`plan_of`].
 
 pub use septa_core::multiaddr::Transport;

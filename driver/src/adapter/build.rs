@@ -4,12 +4,13 @@ use std::{io, sync::Arc};
 
 use septa_core::Identity;
 
-use super::{simulated, system::OsSeeds};
+use super::system::OsSeeds;
 use crate::{
     endpoint::{Endpoint, EndpointBuilder},
     error::ConfigErrors,
     node::{self, Node, NodeBuilder},
     runtime::Runtime,
+    simulated,
 };
 
 /// Creates an endpoint on `runtime`.

@@ -15,8 +15,11 @@ use std::{
 use septa_core::{Identity, identity};
 use zeroize::Zeroizing;
 
-use super::{OsSeeds, simulated};
-use crate::disk::{OperatingSystem, Steps, beside, directory, mode};
+use super::OsSeeds;
+use crate::{
+    disk::{OperatingSystem, Steps, beside, directory, mode},
+    simulated,
+};
 
 /// Longest identity file that is read, in bytes; an Ed25519 key takes 68.
 const MAX_LEN: u64 = 4096;

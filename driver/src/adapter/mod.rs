@@ -9,7 +9,6 @@ mod identity;
 mod interfaces;
 mod listen;
 mod offload;
-mod simulated;
 mod sockets;
 mod system;
 mod timer;
@@ -30,8 +29,6 @@ pub use listen::listen;
 #[doc(hidden)]
 pub use offload::{Offload, UdpIo};
 pub use septa_tls::has_aes_instructions;
-#[doc(hidden)]
-pub use simulated::{SimulatedHost, replace_simulated_host};
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, new_seed, unix_time};
 pub use timer::SleepTimer;
@@ -39,3 +36,6 @@ pub use timer::SleepTimer;
 pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket, udp_socket_for};
 pub use write_last::write_last;
+
+#[doc(hidden)]
+pub use crate::simulated::{SimulatedHost, replace_simulated_host};

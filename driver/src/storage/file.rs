@@ -4,7 +4,7 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Read},
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::SystemTime,
 };
 
@@ -14,7 +14,10 @@ use septa_core::node::{
 };
 
 use super::{Damage, Loaded, Recovered, Storage, StorageError, Update};
-use crate::disk::{self, OperatingSystem, Steps, beside, directory, mode, private};
+use crate::{
+    disk::{self, OperatingSystem, Steps, beside, directory, mode, private},
+    simulated,
+};
 
 /// Maximum number of damaged files that are kept for inspection. Stops repeated damage from filling the disk.
 pub const MAX_SET_ASIDE: u32 = 8;
@@ -38,13 +41,16 @@ const MIN_CHANGES: u64 = 64 * 1024;
 /// * A snapshot is written to another file, which is renamed once it is on the disk. So there is always one complete
 ///   snapshot under the name. If the name is a symbolic link, the link is replaced.
 /// * On Unix, only this user can read the files (mode 0600).
+/// * In a host of `septa::sim::Test`, it uses the simulated storage of that host instead of a file.
 pub struct FileStorage {
     path: PathBuf,
     disk: Box<dyn Steps>,
     /// The file as it was last left, if changes can be appended. Locked during a store.
     written: Mutex<Option<Written>>,
     // Holds the lock until it is closed.
-    _lock: File,
+    _lock: Option<File>,
+    /// Takes the place of the file in a simulated host.
+    simulated: Option<Arc<dyn Storage>>,
 }
 
 /// State of a file after it was read or written.
@@ -65,7 +71,12 @@ impl FileStorage {
     /// # Errors
     /// The file is in use or cannot be accessed, or it is not an address book. Such a file is left unchanged.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, StorageError> {
-        Self::open_on(path.into(), Box::new(OperatingSystem))
+        let path = path.into();
+        let disk = Box::new(OperatingSystem);
+        match simulated::current().and_then(|host| host.storage(&path)) {
+            Some(storage) => Ok(Self { path, disk, written: Mutex::default(), _lock: None, simulated: Some(storage) }),
+            None => Self::open_on(path, disk),
+        }
     }
 
     pub(super) fn open_on(path: PathBuf, disk: Box<dyn Steps>) -> Result<Self, StorageError> {
@@ -79,7 +90,7 @@ impl FileStorage {
         refuse_foreign(&path)?;
         refuse_foreign(&beside(&path, ".tmp"))?;
         let lock = lock(&path)?;
-        let storage = Self { path, disk, written: Mutex::default(), _lock: lock };
+        let storage = Self { path, disk, written: Mutex::default(), _lock: Some(lock), simulated: None };
         let temporary = storage.temporary();
         storage.disk.remove(&temporary).map_err(|error| StorageError::from_io(&temporary, &error))?;
         Ok(storage)
@@ -215,6 +226,9 @@ impl FileStorage {
 
 impl Storage for FileStorage {
     fn load(&self) -> Result<Loaded, StorageError> {
+        if let Some(simulated) = &self.simulated {
+            return simulated.load();
+        }
         let Some(bytes) = self.read()? else { return Ok(Loaded::Nothing) };
         let mut written = self.written();
         *written = None;
@@ -233,6 +247,9 @@ impl Storage for FileStorage {
     }
 
     fn recover(&self) -> Result<Recovered, StorageError> {
+        if let Some(simulated) = &self.simulated {
+            return simulated.recover();
+        }
         let Some(bytes) = self.read()? else { return Ok(Recovered::default()) };
         let mut written = self.written();
         *written = None;
@@ -254,6 +271,9 @@ impl Storage for FileStorage {
     }
 
     fn store(&self, snapshot: &Snapshot) -> Result<(), StorageError> {
+        if let Some(simulated) = &self.simulated {
+            return simulated.store(snapshot);
+        }
         let bytes = self.encode(snapshot, MAX_FILE_LEN)?;
         let mut written = self.written();
         let stored = self.replace(&bytes);
@@ -272,6 +292,9 @@ impl Storage for FileStorage {
     }
 
     fn store_changes(&self, changes: &Changes) -> Result<Update, StorageError> {
+        if let Some(simulated) = &self.simulated {
+            return simulated.store_changes(changes);
+        }
         let Ok(bytes) = book_file::write_changes(changes, MAX_FILE_LEN) else { return Ok(Update::SnapshotNeeded) };
         let mut written = self.written();
         // If another program has changed, deleted or replaced the file, its content is unknown.

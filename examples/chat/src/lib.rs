@@ -31,7 +31,7 @@ impl Chat {
 
         let mut heard = 0;
         for peer in recipients {
-            let flushed = self.node.runtime().timeout(TIMEOUT, self.channel.flush(peer)).await;
+            let flushed = tokio::time::timeout(TIMEOUT, self.channel.flush(peer)).await;
             if let Ok(Ok(())) = flushed {
                 heard += 1;
             }

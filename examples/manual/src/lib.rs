@@ -44,6 +44,10 @@ struct Messages;
 #[doc = include_str!("../../../docs/guide/simulating.md")]
 struct Simulating;
 
+#[cfg(all(doctest, target_os = "linux"))]
+#[doc = include_str!("../../../docs/guide/simulating-tokio.md")]
+struct SimulatingTokio;
+
 // Embedding.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/embedding/host.md")]

@@ -99,6 +99,7 @@ pub use {
     check::check_with,
     environment::Environment,
     invariant::{NO_HOST_FAILS, NO_PANICS},
+    panics::describe_panic,
     play::{perform, play_explained},
     quiet::{is_quiet, quietly},
 };

@@ -7,7 +7,7 @@ const BEFORE_LOCATION: &str = " (at ";
 thread_local! {
     pub(crate) static IS_QUIET: Cell<bool> = const { Cell::new(false) };
     /// The message and the location of this thread's last panic. Its payload has only the message.
-    static LAST: Cell<Option<(String, String)>> = const { Cell::new(None) };
+    static LAST: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 pub(crate) fn install_hook() {
@@ -19,11 +19,8 @@ pub(crate) fn install_hook() {
     HOOK.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            if let Some(location) = info.location() {
-                let location = format!("{}:{}", location.file(), location.line());
-                // This fails only while the thread ends.
-                let _ = LAST.try_with(|last| last.set(Some((message(info.payload()).to_owned(), location))));
-            }
+            // This fails only while the thread ends.
+            let _ = LAST.try_with(|last| last.set(Some(describe_panic(info))));
             if !IS_QUIET.get() {
                 previous(info);
             }
@@ -31,12 +28,21 @@ pub(crate) fn install_hook() {
     });
 }
 
+/// Returns the message of a panic, with its file and line.
+pub fn describe_panic(info: &panic::PanicHookInfo<'_>) -> String {
+    let message = message(info.payload());
+    match info.location() {
+        Some(location) => format!("{message}{BEFORE_LOCATION}{}:{})", location.file(), location.line()),
+        None => message.to_owned(),
+    }
+}
+
 /// Returns the message of a panic that was just caught, with its file and line if the hook has seen it.
 pub(crate) fn describe(payload: &(dyn Any + Send)) -> String {
     let message = message(payload);
     match LAST.take() {
         // `resume_unwind` skips the hook, so the last panic can be another one.
-        Some((last, location)) if last == message => format!("{message}{BEFORE_LOCATION}{location})"),
+        Some(last) if without_location(&last) == message => last,
         _ => message.to_owned(),
     }
 }

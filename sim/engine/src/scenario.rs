@@ -14,6 +14,9 @@ use crate::{
 };
 
 /// A simulated situation that must recover from all faults on its [`Menu`].
+///
+/// Its hosts take their time, tasks and randomness from their runtime. `std::time::Instant` stays real, which can hide a
+/// bug, unless the scenario is wrapped in `septa::sim::Isolated`.
 pub trait Scenario: Sync {
     /// A short name, such as `partition-heal`.
     fn name(&self) -> &str;

@@ -12,10 +12,10 @@ use std::{
 
 use septa_core::{Identity, Seed};
 use septa_driver::{
-    Runtime,
+    Runtime, Storage,
     adapter::{SimulatedHost, replace_simulated_host},
 };
-use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee};
+use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee, describe_panic};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Host>>> = const { RefCell::new(None) };
@@ -31,6 +31,9 @@ pub(crate) struct Host {
     key: Mutex<Vec<u8>>,
     /// The first identity file that the program has asked for.
     key_file: OnceLock<PathBuf>,
+    storage: Arc<dyn Storage>,
+    /// The first address book that the program has opened.
+    storage_file: OnceLock<PathBuf>,
     has_node: AtomicBool,
 }
 
@@ -43,6 +46,8 @@ impl Host {
             referee,
             key: Mutex::new(boot.identity.to_protobuf().to_vec()),
             key_file: OnceLock::new(),
+            storage: boot.storage.clone(),
+            storage_file: OnceLock::new(),
             has_node: AtomicBool::new(false),
         })
     }
@@ -90,6 +95,11 @@ impl SimulatedHost for Host {
         let of_host = *self.key().last_chunk().expect("a key has more than 32 bytes");
         Identity::generate(Seed::from_bytes(of_host).child(&path.to_string_lossy()))
     }
+
+    fn storage(&self, path: &Path) -> Option<Arc<dyn Storage>> {
+        let is_first = self.storage_file.get_or_init(|| path.to_owned()) == path;
+        is_first.then(|| self.storage.clone())
+    }
 }
 
 pub(crate) struct Entered {
@@ -110,9 +120,5 @@ fn replace_current(host: Option<Arc<Host>>) -> Option<Arc<Host>> {
 /// Fails the run if the code of a host has panicked. Only a panic hook sees that, because tokio catches its tasks' panics.
 pub(crate) fn blame_panic(panic: &PanicHookInfo<'_>) {
     let Some(host) = Host::current() else { return };
-    let payload = panic.payload();
-    let formatted = payload.downcast_ref::<String>().map(String::as_str);
-    let message = formatted.or(payload.downcast_ref().copied()).unwrap_or("a panic without a message");
-    let place = panic.location().map(|place| format!(" (at {}:{})", place.file(), place.line())).unwrap_or_default();
-    host.referee.blame(NO_PANICS, format!("{}: {message}{place}", host.name));
+    host.referee.blame(NO_PANICS, format!("{}: {}", host.name, describe_panic(panic)));
 }

@@ -3,5 +3,6 @@
 mod formats;
 mod fuzzed_handler;
 mod fuzzing;
+mod randomness;
 mod readme;
 mod typed;

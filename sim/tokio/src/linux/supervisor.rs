@@ -27,7 +27,7 @@ pub(super) fn main(scenario: &dyn Scenario, socket: &UnixStream, files: &Files) 
 
 fn supervise(scenario: &dyn Scenario, request: &Request, files: &Files) -> io::Result<Option<Death>> {
     if !septa_sim_libc::are_functions_replaced() {
-        return Err(io::Error::other("this build has lost the simulator's `getrandom`; build the test without LTO"));
+        return Err(io::Error::other("the linker has hidden the simulator's `getrandom`, so randomness would be real"));
     }
     let progress = septa_sim_libc::shared_counter()?;
     let (watched, held_by_run) = UnixStream::pair()?;

@@ -1,10 +1,12 @@
 //! Faults reach tokio's tasks, its threads and std's clocks.
 
 use std::{
+    sync::Arc,
     thread,
     time::{Instant, SystemTime},
 };
 
+use septa_driver::{FileStorage, Node, Storage, storage::Loaded};
 use septa_sim_engine::{Failed, Menu, Run};
 use tokio::{task::spawn_blocking, time::sleep};
 
@@ -46,6 +48,20 @@ fn a_crash_ends_blocking_work() {
         Ok(())
     });
     assert_eq!(lines(&test, &plan("at 2s for 1s crash 1 same")), ["life 1"]);
+}
+
+#[test]
+fn the_files_of_a_node_are_simulated_and_survive_a_crash() {
+    let test = hosting(|cx| async move {
+        let identity = septa_tokio::load_or_create_identity("/no/such/node.key")?;
+        let storage = Arc::new(FileStorage::open("/no/such/peers.json")?);
+        let has_peers = matches!(storage.load()?, Loaded::Snapshot(_));
+        let node = septa_tokio::start_node(Node::builder(identity).storage(storage)).await?;
+        cx.note(&format!("{} {has_peers}", node.peer_id() == cx.peer_id("app")));
+        node.keep(cx.address("judge"))?;
+        std::future::pending().await
+    });
+    assert_eq!(lines(&test, &plan("at 20s for 1s crash 1 same")), ["true false", "true true"]);
 }
 
 #[test]

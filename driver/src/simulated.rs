@@ -1,10 +1,10 @@
-//! Keeps the adapters' constructors within the simulator while the code of a simulated host runs.
+//! Keeps new nodes, their identities and their address books within the simulator while the code of a simulated host runs.
 
 use std::{cell::RefCell, path::Path, sync::Arc};
 
 use septa_core::Identity;
 
-use crate::runtime::Runtime;
+use crate::{runtime::Runtime, storage::Storage};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
@@ -20,6 +20,9 @@ pub trait SimulatedHost {
 
     /// Returns the identity that the host keeps under this file name.
     fn stored_identity(&self, path: &Path) -> Identity;
+
+    /// Returns the address book that the host keeps under this file name. `None` if it has one under another name.
+    fn storage(&self, path: &Path) -> Option<Arc<dyn Storage>>;
 }
 
 /// Sets the host whose code runs on this thread, and returns the previous one.
@@ -27,6 +30,6 @@ pub fn replace_simulated_host(host: Option<Arc<dyn SimulatedHost>>) -> Option<Ar
     CURRENT.replace(host)
 }
 
-pub(super) fn current() -> Option<Arc<dyn SimulatedHost>> {
+pub(crate) fn current() -> Option<Arc<dyn SimulatedHost>> {
     CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
 }
