@@ -15,6 +15,7 @@ use crate::{
     clock::{Clock, duration},
     errors::{exception, request_exception, unless_blocked},
     events,
+    simulated::{self, Inputs},
 };
 
 /// The most bytes of one read. A `Send` is smaller, so that the peer decrypts one while this end encrypts the next.
@@ -61,7 +62,13 @@ impl Host {
         mdns: bool,
         settings: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
-        let mut host = septa_capi::Host::new(key, None).map_err(exception)?;
+        let (host, clock) = match simulated::inputs()? {
+            None => (septa_capi::Host::new(key, None), clock),
+            Some(Inputs(seed, unix_time, virtual_clock)) => {
+                (septa_capi::Host::simulated(key, seed, duration(unix_time)?), clock.or(Some(virtual_clock)))
+            }
+        };
+        let mut host = host.map_err(exception)?;
         relays.map(|addresses| host.relays(addresses)).transpose().map_err(exception)?;
         bootstrap.map(|addresses| host.bootstrap(addresses)).transpose().map_err(exception)?;
         mdns.then(|| host.mdns([""; 0])).transpose().map_err(exception)?;

@@ -5,6 +5,8 @@ mod errors;
 mod events;
 mod host;
 mod interfaces;
+mod plan;
+mod simulated;
 
 use std::time::Duration;
 
@@ -30,5 +32,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(peer_id_of, module)?)?;
     module.add_function(wrap_pyfunction!(interfaces::interfaces, module)?)?;
     module.add_function(wrap_pyfunction!(open_retry_delay, module)?)?;
+    module.add_function(wrap_pyfunction!(simulated::simulate_hosts, module)?)?;
+    module.add_class::<plan::Plan>()?;
     module.add_class::<host::Host>()
 }

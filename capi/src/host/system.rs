@@ -25,6 +25,12 @@ impl Host {
         Self::create(key, seed, created, Settings::default())
     }
 
+    /// Creates a host of a simulation. It needs the date, or its topics would repeat sequence numbers after a restart.
+    #[doc(hidden)]
+    pub fn simulated(key: Option<&[u8]>, seed: [u8; 32], unix_time: Duration) -> Result<Self> {
+        Self::create(key, Seed::from_bytes(seed), unix_time, Settings::default())
+    }
+
     /// Adds TLS to `builder`, and prepares QUIC with it.
     pub(super) fn with_tls(&mut self, builder: HostBuilder) -> (HostBuilder, Udp) {
         // The library follows no clock, so the dates of certificates are not checked.

@@ -5,6 +5,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from . import _simulated
 from ._native import Host
 
 
@@ -14,6 +15,8 @@ def load_or_create_key(path: str | os.PathLike[str]) -> bytes:
     If the file does not exist, create it with a new key, readable only by you. A file is never overwritten.
     """
     file = Path(path).expanduser()
+    if _simulated.key_in_file:
+        return _simulated.key_in_file(file)
     if not file.exists():
         file.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.NamedTemporaryFile(dir=file.parent) as new:

@@ -9,7 +9,7 @@ from contextvars import copy_context
 from typing import Self
 from weakref import WeakSet
 
-from . import events
+from . import _simulated, events
 from ._addresses import QUIC, dialable, multiaddr, split_listen
 from ._channel import Channel
 from ._driver import Driver
@@ -71,6 +71,8 @@ class Node:
     ) -> None:
         if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
             raise TypeError("on_event must be a plain function; it can create a task")
+        if _simulated.key_of_node:
+            key = _simulated.key_of_node(self, key)
         self._host = Host(key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, **settings)
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None

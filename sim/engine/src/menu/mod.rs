@@ -124,7 +124,8 @@ impl Menu {
     }
 
     /// Works like [`draw`](Self::draw). Given the number of hosts, it writes `isolate` for a split that equals it.
-    pub(crate) fn draw_among(&self, seed: u64, nodes: Option<u32>) -> Plan {
+    #[doc(hidden)]
+    pub fn draw_among(&self, seed: u64, nodes: Option<u32>) -> Plan {
         let mut rng = PlanRng::new(seed);
         let mut plan = Plan { heal: self.length, ..Plan::calm(seed) };
         plan.order = if rng.one_in(4) { Order::Fifo } else { Order::Seeded };

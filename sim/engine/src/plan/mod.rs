@@ -40,7 +40,8 @@ use std::{fmt, str::FromStr, time::Duration};
 
 pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
-pub(crate) use names::fault_with_names;
+#[doc(hidden)]
+pub use names::fault_with_names;
 use text::{Words, Written, name_of};
 
 use serde::{Deserialize, Serialize};

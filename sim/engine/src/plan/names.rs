@@ -4,7 +4,8 @@ use super::{Plan, hosts};
 
 impl Plan {
     /// Returns the text of the plan with names in place of numbers. It is for people, and cannot be parsed.
-    pub(crate) fn with_names(&self, names: &[&str]) -> String {
+    #[doc(hidden)]
+    pub fn with_names(&self, names: &[&str]) -> String {
         let mut text = Self { faults: Vec::new(), ..self.clone() }.to_string();
         for timed in &self.faults {
             let fault = timed.fault.to_string();
@@ -15,7 +16,8 @@ impl Plan {
     }
 
     /// Returns the text of the plan, followed by a comment with the name of each host.
-    pub(crate) fn with_legend(&self, names: &[&str]) -> String {
+    #[doc(hidden)]
+    pub fn with_legend(&self, names: &[&str]) -> String {
         let mut text = self.to_string();
         for (number, name) in (1..).zip(names) {
             text += &format!("# {number} is {name:?}\n");
@@ -25,7 +27,7 @@ impl Plan {
 }
 
 /// Replaces the numbers of hosts in the text of a fault, where they are always the second word.
-pub(crate) fn fault_with_names(fault: &str, names: &[&str]) -> String {
+pub fn fault_with_names(fault: &str, names: &[&str]) -> String {
     let mut words = Vec::from_iter(fault.split(' ').map(str::to_owned));
     if let [verb, targets, ..] = words.as_mut_slice()
         && let Some(named) = name_targets(verb, targets, names)

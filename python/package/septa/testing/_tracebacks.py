@@ -1,0 +1,49 @@
+"""Describes where a program has failed or waits, without the frames of the simulator."""
+
+import sysconfig
+import traceback
+from collections.abc import Iterable
+from pathlib import Path
+from types import FrameType
+
+from ._outcome import Failure
+
+SIMULATOR = str(Path(__file__).parent) + "/"
+LIBRARIES = ("<", f"{Path(__file__).parents[1]}/", *map(sysconfig.get_path, ["stdlib", "purelib", "platlib"]))
+
+
+def is_of_program(filename: str) -> bool:
+    return not filename.startswith(LIBRARIES)
+
+
+def failure_of(name: str, error: BaseException) -> Failure:
+    """Describe an exception of a host. Its cause is its type and the program's line, since the text holds values."""
+    report = traceback.TracebackException.from_exception(error)
+    report.stack = _relevant(report.stack)
+
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    frames = traceback.extract_tb(error.__traceback__)
+    own = [frame for frame in frames if is_of_program(frame.filename)] or frames
+    place = f"{own[-1].filename}:{own[-1].lineno}" if own else ""
+    summary = traceback.format_exception_only(error)[0].splitlines()[0]
+    return Failure(f"'{name}' failed: {summary}", f"{type(error).__name__} {place}", "".join(report.format()))
+
+
+def stack(frame: FrameType | None = None) -> str:
+    return "".join(_relevant(traceback.extract_stack(frame)).format())
+
+
+def awaits(coroutine: object) -> str:
+    """Return the chain of calls in which a coroutine waits."""
+    frames = []
+    while frame := getattr(coroutine, "cr_frame", None):
+        frames.append((frame, frame.f_lineno))
+        coroutine = getattr(coroutine, "cr_await", None)
+    return "".join(_relevant(traceback.StackSummary.extract(iter(frames))).format())
+
+
+def _relevant(frames: Iterable[traceback.FrameSummary]) -> traceback.StackSummary:
+    kept = [frame for frame in frames if not frame.filename.startswith(SIMULATOR)]
+    first = next((index for index, frame in enumerate(kept) if is_of_program(frame.filename)), 0)
+    return traceback.StackSummary.from_list(kept[first:])
