@@ -1,11 +1,12 @@
 //! The simulator's fault plans, which `septa.testing` plays on a network of its own.
 
-use std::num::NonZeroU32;
+use std::{cell::OnceCell, num::NonZeroU32, time::Duration};
 
 use pyo3::{exceptions::PyValueError, prelude::*};
 use septa_sim_engine::{
-    Crypto, LinkOptions, Menu, Order, minimize,
+    Crypto, LinkOptions, Menu, Order,
     plan::{self, Fault, FaultKind, Restart, Timed},
+    shrink_plan,
 };
 
 use crate::clock::duration;
@@ -122,22 +123,43 @@ impl Plan {
         self.0.with_legend(&borrowed(&names))
     }
 
-    /// Call `fails` with ever smaller plans. The last one for which it returns True is the smallest.
-    fn shrink(&self, fails: &Bound<'_, PyAny>) -> PyResult<()> {
-        let mut answer = Ok(false);
-        shrink(self.0.clone(), |plan| {
-            // After an exception, such as that of Ctrl-C, nothing more is played.
-            if answer.is_ok() {
-                answer = fails.call1((Self(plan.clone()),)).and_then(|result| result.is_truthy());
-            }
-            matches!(answer, Ok(true))
-        });
-        answer.map(drop)
+    /// Return the smallest failing plan, and whether it is known to need each of its faults.
+    ///
+    /// `draw` returns the plan of a seed. `fails` plays a plan, and returns the time of its failure or None.
+    fn shrink(
+        &self,
+        took: u64,
+        max_plays: u32,
+        draw: &Bound<'_, PyAny>,
+        fails: &Bound<'_, PyAny>,
+    ) -> PyResult<(Self, bool)> {
+        let error = OnceCell::new();
+        let draw = |seed: u64| {
+            let drawn = until_error(&error, || Ok(draw.call1((seed,))?.cast::<Self>()?.get().0.clone()));
+            drawn.unwrap_or_else(|| plan::Plan::calm(seed))
+        };
+        let fails = |plan: &plan::Plan| {
+            let took = until_error(&error, || fails.call1((Self(plan.clone()),))?.extract::<Option<u64>>());
+            took.flatten().map(Duration::from_nanos)
+        };
+
+        let (smallest, is_minimal) = shrink_plan(&self.0, Duration::from_nanos(took), max_plays, &draw, &fails);
+        error.into_inner().map_or(Ok((Self(smallest), is_minimal)), Err)
     }
 }
 
-fn shrink(mut plan: plan::Plan, mut fails: impl FnMut(&plan::Plan) -> bool) {
-    plan.faults = minimize(&plan.faults, |faults| fails(&plan::Plan { faults: faults.to_vec(), ..plan.clone() }));
+/// Calls Python unless an earlier call has raised an exception, such as that of Ctrl-C. `first` keeps the exception.
+fn until_error<T>(first: &OnceCell<PyErr>, call: impl FnOnce() -> PyResult<T>) -> Option<T> {
+    if first.get().is_some() {
+        return None;
+    }
+    match call() {
+        Ok(value) => Some(value),
+        Err(error) => {
+            let _ = first.set(error);
+            None
+        }
+    }
 }
 
 fn borrowed(names: &[String]) -> Vec<&str> {

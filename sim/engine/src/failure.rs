@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use crate::{
     plan::Plan,
-    play::{Outcome, play},
+    play::{Outcome, plan_of, play},
     quiet::quietly,
     scenario::{Failed, Scenario},
     search::Search,
@@ -63,7 +63,12 @@ impl Failure {
             return differs;
         }
 
-        let mut search = Search::new(scenario, outcome, cause, max_plays);
+        let draw = |seed| plan_of(scenario, seed, found.nodes);
+        let fails = |plan: &Plan| {
+            let outcome = quietly(|| play(scenario, plan));
+            outcome.result.as_ref().is_err_and(|failed| failed.cause() == cause).then_some(outcome)
+        };
+        let mut search = Search::new(&draw, &fails, outcome, max_plays);
         search.run();
         let is_minimal = search.is_minimal();
         let Search { smallest, plays, .. } = search;

@@ -89,6 +89,10 @@ pub use stalled::Stalled;
 pub use stats::Stats;
 pub use trace::TraceHash;
 
+// For the Python package.
+#[doc(hidden)]
+pub use search::shrink_plan;
+
 // For the scenarios of `septa-sim`.
 #[doc(hidden)]
 pub use {ids::ip_of, storage::without_peers};

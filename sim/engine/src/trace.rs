@@ -16,6 +16,8 @@ use crate::event::Event;
 pub struct TraceHash([u8; 32]);
 
 impl TraceHash {
+    pub(crate) const UNKNOWN: Self = Self([0; 32]);
+
     /// Returns the SHA-256 digest.
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0

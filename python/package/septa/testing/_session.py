@@ -151,22 +151,19 @@ class Session:
         raise self._error(plan, text + USUAL_CAUSES)
 
     def _shrink(self, found: Plan, outcome: Outcome) -> AssertionError:
-        smallest = found
-        plays = 0
+        def fails(plan: Plan) -> int | None:
+            other = self._workers.first.play(plan)
+            return other.took if other.cause == outcome.cause else None
 
-        def fails(plan: Plan) -> bool:
-            nonlocal smallest, outcome, plays
-            plays += 1
-            if plays > MAX_PLAYS or (other := self._workers.first.play(plan)).cause != outcome.cause:
-                return False
-            smallest = plan
-            outcome = other
-            return True
-
-        found.shrink(fails)
-        if smallest is not found:
-            self._require_same(smallest, outcome)
-        return self._explain(found, smallest, outcome, is_minimal=plays <= MAX_PLAYS)
+        if not found.faults(self._test.names):
+            return self._explain(found, found, outcome, is_minimal=True)
+        smallest, is_minimal = found.shrink(outcome.took, MAX_PLAYS, self._draw, fails)
+        last = self._workers.first.play(smallest)
+        self._require_same(smallest, last)
+        if last.cause != outcome.cause:
+            # It has failed only once, for example because of a real file.
+            return self._explain(found, found, outcome, is_minimal=False)
+        return self._explain(found, smallest, last, is_minimal=is_minimal)
 
     def _explain(self, found: Plan, plan: Plan, outcome: Outcome, *, is_minimal: bool) -> AssertionError:
         assert outcome.failure

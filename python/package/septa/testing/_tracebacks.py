@@ -9,11 +9,11 @@ from types import FrameType
 from ._outcome import Failure
 
 SIMULATOR = str(Path(__file__).parent) + "/"
-LIBRARIES = ("<", f"{Path(__file__).parents[1]}/", *map(sysconfig.get_path, ["stdlib", "purelib", "platlib"]))
+LIBRARIES = ("<", f"{Path(__file__).parents[1]}/", sysconfig.get_path("stdlib"))
 
 
 def is_of_program(filename: str) -> bool:
-    return not filename.startswith(LIBRARIES)
+    return not filename.startswith(LIBRARIES) and "-packages/" not in filename
 
 
 def failure_of(name: str, error: BaseException) -> Failure:

@@ -3,17 +3,17 @@
 //! Removing a fault changes the timing of everything after it. A long chain of faults is therefore often minimal only
 //! by chance, and proving it minimal is a waste. Each attempt gets a part of the plays, and the best result the rest.
 
+mod foreign;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
+pub use self::foreign::shrink_plan;
 use crate::{
     LinkOptions, Order,
     plan::{Plan, Timed},
-    play::{Outcome, plan_of, play},
-    quiet::quietly,
-    scenario::Scenario,
+    play::Outcome,
 };
 
 /// A plan with more faults is worth a search for other faults that fail in the same way.
@@ -29,9 +29,13 @@ const DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(137), Durat
 /// The lengths to which a fault is shortened, in milliseconds.
 const LENGTHS: [u64; 9] = [10, 100, 1_000, 2_000, 5_000, 10_000, 20_000, 40_000, 80_000];
 
+/// Plays a plan, and returns its outcome if it fails for the same reason.
+type Fails<'s> = &'s dyn Fn(&Plan) -> Option<Outcome>;
+
 pub(crate) struct Search<'s> {
-    scenario: &'s dyn Scenario,
-    cause: String,
+    /// Returns the plan of a seed.
+    draw: &'s dyn Fn(u64) -> Plan,
+    fails: Fails<'s>,
     pub(crate) smallest: Outcome,
     pub(crate) plays: u32,
     /// The number of plays at which the current part of the search ends.
@@ -41,8 +45,8 @@ pub(crate) struct Search<'s> {
 }
 
 impl<'s> Search<'s> {
-    pub(crate) fn new(scenario: &'s dyn Scenario, outcome: Outcome, cause: String, max_plays: u32) -> Self {
-        Self { scenario, cause, smallest: outcome, plays: 0, limit: max_plays, rejected: Vec::new() }
+    pub(crate) fn new(draw: &'s dyn Fn(u64) -> Plan, fails: Fails<'s>, outcome: Outcome, max_plays: u32) -> Self {
+        Self { draw, fails, smallest: outcome, plays: 0, limit: max_plays, rejected: Vec::new() }
     }
 
     pub(crate) fn run(&mut self) {
@@ -126,7 +130,7 @@ impl<'s> Search<'s> {
                 return;
             }
             let best = self.smallest.clone();
-            let other = plan_of(self.scenario, found.seed.wrapping_add(step), found.nodes);
+            let other = (self.draw)(found.seed.wrapping_add(step));
             if other.heal == found.heal && self.try_plan(Plan { faults: other.faults, ..found.clone() }) {
                 self.within(PLAYS_PER_ATTEMPT, Self::remove_faults);
             }
@@ -215,13 +219,11 @@ impl<'s> Search<'s> {
             return false;
         }
         self.plays += 1;
-        let outcome = quietly(|| play(self.scenario, &plan));
-        let fails = outcome.result.as_ref().is_err_and(|failed| failed.cause() == self.cause);
-        if fails {
-            self.smallest = outcome;
-        } else {
+        let Some(outcome) = (self.fails)(&plan) else {
             self.rejected.push(plan);
-        }
-        fails
+            return false;
+        };
+        self.smallest = outcome;
+        true
     }
 }
