@@ -201,7 +201,7 @@ def test_leaving_the_simulation_is_reported(tmp_path: Path) -> None:
 
     real = threading.Lock()
     real.acquire()
-    assert "'client' hangs" in failure(calling(real.acquire).real_timeout(0.2))
+    assert "'client' hangs" in failure(calling(real.acquire).step_timeout(0.2))
 
     with pytest.warns(SimulationWarning, match="writes the real file"):
         calling(lambda: (tmp_path / "file").write_text("")).check(ONCE)

@@ -21,7 +21,7 @@ class Description:
     faults: list[str] | None = None
     chaos_length: float = 180
     timeout: float = 600
-    real_timeout: float = 20
+    step_timeout: float = 20
 
     @property
     def names(self) -> list[str]:

@@ -60,7 +60,7 @@ def read_outcome(folder: Path, exit_code: int) -> Outcome:
 
 def _abrupt_end(exit_code: int, stacks: str) -> Failure:
     if exit_code == -signal.SIGALRM:
-        return Failure("the run hangs in native code (`Test.real_timeout`)", "hang", stacks, is_slow=True)
+        return Failure("the run hangs in native code (`Test.step_timeout`)", "hang", stacks, is_slow=True)
     how = f"exited with code {exit_code}" if exit_code >= 0 else f"was killed: {signal.strsignal(-exit_code)}"
     return Failure(f"the process of the run {how}", how, stacks)
 

@@ -71,7 +71,7 @@ class Run:
 
     def _watch(self) -> NoReturn:
         """Start the hosts, and fail the run if one of their steps takes too much real time."""
-        limit = self._test.real_timeout
+        limit = self._test.step_timeout
         # Native code that keeps the interpreter's lock also stops this thread. Then the alarm kills the process.
         alarm = math.ceil(2 * limit) + 1
         signal.alarm(alarm)
@@ -82,7 +82,7 @@ class Run:
             signal.alarm(alarm)
             if self._scheduler.steps == steps and (thread := self._scheduler.running):
                 name = next((it.name for it in self._machines if it.life and thread in it.life.threads), "?")
-                why = f"'{name}' hangs: it has computed or blocked for {limit} s of real time (`Test.real_timeout`)"
+                why = f"'{name}' hangs: it has computed or blocked for {limit} s of real time (`Test.step_timeout`)"
                 self._journal.end(Failure(why, "hang", stack(sys._current_frames()[thread.ident]), is_slow=True))
 
     def _boot(self, machine: Machine) -> None:

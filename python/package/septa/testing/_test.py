@@ -80,9 +80,9 @@ class Test:
         self._test.timeout = _positive("timeout", seconds)
         return self
 
-    def real_timeout(self, seconds: float) -> Self:
+    def step_timeout(self, seconds: float) -> Self:
         """Set the real time for which a program can compute or block before it counts as hanging. Default: 20."""
-        self._test.real_timeout = _positive("real_timeout", seconds)
+        self._test.step_timeout = _positive("step_timeout", seconds)
         return self
 
     def check(self, seeds: range) -> None:
