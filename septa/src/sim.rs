@@ -55,7 +55,7 @@
 pub use septa_core::multiaddr::Transport;
 pub use septa_driver::{Disk, EventLoop};
 pub use septa_sim_engine::{
-    Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, check, main,
+    Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, check, history, main,
     plan::{FaultKind, Plan},
     plan_of, play,
 };

@@ -15,6 +15,7 @@ use septa_driver::{
 use crate::{
     clock::Clock,
     event::Event,
+    history::{Checkable, History},
     ids::{HostId, ip_of},
     plan::Restart,
     report::Level,
@@ -39,6 +40,18 @@ pub struct Boot {
     pub restarts: u32,
     /// The log of the host.
     pub journal: Journal,
+}
+
+impl Boot {
+    /// Returns the history of type `C` that all hosts of this run share. The run checks it when it ends.
+    ///
+    /// # Panics
+    /// Panics if the simulation no longer exists.
+    pub fn history<C: Checkable>(&self) -> History<C> {
+        let world = self.journal.world.upgrade().expect("a history cannot be used after its run");
+        let host = world.host(self.journal.host);
+        History::new(&world.histories, &world.sink, Some(host.id), &host.name)
+    }
 }
 
 /// A log whose entries appear in reports and are part of the trace hash.

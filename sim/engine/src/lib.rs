@@ -22,6 +22,7 @@ mod failure;
 mod fast_crypto;
 mod file_system;
 mod growth;
+pub mod history;
 mod host;
 mod ids;
 mod internet;

@@ -266,7 +266,7 @@ impl<'p> Run<'p> {
         self.play_faults().inspect_err(|failed| _ = self.failed.set(failed.clone()))
     }
 
-    /// Fails a run that its scenario has passed, if the faults broke something or were never played.
+    /// Fails a run that its scenario has passed, if the faults broke something or were never played, or a history is wrong.
     pub(crate) fn confirm(&self) -> Result<(), Failed> {
         let has_faults = self.plan.faults.iter().any(|timed| timed.fault != Fault::UnevenLinks);
         match self.failed.get() {
@@ -275,7 +275,7 @@ impl<'p> Run<'p> {
                 wish: "the faults are played".to_owned(),
                 why: "`play` must call `run.chaos()`, or the menu must be `Menu::calm()`".to_owned(),
             }),
-            None => Ok(()),
+            None => Ok(self.simulation.check_histories()?),
         }
     }
 

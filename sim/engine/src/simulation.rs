@@ -21,6 +21,7 @@ use crate::{
     current::Current,
     environment::Environment,
     event::Event,
+    history::{Checkable, History, Violation},
     host::Boot,
     ids::{MAIN, NO_HOST, ip_of},
     invariant::{Broken, Invariant, NO_PANICS, Referee},
@@ -323,6 +324,20 @@ impl Simulation {
         holds: impl FnMut(Instant) -> Result<(), String> + Send + 'static,
     ) {
         self.lock(|state| state.invariants.push(Invariant::new(name, every, holds)));
+    }
+
+    /// Returns the history of type `C`, for operations that are shown with `name`. A program uses [`Boot::history`].
+    pub fn history<C: Checkable>(&self, name: &str) -> History<C> {
+        History::new(&self.world.histories, &self.world.sink, None, name)
+    }
+
+    /// Checks all histories, as a scenario's run does when it ends. Open operations count as unknown.
+    ///
+    /// # Errors
+    /// See [`History`].
+    pub fn check_histories(&self) -> Result<(), Broken> {
+        let checked = self.world.histories.check(&self.world.sink);
+        checked.map_err(|Violation { invariant, why, step, at }| Broken { invariant, why, step, at })
     }
 
     /// Returns a handle through which tasks report a broken invariant.

@@ -18,6 +18,7 @@ use crate::{
     disk::Disks,
     event::Event,
     executor::Executor,
+    history::Histories,
     host::SimHost,
     ids::{HostId, MAX_HOSTS, NO_HOST, TaskId},
     network::Network,
@@ -39,6 +40,7 @@ pub(crate) struct World {
     pub(crate) udp: Arc<Udp>,
     pub(crate) executor: Executor,
     pub(crate) disks: Disks,
+    pub(crate) histories: Histories,
     state: Mutex<State>,
 }
 
@@ -79,7 +81,17 @@ impl World {
         let executor = Executor::new(schedule.clone());
         let network = Arc::new(network);
         let udp = Arc::new(Udp::new(network.clone(), clock.clone()));
-        Self { schedule, clock, sink, network, udp, executor, disks: Disks::default(), state: Mutex::new(state) }
+        Self {
+            schedule,
+            clock,
+            sink,
+            network,
+            udp,
+            executor,
+            disks: Disks::default(),
+            histories: Histories::default(),
+            state: Mutex::new(state),
+        }
     }
 
     /// Adds a host.

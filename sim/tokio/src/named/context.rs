@@ -15,7 +15,10 @@ use std::{
 
 use septa_core::{AnyError, Identity, Instant, Multiaddr, PeerId, SeedStream};
 use septa_driver::{Disk, Node, NodeBuilder, Runtime, Storage, adapter::SimulatedHost, runtime::Elapsed};
-use septa_sim_engine::Boot;
+use septa_sim_engine::{
+    Boot,
+    history::{Checkable, History},
+};
 
 use super::{progress::Progress, shared::Shared, signal::Signal};
 use crate::host::Host;
@@ -244,6 +247,11 @@ impl Context {
     #[doc(alias = "log")]
     pub fn note(&self, text: &str) {
         self.0.boot.journal.note(text);
+    }
+
+    /// Returns the history of type `C` that all hosts of this run share. The run checks it when it ends.
+    pub fn history<C: Checkable>(&self) -> History<C> {
+        self.0.boot.history()
     }
 
     /// Calls `access` with the value of type `T` that all hosts of this run share.

@@ -1,0 +1,4 @@
+mod large;
+mod oracle;
+mod recording;
+mod workload;
