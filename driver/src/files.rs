@@ -3,7 +3,7 @@
 use std::{
     fmt,
     fs::{self, File},
-    io::{self, Write},
+    io::{self, Read, Seek, SeekFrom, Write},
     path::Path,
     sync::Arc,
 };
@@ -19,7 +19,7 @@ use crate::{
 /// has its own disk in memory, where a crash can lose or tear everything that was not [synced](Self::sync).
 ///
 /// Errors are those of [`std::fs`]. Dropping the future of a call does not stop it. Calls that are pending at the same
-/// time take effect in any order.
+/// time take effect in any order. [`fs`](crate::fs) has blocking calls for the same files.
 ///
 /// ```
 /// # async fn save(disk: &septa_driver::Disk, state: Vec<u8>) -> std::io::Result<()> {
@@ -68,6 +68,62 @@ impl Disk {
         self.run(path.as_ref(), false, move |files, path| match files {
             Some(files) => files.write(path, FileWrite::Append(&bytes)),
             None => File::options().append(true).create(true).open(path)?.write_all(&bytes),
+        })
+        .await
+    }
+
+    /// Reads `len` bytes from an offset, or fewer if the file ends first.
+    pub async fn read_at(&self, path: impl AsRef<Path>, offset: u64, len: u64) -> io::Result<Vec<u8>> {
+        self.run(path.as_ref(), false, move |files, path| match files {
+            Some(files) => files.read(path, offset..offset.saturating_add(len)),
+            None => {
+                let mut file = File::open(path)?;
+                let mut bytes = Vec::new();
+                file.seek(SeekFrom::Start(offset))?;
+                file.take(len).read_to_end(&mut bytes)?;
+                Ok(bytes)
+            }
+        })
+        .await
+    }
+
+    /// Writes at an offset of a file, which is created if necessary. A gap before the offset reads as zeros.
+    ///
+    /// After an error the file can have a part of `bytes`.
+    pub async fn write_at(&self, path: impl AsRef<Path>, offset: u64, bytes: impl Into<Vec<u8>>) -> io::Result<()> {
+        let bytes = bytes.into();
+        self.run(path.as_ref(), false, move |files, path| match files {
+            Some(files) => {
+                if files.stat(path).is_err() {
+                    files.write(path, FileWrite::Create { is_executable: false })?;
+                }
+                files.write(path, FileWrite::At(offset, &bytes))
+            }
+            None => {
+                let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+                file.seek(SeekFrom::Start(offset))?;
+                file.write_all(&bytes)
+            }
+        })
+        .await
+    }
+
+    /// Returns the size of a file in bytes.
+    #[doc(alias = "len")]
+    pub async fn size(&self, path: impl AsRef<Path>) -> io::Result<u64> {
+        self.run(path.as_ref(), false, |files, path| match files {
+            Some(files) => Ok(files.stat(path)?.len),
+            None => Ok(fs::metadata(path)?.len()),
+        })
+        .await
+    }
+
+    /// Truncates an existing file, or extends it with zeros.
+    #[doc(alias = "truncate")]
+    pub async fn set_len(&self, path: impl AsRef<Path>, len: u64) -> io::Result<()> {
+        self.run(path.as_ref(), false, move |files, path| match files {
+            Some(files) => files.write(path, FileWrite::SetLen(len)),
+            None => File::options().write(true).open(path)?.set_len(len),
         })
         .await
     }

@@ -55,6 +55,7 @@ mod endpoint;
 mod error;
 mod event_loop;
 mod files;
+pub mod fs;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 pub mod machine;

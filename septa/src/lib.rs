@@ -110,9 +110,10 @@ pub use septa_core::{
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{
-    Channel, Connection, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream,
+    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream,
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
+    fs,
     node::{OpenError, ReachError, Subscription},
     requests::{Request, RequestError, Responder, TypedRequests},
 };

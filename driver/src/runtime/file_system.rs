@@ -49,6 +49,24 @@ pub trait FileSystem: Send + Sync + 'static {
     /// Whether the host has files.
     #[doc(hidden)]
     fn is_used(&self) -> bool;
+
+    /// Opens an existing file or folder.
+    #[doc(hidden)]
+    fn open(&self, _path: &Path) -> io::Result<Box<dyn FileHandle>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// The calls of [`FileSystem`] on one file or folder, whatever happens to its name.
+#[doc(hidden)]
+pub trait FileHandle: Send + Sync {
+    fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>>;
+
+    fn write(&self, write: FileWrite<'_>) -> io::Result<()>;
+
+    fn sync(&self) -> io::Result<()>;
+
+    fn stat(&self) -> io::Result<FileStat>;
 }
 
 /// The metadata of a file or folder.

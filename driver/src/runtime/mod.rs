@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-pub use file_system::{FileStat, FileSystem, FileWrite};
+pub use file_system::{FileHandle, FileStat, FileSystem, FileWrite};
 use septa_core::{
     Instant, Seed,
     crypto::{Provider, RustCrypto},

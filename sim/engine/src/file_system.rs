@@ -1,10 +1,25 @@
 //! A host's access to its disk: the time that operations take, and the faults that strike them.
 
-use std::{ffi::OsString, fmt, io, ops::Range, path::Path, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    ffi::OsString,
+    fmt, io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
-use septa_driver::runtime::{FileStat, FileSystem, FileWrite};
+use septa_driver::runtime::{FileHandle, FileStat, FileSystem, FileWrite};
 
-use crate::{disk::Tree, event::Event, host::SimHost, plan::FaultKind, world::World};
+use crate::{
+    current_host::current_host,
+    disk::{Handle, Target, Tree},
+    event::Event,
+    host::SimHost,
+    plan::FaultKind,
+    world::World,
+};
 
 /// The minimum and maximum time of a sync.
 const SYNC_TIME: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(10));
@@ -13,12 +28,23 @@ const OTHER_TIME: (Duration, Duration) = (Duration::from_micros(10), Duration::f
 /// How long `torn-store` waits for a sync after a write. A program that does not sync then crashes anyway.
 const SYNC_TIMEOUT: Duration = Duration::from_millis(100);
 
+thread_local! {
+    static VIRTUAL_SLEEP: Cell<Option<fn(Duration)>> = const { Cell::new(None) };
+}
+
+/// Lets the blocking syncs of this thread take time. The simulation must run on while the thread sleeps.
+pub fn set_virtual_sleep(sleep: fn(Duration)) {
+    VIRTUAL_SLEEP.set(Some(sleep));
+}
+
 /// The disk, as one life of a host sees it.
 #[derive(Clone)]
 pub(crate) struct SimFileSystem {
     pub(crate) world: Arc<World>,
     pub(crate) host: Arc<SimHost>,
     pub(crate) life: u32,
+    /// The application calls it directly, and so sees the error of a call that a crash interrupts.
+    pub(crate) is_blocking: bool,
 }
 
 impl SimFileSystem {
@@ -39,6 +65,11 @@ impl SimFileSystem {
         self.world.executor.spawn(self.host.id, format!("{}: {name}", self.host.name), Box::pin(task));
     }
 
+    /// Draws the time that an operation takes.
+    fn duration(&self, usual: (Duration, Duration)) -> Duration {
+        self.draw(usual).saturating_add(self.slowdown().unwrap_or_default())
+    }
+
     fn draw(&self, (least, most): (Duration, Duration)) -> Duration {
         let range = u64::try_from((most - least).as_nanos()).unwrap_or(u64::MAX).saturating_add(1);
         least + Duration::from_nanos(self.tree(|tree| tree.rng.next_u64()) % range)
@@ -54,6 +85,10 @@ impl SimFileSystem {
 
     fn access<T>(&self, work: impl FnOnce(&mut Tree) -> io::Result<T>) -> io::Result<T> {
         if !self.is_alive() {
+            let is_down = !self.host.is_up() || self.world.is_crashing(self.host.id);
+            if self.is_blocking && is_down && current_host() == self.host.id {
+                self.world.excuse_step();
+            }
             return Err(io::Error::other("the host has crashed"));
         }
         let (result, is_full) = self.tree(|tree| (work(tree), tree.is_full));
@@ -72,6 +107,42 @@ impl SimFileSystem {
         result
     }
 
+    fn read_from(&self, target: impl Target, range: Range<u64>) -> io::Result<Vec<u8>> {
+        self.access(|tree| {
+            let bytes = tree.read(target)?;
+            let [start, end] = [range.start, range.end].map(|offset| offset.min(bytes.len() as u64) as usize);
+            Ok(bytes.get(start..end).unwrap_or_default().to_vec())
+        })
+    }
+
+    fn write_with(
+        &self,
+        path: &Path,
+        write: FileWrite<'_>,
+        work: impl FnOnce(&mut Tree) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (verb, len) = match write {
+            FileWrite::Append(bytes) => ("appends to", bytes.len() as u64),
+            FileWrite::Replace(bytes) | FileWrite::At(_, bytes) => ("writes", bytes.len() as u64),
+            FileWrite::Create { .. } => ("creates", 0),
+            FileWrite::SetLen(len) => ("resizes", len),
+        };
+        self.change(format_args!("{verb} {} ({len} bytes)", path.display()), work)?;
+        if self.world.is_to_tear(self.host.id) {
+            let this = self.clone();
+            self.run_after(SYNC_TIMEOUT, "torn store", move || this.tear());
+        }
+        Ok(())
+    }
+
+    fn sync_target(&self, target: impl Target, path: &Path) -> io::Result<()> {
+        // Blocking work can have several syncs, and the crash must be able to fall on each of them.
+        if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
+            self.tear();
+        }
+        self.change(format_args!("syncs {}", path.display()), |tree| tree.sync(target))
+    }
+
     /// Crashes the host at the end of this step, if `torn-store` is waiting for it.
     fn tear(&self) {
         if self.is_alive() && self.world.is_to_tear(self.host.id) {
@@ -84,9 +155,9 @@ impl SimFileSystem {
 impl FileSystem for SimFileSystem {
     fn schedule(&self, is_sync: bool, work: Box<dyn FnOnce() + Send>) {
         if self.is_alive() {
-            let time = self.draw(if is_sync { SYNC_TIME } else { OTHER_TIME });
+            let time = self.duration(if is_sync { SYNC_TIME } else { OTHER_TIME });
             let this = self.clone();
-            self.run_after(time.saturating_add(self.slowdown().unwrap_or_default()), "disk", move || {
+            self.run_after(time, "disk", move || {
                 if is_sync {
                     this.tear();
                 }
@@ -96,34 +167,20 @@ impl FileSystem for SimFileSystem {
     }
 
     fn read(&self, path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
-        self.access(|tree| {
-            let bytes = tree.read(path)?;
-            let [start, end] = [range.start, range.end].map(|offset| offset.min(bytes.len() as u64) as usize);
-            Ok(bytes.get(start..end).unwrap_or_default().to_vec())
-        })
+        self.read_from(path, range)
     }
 
     fn write(&self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
-        let (verb, len) = match write {
-            FileWrite::Append(bytes) => ("appends to", bytes.len() as u64),
-            FileWrite::Replace(bytes) | FileWrite::At(_, bytes) => ("writes", bytes.len() as u64),
-            FileWrite::Create { .. } => ("creates", 0),
-            FileWrite::SetLen(len) => ("resizes", len),
-        };
-        self.change(format_args!("{verb} {} ({len} bytes)", path.display()), |tree| tree.write(path, write))?;
-        if self.world.is_to_tear(self.host.id) {
-            let this = self.clone();
-            self.run_after(SYNC_TIMEOUT, "torn store", move || this.tear());
-        }
-        Ok(())
+        self.write_with(path, write, |tree| tree.write(path, write))
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
-        // The work of content has several syncs, and the crash must be able to fall on each of them.
-        if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
-            self.tear();
-        }
-        self.change(format_args!("syncs {}", path.display()), |tree| tree.sync(path))
+        self.sync_target(path, path)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
+        let handle = self.access(|tree| tree.open(path))?;
+        Ok(Box::new(OpenFile { disk: self.clone(), handle, path: path.to_owned() }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -152,5 +209,36 @@ impl FileSystem for SimFileSystem {
 
     fn is_used(&self) -> bool {
         self.world.disks.is_used(self.host.id)
+    }
+}
+
+struct OpenFile {
+    disk: SimFileSystem,
+    handle: Handle,
+    /// The path by which it was opened, for the export.
+    path: PathBuf,
+}
+
+impl FileHandle for OpenFile {
+    fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+        self.disk.read_from(&self.handle, range)
+    }
+
+    fn write(&self, write: FileWrite<'_>) -> io::Result<()> {
+        self.disk.write_with(&self.path, write, |tree| tree.write_open(&self.handle, write))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        // Reads and writes take no time, as if the page cache served them.
+        if let Some(sleep) = VIRTUAL_SLEEP.get()
+            && self.disk.is_alive()
+        {
+            sleep(self.disk.duration(SYNC_TIME));
+        }
+        self.disk.sync_target(&self.handle, &self.path)
+    }
+
+    fn stat(&self) -> io::Result<FileStat> {
+        self.disk.access(|tree| tree.stat(&self.handle))
     }
 }

@@ -89,6 +89,12 @@ impl Referee {
         Self(Arc::downgrade(world))
     }
 
+    /// Whether failures are ignored now, because the running host has crashed within a blocking call.
+    #[doc(hidden)]
+    pub fn is_step_excused(&self) -> bool {
+        self.0.upgrade().is_some_and(|world| world.is_step_excused())
+    }
+
     /// Reports a broken invariant, which ends the run after the current step. Only the first report counts.
     pub fn blame(&self, invariant: &str, why: impl Into<String>) {
         if let Some(world) = self.0.upgrade() {

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod acceptor;
+mod blocking_files;
 mod campaign;
 mod check;
 mod clock;
@@ -75,6 +76,8 @@ pub use disk::DISK_SIZE;
 pub use export::Exported;
 pub use failure::Failure;
 pub use fast_crypto::FastCrypto;
+#[doc(hidden)]
+pub use file_system::set_virtual_sleep;
 pub use host::{Boot, Journal};
 pub use invariant::{Broken, Referee};
 pub use link::{Cut, LinkOptions};

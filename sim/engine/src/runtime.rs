@@ -40,7 +40,7 @@ impl SimRuntime {
     }
 
     fn files(&self) -> SimFileSystem {
-        SimFileSystem { world: self.world.clone(), host: self.host.clone(), life: self.life }
+        SimFileSystem { world: self.world.clone(), host: self.host.clone(), life: self.life, is_blocking: false }
     }
 
     fn is_alive(&self) -> bool {

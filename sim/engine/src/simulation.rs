@@ -18,6 +18,7 @@ use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::Runtime;
 
 use crate::{
+    blocking_files::current_disk,
     current::Current,
     environment::Environment,
     event::Event,
@@ -84,6 +85,7 @@ impl Simulation {
 
     /// Creates a simulation with the given task order.
     pub fn with_order(seed: u64, order: Order) -> Self {
+        septa_driver::fs::set_simulator(current_disk);
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
         let world = Arc::new(World::new(order, Seed::from_bytes(bytes)));
@@ -137,6 +139,7 @@ impl Simulation {
         let program = Arc::new(program);
         let create_environment = self.lock(|state| state.create_environment.clone());
         host.set_program(Arc::new(move |world, life| {
+            let _current = Current { world: Arc::downgrade(world), host: id }.enter();
             let host = world.host(id);
             let runtime = Arc::new(SimRuntime::new(world.clone(), host.clone(), life));
             let boot = host.environment(world, runtime, life);
@@ -364,6 +367,7 @@ impl Simulation {
 
     /// Drops all tasks and programs. Returns the task and the description of each panic that was not yet taken.
     pub(crate) fn end(&self) -> Vec<(String, String)> {
+        let _current = Current::of(&self.world).enter();
         self.world.end();
         self.world.executor.take_panics()
     }
@@ -467,6 +471,7 @@ impl Drop for Simulation {
     /// Panics if dropping a task or a program panics.
     fn drop(&mut self) {
         self.world.executor.take_panics();
+        let _current = Current::of(&self.world).enter();
         self.world.end();
         if let Some((task, message)) = self.world.executor.take_panics().first()
             && !std::thread::panicking()

@@ -56,6 +56,7 @@ struct State {
     restarts: BTreeMap<u64, (HostId, Restart)>,
     last_restart: u64,
     last_fault: u64,
+    excused_step: Option<u64>,
     /// The first reported violation of an invariant.
     broken: Option<(String, String)>,
 }
@@ -76,6 +77,7 @@ impl World {
             restarts: BTreeMap::new(),
             last_restart: 0,
             last_fault: 0,
+            excused_step: None,
             broken: None,
         };
         let executor = Executor::new(schedule.clone());
@@ -255,8 +257,22 @@ impl World {
         }
     }
 
+    /// Ignores failures for the rest of this step, in which a host runs on after its crash.
+    ///
+    /// A blocking call has to return. A real process would be dead, so its reaction to the error is no bug.
+    pub(crate) fn excuse_step(&self) {
+        self.lock(|state| state.excused_step = Some(self.sink.stats().steps));
+    }
+
+    pub(crate) fn is_step_excused(&self) -> bool {
+        self.lock(|state| state.excused_step == Some(self.sink.stats().steps))
+    }
+
     /// Reports a broken invariant. Only the first report counts.
     pub(crate) fn break_invariant(&self, invariant: &str, why: String) {
+        if self.is_step_excused() {
+            return;
+        }
         self.lock(|state| {
             state.broken.get_or_insert_with(|| (invariant.to_owned(), why));
         });

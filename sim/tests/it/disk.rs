@@ -252,7 +252,7 @@ impl Runtime for RealFiles {
 }
 
 async fn operate(disk: &Disk, operation: u64, path: &Path, other: &Path, bytes: &str) -> Result<String, ErrorKind> {
-    let done = match operation % 8 {
+    let done = match operation % 12 {
         0 => return disk.read(path).await.map(|bytes| format!("{bytes:?}")).map_err(|error| error.kind()),
         1 => return disk.list(path).await.map(|names| format!("{names:?}")).map_err(|error| error.kind()),
         2 => disk.write(path, bytes).await,
@@ -260,8 +260,14 @@ async fn operate(disk: &Disk, operation: u64, path: &Path, other: &Path, bytes: 
         4 => disk.rename(path, other).await,
         5 => disk.remove(path).await,
         6 => disk.create_dir_all(path).await,
+        7 => disk.write_at(path, operation % 5, bytes).await,
+        8 => disk.set_len(path, operation % 5).await,
+        9 => {
+            let part = disk.read_at(path, operation % 5, 2).await.map_err(|error| error.kind())?;
+            return Ok(format!("{part:?} of {}", disk.size(path).await.unwrap()));
+        }
         // A real sync is slow.
-        _ if operation % 64 == 7 => disk.sync(path).await,
+        _ if operation % 96 == 11 => disk.sync(path).await,
         _ => Ok(()),
     };
     done.map(|()| String::new()).map_err(|error| error.kind())
@@ -284,7 +290,7 @@ fn results_and_errors_are_those_of_real_files() {
                 let expected =
                     operate(&real, operation, &root.path().join(path), &root.path().join(other), &bytes).await;
                 let found = operate(&simulated, operation, path, other, &bytes).await;
-                assert_eq!(found, expected, "seed {seed}, step {step}: {} on {path:?}, {other:?}", operation % 8);
+                assert_eq!(found, expected, "seed {seed}, step {step}: {} on {path:?}, {other:?}", operation % 12);
                 errors.extend(found.err());
             }
         };

@@ -1,6 +1,6 @@
 //! The content of one file: what a program reads, and what would survive a crash.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use crate::rng::LazyRng;
 
@@ -12,6 +12,8 @@ pub(super) struct File {
     pub(super) changes: u64,
     /// Alive while the file is locked.
     pub(super) lock: Weak<()>,
+    /// Each open handle has a clone.
+    pub(super) handles: Arc<()>,
     synced: Vec<u8>,
     /// The changes that lead from `synced` to `bytes`.
     unsynced: Vec<Change>,

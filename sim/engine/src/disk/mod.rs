@@ -1,5 +1,7 @@
 //! The disks of the hosts, and their faults.
 
+#[cfg(test)]
+mod blocking_tests;
 mod file;
 #[cfg(test)]
 mod tests;
@@ -14,7 +16,7 @@ use std::{
 
 use septa_core::Seed;
 pub use tree::DISK_SIZE;
-pub(crate) use tree::Tree;
+pub(crate) use tree::{Handle, Target, Tree};
 
 use crate::{ids::HostId, plan::Fault, rng::LazyRng};
 

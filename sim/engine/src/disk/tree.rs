@@ -26,6 +26,29 @@ type Inode = u64;
 /// A folder, and a name in it.
 type Name = (Inode, OsString);
 
+/// A file or folder, by its path or by a handle.
+pub(crate) trait Target: Copy {
+    fn inode(self, tree: &Tree) -> io::Result<Inode>;
+}
+
+impl Target for &Path {
+    fn inode(self, tree: &Tree) -> io::Result<Inode> {
+        tree.inode(self)
+    }
+}
+
+/// Keeps the content of a file after its removal. It must not be used after a crash.
+pub(crate) struct Handle {
+    inode: Inode,
+    _count: Option<Arc<()>>,
+}
+
+impl Target for &Handle {
+    fn inode(self, _: &Tree) -> io::Result<Inode> {
+        Ok(self.inode)
+    }
+}
+
 const ROOT: Inode = 0;
 
 pub(crate) struct Tree {
@@ -37,6 +60,8 @@ pub(crate) struct Tree {
     files: BTreeMap<Inode, File>,
     /// The changes of names that a crash can undo, oldest first.
     journal: VecDeque<Entry>,
+    /// Deleted files that were still open.
+    orphans: Vec<Inode>,
     last_inode: Inode,
     /// Includes deleted files until their deletion is synced.
     used: usize,
@@ -63,12 +88,26 @@ struct Place {
 
 impl Tree {
     pub(super) fn new(rng: LazyRng) -> Self {
-        let (names, files, journal) = Default::default();
-        Self { rng, is_full: false, names, files, journal, last_inode: ROOT, used: 0, unsynced: 0 }
+        Self {
+            rng,
+            is_full: false,
+            names: BTreeMap::new(),
+            files: BTreeMap::new(),
+            journal: VecDeque::new(),
+            orphans: Vec::new(),
+            last_inode: ROOT,
+            used: 0,
+            unsynced: 0,
+        }
     }
 
-    pub(crate) fn read(&self, path: &Path) -> io::Result<&[u8]> {
-        Ok(&self.files.get(&self.inode(path)?).ok_or(ErrorKind::IsADirectory)?.bytes)
+    pub(crate) fn open(&self, path: &Path) -> io::Result<Handle> {
+        let inode = self.inode(path)?;
+        Ok(Handle { inode, _count: self.files.get(&inode).map(|file| file.handles.clone()) })
+    }
+
+    pub(crate) fn read(&self, target: impl Target) -> io::Result<&[u8]> {
+        Ok(&self.files.get(&target.inode(self)?).ok_or(ErrorKind::IsADirectory)?.bytes)
     }
 
     pub(crate) fn write(&mut self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
@@ -78,6 +117,14 @@ impl Tree {
             (place, FileWrite::Create { is_executable }) => self.create(place.name, Some(File::new(is_executable)))?,
             (place, _) => self.create(place.name, Some(File::default()))?,
         };
+        self.write_inode(inode, write)
+    }
+
+    pub(crate) fn write_open(&mut self, handle: &Handle, write: FileWrite<'_>) -> io::Result<()> {
+        self.write_inode(handle.inode, write)
+    }
+
+    fn write_inode(&mut self, inode: Inode, write: FileWrite<'_>) -> io::Result<()> {
         let len = self.files.get(&inode).ok_or(ErrorKind::IsADirectory)?.bytes.len();
         match write {
             FileWrite::Replace(bytes) => {
@@ -99,8 +146,8 @@ impl Tree {
         }
     }
 
-    pub(crate) fn stat(&self, path: &Path) -> io::Result<FileStat> {
-        let inode = self.inode(path)?;
+    pub(crate) fn stat(&self, target: impl Target) -> io::Result<FileStat> {
+        let inode = target.inode(self)?;
         Ok(match self.files.get(&inode) {
             Some(&File { ref bytes, is_executable, changes, .. }) => {
                 FileStat { inode, changes, len: bytes.len() as u64, is_folder: false, is_executable }
@@ -119,8 +166,8 @@ impl Tree {
         self.names.is_empty()
     }
 
-    pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {
-        let inode = self.inode(path)?;
+    pub(crate) fn sync(&mut self, target: impl Target) -> io::Result<()> {
+        let inode = target.inode(self)?;
         self.files.get_mut(&inode).into_iter().for_each(File::sync);
         let is_needed = |entry: &Entry| {
             let is_inside = [&entry.from, &entry.to].into_iter().flatten().any(|(folder, _)| *folder == inode);
@@ -183,6 +230,11 @@ impl Tree {
     ///
     /// Returns each path that has changed, and how.
     pub(super) fn crash(&mut self) -> Vec<(PathBuf, &'static str)> {
+        for file in self.files.values_mut() {
+            file.handles = Arc::default();
+        }
+        self.free_orphans();
+
         let mut before = self.paths();
         let kept = [0, self.journal.len(), self.rng.below(self.journal.len() + 1)][self.rng.below(3)];
         for Entry { inode, from, to, replaced } in self.journal.split_off(kept).into_iter().rev() {
@@ -289,6 +341,7 @@ impl Tree {
     /// Returns the free space. If that is less than `needed`, it first frees that of deleted files.
     fn room(&mut self, needed: usize) -> usize {
         if self.used.saturating_add(needed) > DISK_SIZE {
+            self.free_orphans();
             self.commit(self.journal.len());
         }
         DISK_SIZE.saturating_sub(self.used)
@@ -326,7 +379,17 @@ impl Tree {
         deleted.into_iter().for_each(|inode| self.free(inode));
     }
 
+    fn free_orphans(&mut self) {
+        for inode in std::mem::take(&mut self.orphans) {
+            self.free(inode);
+        }
+    }
+
     fn free(&mut self, inode: Inode) {
+        if self.files.get(&inode).is_some_and(|file| Arc::strong_count(&file.handles) > 1) {
+            self.orphans.push(inode);
+            return;
+        }
         self.used -= OVERHEAD + self.files.remove(&inode).map_or(0, |file| file.bytes.len());
     }
 }

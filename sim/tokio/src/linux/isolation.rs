@@ -92,7 +92,7 @@ impl Isolation {
         if let Some((host, path)) = answer.real_file {
             let warning = format!(
                 "{name}: warning: '{host}' used the real file {path:?}. Faults do not reach real files, and all hosts \
-                 and runs share them; use `septa::Disk`\n"
+                 and runs share them; use `septa::fs` or `septa::Disk`\n"
             );
             // `cargo test` would hide the output of `eprint!`.
             self.file_warning.call_once(|| _ = io::stderr().write_all(warning.as_bytes()));

@@ -11,7 +11,7 @@ use std::{
 
 use septa_core::Instant;
 use septa_driver::runtime::Timer;
-use septa_sim_engine::{Current, Environment};
+use septa_sim_engine::{Current, Environment, set_virtual_sleep};
 use septa_sim_libc::set_kernel;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tracing::{Dispatch, dispatcher};
@@ -67,6 +67,8 @@ fn build(life: &Arc<Life>, kernel: &'static SimulatedKernel) -> Runtime {
             if let Some(Some(current)) = of_engine.get() {
                 mem::forget(current.enter());
             }
+            #[allow(clippy::disallowed_methods, reason = "the simulated kernel makes it virtual")]
+            set_virtual_sleep(std::thread::sleep);
             set_kernel(Some(kernel));
         }
     };

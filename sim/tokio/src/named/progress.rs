@@ -51,6 +51,9 @@ impl Progress {
 
     /// Ends the run after the current step. Only the first error counts.
     pub(super) fn fail(&self, name: &str, error: &dyn Error) {
+        if self.referee.is_step_excused() {
+            return;
+        }
         let failure = self.failure.get_or_init(|| Failed::Host { name: name.to_owned(), error: with_sources(error) });
         self.referee.blame(NO_HOST_FAILS, failure.to_string());
     }

@@ -4,6 +4,7 @@ mod escapes;
 mod faults;
 mod habits;
 mod processes;
+mod storage;
 
 use std::time::Duration;
 
