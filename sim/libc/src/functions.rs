@@ -14,11 +14,15 @@ use std::{
 
 use libc::{clockid_t, mode_t, timespec};
 
-use crate::kernel::{Clock, Escape, Kernel, with_kernel};
+use crate::{
+    kernel::{Clock, Escape, Kernel, with_kernel},
+    worker,
+};
 
 /// Defines functions of libc. A body runs only on a thread with a kernel, and returns `None` to call the original.
+/// An `otherwise` block does the same for the other threads.
 macro_rules! replace {
-    ($(fn $name:ident($kernel:ident, $($argument:ident: $type:ty),*) -> $result:ty $body:block)*) => {$(
+    ($(fn $name:ident($kernel:ident, $($argument:ident: $type:ty),*) -> $result:ty $body:block $(otherwise $real:block)?)*) => {$(
         #[unsafe(no_mangle)]
         unsafe extern "C" fn $name($($argument: $type),*) -> $result {
             type Original = unsafe extern "C" fn($($type),*) -> $result;
@@ -27,6 +31,9 @@ macro_rules! replace {
             if let Some(result) = with_kernel(|$kernel| $body).flatten() {
                 return result;
             }
+            $(if let Some(result) = $real {
+                return result;
+            })?
             let address = find_original(&ADDRESS, concat!(stringify!($name), "\0"));
             // SAFETY: the original has this signature, and the caller upholds its contract.
             unsafe { mem::transmute::<*mut c_void, Original>(address)($($argument),*) }
@@ -65,6 +72,9 @@ replace! {
     fn getrandom(kernel, out: *mut u8, len: usize, flags: c_uint) -> isize {
         // SAFETY: the caller provides room for `len` bytes.
         Some(unsafe { fill_random(kernel, out, len) })
+    } otherwise {
+        // SAFETY: the same.
+        unsafe { worker::before_real_random(out, len, flags) }
     }
 
     fn syscall(kernel, number: c_long, a: Opaque, b: usize, c: usize, d: Opaque, e: Opaque, f: usize) -> c_long {
@@ -73,6 +83,12 @@ replace! {
             libc::SYS_getrandom => Some(unsafe { fill_random(kernel, a.cast(), b) } as c_long),
             // SAFETY: the arguments are those of `futex`.
             libc::SYS_futex => unsafe { futex(kernel, a.cast(), b as c_int, c as u32, d.cast()) }.map(c_long::from),
+            _ => None,
+        }
+    } otherwise {
+        match number {
+            // SAFETY: the same.
+            libc::SYS_getrandom => unsafe { worker::before_real_random(a.cast(), b, c as c_uint) }.map(|len| len as c_long),
             _ => None,
         }
     }

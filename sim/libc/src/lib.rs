@@ -6,7 +6,9 @@
 mod functions;
 mod kernel;
 mod process;
+mod worker;
 
 pub use functions::are_functions_replaced;
 pub use kernel::{Clock, Escape, Kernel, set_kernel};
 pub use process::{cpu_time_of, disable_address_randomization, exit, fork, shared_counter};
+pub use worker::{WORKER_VARIABLE, has_drawn_randomness, is_worker};

@@ -15,7 +15,7 @@ use septa_driver::{
     Runtime, Storage,
     adapter::{SimulatedHost, replace_simulated_host},
 };
-use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee, describe_panic};
+use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee, describe_panic, report::Level};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Host>>> = const { RefCell::new(None) };
@@ -25,7 +25,7 @@ thread_local! {
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) runtime: Arc<dyn Runtime>,
-    pub(crate) journal: Journal,
+    journal: Journal,
     pub(crate) referee: Referee,
     /// The encoded identity, since an `Identity` cannot be cloned.
     key: Mutex<Vec<u8>>,
@@ -35,6 +35,8 @@ pub(crate) struct Host {
     /// The first address book that the program has opened.
     storage_file: OnceLock<PathBuf>,
     has_node: AtomicBool,
+    /// Its tasks are being dropped. A killed process runs no destructors, so their panics and logs do not count.
+    pub(crate) is_killed: AtomicBool,
 }
 
 impl Host {
@@ -49,6 +51,7 @@ impl Host {
             storage: boot.storage.clone(),
             storage_file: OnceLock::new(),
             has_node: AtomicBool::new(false),
+            is_killed: AtomicBool::new(false),
         })
     }
 
@@ -71,6 +74,12 @@ impl Host {
 
     pub(crate) fn has_node(&self) -> bool {
         self.has_node.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn log(&self, level: Level, line: &str) {
+        if !self.is_killed.load(Ordering::Relaxed) {
+            self.journal.log(level, line);
+        }
     }
 
     fn key(&self) -> MutexGuard<'_, Vec<u8>> {
@@ -119,6 +128,9 @@ fn replace_current(host: Option<Arc<Host>>) -> Option<Arc<Host>> {
 
 /// Fails the run if the code of a host has panicked. Only a panic hook sees that, because tokio catches its tasks' panics.
 pub(crate) fn blame_panic(panic: &PanicHookInfo<'_>) {
-    let Some(host) = Host::current() else { return };
-    host.referee.blame(NO_PANICS, format!("{}: {}", host.name, describe_panic(panic)));
+    if let Some(host) = Host::current()
+        && !host.is_killed.load(Ordering::Relaxed)
+    {
+        host.referee.blame(NO_PANICS, format!("{}: {}", host.name, describe_panic(panic)));
+    }
 }

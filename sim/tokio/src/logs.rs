@@ -1,6 +1,9 @@
-//! Puts the events of `tracing` into the log of their host.
+//! Puts the events of `tracing` into the log of their host, and warnings on the terminal.
 
-use std::{env, io};
+use std::{
+    env,
+    io::{self, Write},
+};
 
 use septa_sim_engine::report;
 use tracing::{Dispatch, Level, Metadata, dispatcher, subscriber::NoSubscriber};
@@ -27,6 +30,11 @@ pub(crate) fn subscriber() -> Dispatch {
     Dispatch::new(tracing_subscriber::registry().with(lines).with(filter))
 }
 
+/// Writes to the terminal itself, because `cargo test` hides what `eprint!` writes in a test that passes.
+pub(crate) fn warn(scenario: &str, warning: &str) {
+    let _ = io::stderr().write_all(format!("{scenario}: warning: {warning}\n").as_bytes());
+}
+
 /// Receives each event in one write.
 #[derive(Clone, Copy)]
 struct Log(report::Level);
@@ -43,10 +51,10 @@ impl MakeWriter<'_> for Log {
     }
 }
 
-impl io::Write for Log {
+impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if let Some(host) = Host::current() {
-            host.journal.log(self.0, String::from_utf8_lossy(line).trim());
+            host.log(self.0, String::from_utf8_lossy(line).trim());
         }
         Ok(line.len())
     }

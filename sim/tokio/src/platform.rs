@@ -1,8 +1,7 @@
 //! The fallback for systems whose libc is not replaced: a thread for each run, and tokio's paused clock.
 
 use std::{
-    io::{self, Write},
-    panic,
+    io, panic,
     sync::{Arc, Once},
     thread,
     time::Duration,
@@ -30,10 +29,9 @@ const TICK: Duration = Duration::from_millis(10);
 const MAX_STEPS: u64 = 10 * DEFAULT_MAX_STEPS;
 
 const STAYS_REAL: &str = "\
-warning: on this system, only Septa and tokio's tasks and timers are simulated. std's clocks, `rand`, the order of `HashMap`
+on this system, only Septa and tokio's tasks and timers are simulated. std's clocks, `rand`, the order of `HashMap`
   and `select!`, `spawn_blocking`, threads, sockets and files stay real, and runs share their statics. So a bug can stay
-  hidden, and a seed may not replay. Run this test on 64-bit Linux with glibc too.
-";
+  hidden, and a seed may not replay. Run this test on 64-bit Linux with glibc too";
 
 pub(crate) struct Isolation;
 
@@ -47,7 +45,10 @@ impl Isolation {
 impl Sandbox for Isolation {
     fn play(&self, scenario: &dyn Scenario, plan: &Plan, job: &Job, out: Output) -> io::Result<Played> {
         static PREPARED: Once = Once::new();
-        PREPARED.call_once(prepare_process);
+        PREPARED.call_once(|| {
+            logs::warn(scenario.name(), STAYS_REAL);
+            watch_panics();
+        });
 
         let play = || {
             let simulation = Simulation::of_plan(plan);
@@ -68,10 +69,7 @@ impl Sandbox for Isolation {
     }
 }
 
-fn prepare_process() {
-    // `cargo test` would hide the output of `eprint!`.
-    let _ = io::stderr().write_all(STAYS_REAL.as_bytes());
-
+fn watch_panics() {
     // The engine's hook must come first, because it keeps the panics of replays from earlier hooks.
     quietly(|| {});
     let previous = panic::take_hook();

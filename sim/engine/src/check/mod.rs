@@ -80,7 +80,10 @@ pub fn check_with(
 /// The command that runs the test of the current thread, as far as it is known.
 fn test_command() -> String {
     let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
-    let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name} -- --exact"));
+    // Without this flag, the replay of an ignored test would pass by not running.
+    let has_ignored = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
+    let flags = if has_ignored { "--exact --include-ignored" } else { "--exact" };
+    let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name} -- {flags}"));
     format!("cargo test{package}{}", test.unwrap_or_default())
 }
 

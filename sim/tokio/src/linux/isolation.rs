@@ -21,6 +21,7 @@ use super::{
     wire::{self, Answer, Cause, Files, Request, Stop},
     worker::{self, Worker},
 };
+use crate::logs::warn;
 
 const NO_HANG: &str = "no host hangs";
 const NO_ABORT: &str = "no host ends the process";
@@ -90,12 +91,8 @@ impl Isolation {
     fn read_answer(&self, name: &str, files: &Files) -> io::Result<(Played, String)> {
         let answer: Answer = serde_json::from_str(&wire::text_of(&files.answer)?)?;
         if let Some((host, path)) = answer.real_file {
-            let warning = format!(
-                "{name}: warning: '{host}' used the real file {path:?}. Faults do not reach real files, and all hosts \
-                 and runs share them; use `septa::fs` or `septa::Disk`\n"
-            );
-            // `cargo test` would hide the output of `eprint!`.
-            self.file_warning.call_once(|| _ = io::stderr().write_all(warning.as_bytes()));
+            let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::Disk`";
+            self.file_warning.call_once(|| warn(name, &format!("'{host}' used the real file {path:?}. {advice}")));
         }
         Ok((answer.played, wire::text_of(&files.export)?))
     }
@@ -104,7 +101,8 @@ impl Isolation {
     fn describe(&self, cause: Cause, printed: &str) -> (&'static str, String) {
         match cause {
             Cause::Timeout { .. } => {
-                let advice = "Virtual time passes only while it waits. If it is only slow, raise `step_timeout`";
+                let advice = "The clocks stand still meanwhile, so a loop that watches them, as the crate quanta has, \
+                              never ends. If it is only slow, raise `step_timeout`";
                 (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}", self.step_timeout))
             }
             Cause::Deadlock => {

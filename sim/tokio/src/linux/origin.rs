@@ -9,24 +9,23 @@ use std::{
     env,
     fs::File,
     io,
-    os::unix::process::{CommandExt, parent_id},
+    os::unix::process::CommandExt,
     process::{self, Command},
     sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
     thread,
 };
 
+use septa_sim_libc::{WORKER_VARIABLE, is_worker};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::wire;
 
-/// Holds the process ID of a worker's parent. So the programs that a worker starts do not take themselves for workers.
-const WORKER_VARIABLE: &str = "SEPTA_WORKER_OF";
 /// Maximum size of the results that are kept for workers, in bytes. Stops a long campaign from filling memory.
 const MAX_RESULTS_LEN: usize = 64 << 20;
 
 /// The assignment of this process, if it is a worker.
 static ASSIGNMENT: LazyLock<Option<Assignment>> = LazyLock::new(|| {
-    if env::var(WORKER_VARIABLE) != Ok(parent_id().to_string()) {
+    if !is_worker() {
         return None;
     }
     let [file] = wire::receive_descriptors(io::stdin()).expect("the test sends an assignment");

@@ -37,7 +37,7 @@ impl Printer {
         let line = String::from_utf8_lossy(&line);
         match Host::current() {
             Some(host) => {
-                host.journal.log(Level::Info, &line);
+                host.log(Level::Info, &line);
                 self.print(&format!("{:.3}s {}: {line}\n", now.as_secs_f64(), host.name));
             }
             None => self.print(&format!("{line}\n")),

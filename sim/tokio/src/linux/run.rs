@@ -3,7 +3,7 @@
 use std::{
     fs::File,
     io::{self, BufWriter},
-    panic,
+    panic::{self, PanicHookInfo},
     sync::{Arc, atomic::AtomicU64},
     thread,
 };
@@ -55,16 +55,40 @@ fn prepare_process(request: &Request, files: &Files) -> io::Result<()> {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
 
-    let is_quiet = request.is_quiet;
-    let print = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        blame_panic(info);
-        if !is_quiet {
-            // A backtrace reads real files.
-            with_real_kernel(|| print(info));
-        }
-    }));
+    // The test's own hook could exit or log, and only in the runs that print their panics.
+    drop(panic::take_hook());
+    watch_panics(Arc::from(panic::take_hook()), request.is_quiet);
     Ok(())
+}
+
+type Hook = Arc<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>;
+
+/// Sets a panic hook that fails the run.
+fn watch_panics(print: Hook, is_quiet: bool) {
+    let watch = PanicWatch { print, is_quiet };
+    panic::set_hook(Box::new(move |info| watch.handle(info)));
+}
+
+struct PanicWatch {
+    print: Hook,
+    is_quiet: bool,
+}
+
+impl PanicWatch {
+    fn handle(&self, info: &PanicHookInfo<'_>) {
+        blame_panic(info);
+        if !self.is_quiet {
+            // A backtrace reads real files.
+            with_real_kernel(|| (self.print)(info));
+        }
+    }
+}
+
+impl Drop for PanicWatch {
+    /// The program has set a hook of its own, which would hide its panics.
+    fn drop(&mut self) {
+        watch_panics(self.print.clone(), self.is_quiet);
+    }
 }
 
 fn play(scenario: &dyn Scenario, request: &Request, files: &Files, counter: &'static AtomicU64) -> io::Result<()> {

@@ -3,8 +3,9 @@
 use std::{
     future::poll_fn,
     mem,
+    panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering},
     task::{Context, Poll},
     time::Duration,
 };
@@ -12,7 +13,7 @@ use std::{
 use septa_core::Instant;
 use septa_driver::runtime::Timer;
 use septa_sim_engine::{Current, Environment, set_virtual_sleep};
-use septa_sim_libc::set_kernel;
+use septa_sim_libc::{Kernel, set_kernel};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tracing::{Dispatch, dispatcher};
 
@@ -79,6 +80,8 @@ fn build(life: &Arc<Life>, kernel: &'static SimulatedKernel) -> Runtime {
         .thread_keep_alive(2 * FOREVER)
         .thread_name_fn(before_start)
         .on_thread_start(after_start)
+        // A thread that ended would never give back its turn.
+        .on_thread_stop(|| _ = with_real_kernel(|| kernel.wait(None, None)))
         .build()
         .expect("each host needs four file descriptors; raise `ulimit -Hn`")
 }
@@ -94,7 +97,18 @@ impl Environment for WithTokio {
         let Some(_step) = self.progress.begin_step(&self.life.host) else { return };
         let _life = self.life.enter();
         let _tokio = self.tokio.enter();
-        work();
+        if self.life.host.is_killed.load(Ordering::Relaxed) {
+            let _ = catch_unwind(AssertUnwindSafe(work));
+        } else {
+            work();
+        }
+    }
+}
+
+impl Drop for WithTokio {
+    /// Until the last task of a host is dropped, a destructor can still wait for one of its threads.
+    fn drop(&mut self) {
+        self.life.end();
     }
 }
 
@@ -145,7 +159,8 @@ impl Future for TokioTask {
 
 impl Drop for TokioTask {
     fn drop(&mut self) {
-        self.environment.life.end();
+        // This task is the first of its host to be dropped.
+        self.environment.life.host.is_killed.store(true, Ordering::Relaxed);
         self.environment.enter(&mut || {
             if let Some(tokio) = self.tokio.take() {
                 tokio.shutdown_background();

@@ -25,6 +25,13 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 /// Room for the descriptors of a run: a socket and its [`Files`].
 const ANCILLARY_LEN: usize = rustix::cmsg_space!(ScmRights(4));
 
+/// Tells that a worker has reached its scenario.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Ready {
+    pub(super) name: String,
+    pub(super) has_drawn_randomness: bool,
+}
+
 /// Asks for one run.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {

@@ -18,8 +18,9 @@ use septa_sim_engine::Scenario;
 use super::{
     origin::{Assignment, Origin},
     supervisor,
-    wire::{self, Death, Files, Request},
+    wire::{self, Death, Files, Ready, Request},
 };
+use crate::logs::warn;
 
 /// How long a worker can take to reach its scenario. It could wait for a lock that its own test holds.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -27,6 +28,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const HOW_IT_STARTS: &str = "\
 To give each run a process, the simulator starts this program again and repeats the test function up to here. So create \
 the test on the thread of its `#[test]` function or of `main`, and let the code before it do the same each time.";
+
+const RANDOM_START: &str = "\
+the code before this test draws random numbers. The runs see other ones than the test function, and a seed may not \
+replay. Draw them within a host";
 
 /// The test's handle of a worker.
 pub(super) struct Worker {
@@ -66,7 +71,12 @@ impl Worker {
         // It holds the far end, which must close if the worker dies.
         drop(command);
 
-        if wire::read::<String>(&worker.socket).is_ok_and(|served| served == name) {
+        if let Ok(ready) = wire::read::<Ready>(&worker.socket)
+            && ready.name == name
+        {
+            if ready.has_drawn_randomness {
+                warn(name, RANDOM_START);
+            }
             return Ok(worker);
         }
         let _ = worker.process.kill();
@@ -124,7 +134,8 @@ fn announce(name: &str) -> io::Result<UnixStream> {
     // Each run would inherit an unfinished line.
     io::stdout().flush()?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    wire::write(&socket, &name)?;
+    let ready = Ready { name: name.to_owned(), has_drawn_randomness: septa_sim_libc::has_drawn_randomness() };
+    wire::write(&socket, &ready)?;
     socket.shutdown(Shutdown::Write)?;
     Ok(socket)
 }

@@ -8,6 +8,7 @@ use septa_sim_engine::{Boot, Run};
 
 use super::{
     context::{Common, Configure, Context},
+    paced::paced,
     progress::Progress,
     shared::Shared,
 };
@@ -78,7 +79,7 @@ impl Launcher {
 
         // As in `#[tokio::main]`, the future stays on one thread.
         let program = SendWrapper::new((self.member.program)(cx.clone()));
-        match program.await {
+        match paced(&*cx.runtime(), program).await {
             Ok(()) => cx.progress().returned(cx.name()),
             Err(error) => cx.fail(error),
         }

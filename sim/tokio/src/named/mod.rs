@@ -2,6 +2,7 @@
 
 mod context;
 mod member;
+mod paced;
 mod progress;
 mod shared;
 mod signal;

@@ -31,10 +31,20 @@ fn a_panic_that_tokio_catches_fails_the_run() {
 }
 
 #[test]
+fn a_hook_of_the_program_hides_no_panic() {
+    let hidden = || {
+        std::panic::set_hook(Box::new(|_| {}));
+        panic!("lost");
+    };
+    assert_contains(&failure_of(hidden), "app: lost");
+}
+
+#[test]
 fn a_real_file_gets_one_warning() {
     if let Some(output) = output_of_second_program() {
         assert_eq!(output.matches("warning: 'app' used the real file \"Cargo.toml\"").count(), 1, "{output}");
         assert_contains(&output, "1 passed");
+        assert_eq!(output.matches(": warning: ").count(), 1, "{output}");
         return;
     }
     let test = hosting(|_| async {
@@ -62,6 +72,7 @@ fn outside_a_run_randomness_and_time_are_those_of_the_system() {
 
     let Some(output) = output_of_second_program() else { return println!("drawn: {drawn:?}") };
     assert_contains(&output, "drawn: ");
+    assert_contains(&output, "warning: the code before this test draws random numbers");
     for value in drawn {
         assert!(!output.contains(&value), "two programs have drawn {value}");
     }

@@ -51,6 +51,28 @@ fn a_crash_ends_blocking_work() {
 }
 
 #[test]
+fn destructors_do_not_fail_a_host_that_is_killed() {
+    struct Guard;
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            println!("goodbye");
+            panic!("the receiver is gone");
+        }
+    }
+    async fn guarded() -> Result<(), AnyError> {
+        let _guard = Guard;
+        spawn_blocking(|| {}).await?;
+        std::future::pending().await
+    }
+
+    let test = hosting(|_| async {
+        tokio::spawn(guarded());
+        guarded().await
+    });
+    assert_eq!(lines(&test, &plan("at 2s for 1s crash 1 same")), [""; 0]);
+}
+
+#[test]
 fn the_files_of_a_node_are_simulated_and_survive_a_crash() {
     let test = hosting(|cx| async move {
         let identity = septa_tokio::load_or_create_identity("/no/such/node.key")?;

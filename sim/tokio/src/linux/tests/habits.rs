@@ -113,15 +113,27 @@ fn a_host_that_waits_costs_no_steps() {
 }
 
 #[test]
-fn a_task_that_yields_until_a_deadline() {
-    gives("Ok(())", |_| {
-        tokio::spawn(async {
-            let began = Instant::now();
-            while began.elapsed() < SECOND / 20 {
-                task::yield_now().await;
-            }
-        })
+fn yielding_until_a_deadline() {
+    async fn spin() {
+        let began = Instant::now();
+        while began.elapsed() < SECOND / 20 {
+            task::yield_now().await;
+        }
+    }
+    gives("Ok(())", |_| async {
+        spin().await;
+        tokio::spawn(spin()).await
     });
+}
+
+#[test]
+fn a_hash_set_that_the_test_function_has_made() {
+    let peers = HashSet::<u8>::from_iter(0..20);
+    let test = hosting(move |cx| {
+        cx.note(&format!("{peers:?}"));
+        wait(cx)
+    });
+    assert_same_in_two_programs(&test, &plan(""));
 }
 
 #[test]
