@@ -185,7 +185,7 @@ fn amount(fault: Fault) -> Option<i128> {
         | Fault::Pause { .. }
         | Fault::ClockPause { .. }
         | Fault::UnevenLinks
-        | Fault::Aimed { .. } => Some(0),
+        | Fault::Aimed { points: None, .. } => Some(0),
         _ => None,
     }
 }

@@ -87,6 +87,7 @@ pub mod dht;
 pub mod fuzz;
 pub mod host;
 pub mod nat;
+mod points;
 pub mod protocol;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -96,6 +97,8 @@ pub mod smol;
 pub mod topics;
 
 pub use bytes::Bytes;
+#[doc(hidden)]
+pub use points::hooks as __points;
 #[cfg(feature = "typed")]
 pub use septa_core::Format;
 pub use septa_core::{

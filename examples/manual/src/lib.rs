@@ -48,6 +48,10 @@ struct Simulating;
 #[doc = include_str!("../../../docs/guide/simulating-tokio.md")]
 struct SimulatingTokio;
 
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/rare-bugs.md")]
+struct RareBugs;
+
 // Embedding.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/embedding/host.md")]

@@ -69,5 +69,5 @@ macro_rules! test_each {
 
 test_each! {
     election last_writer lease retry early_ack lost_update deleted_key stale_read
-    forgotten_vote fencing rename torn_record full_disk broadcast wall_clock two_phase
+    forgotten_vote fencing rename torn_record full_disk broadcast wall_clock two_phase register
 }

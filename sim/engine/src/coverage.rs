@@ -17,8 +17,11 @@ pub type Sights = Coverage;
 
 impl Coverage {
     /// Creates a count of zero for each expected situation.
-    pub(crate) fn of(declared: &[&'static str]) -> Self {
-        Self(Arc::new(Mutex::new(declared.iter().map(|situation| (*situation, 0)).collect())))
+    pub(crate) fn declare(&self, situations: &[&'static str]) {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for situation in situations {
+            counts.entry(situation).or_default();
+        }
     }
 
     /// Counts one occurrence of a situation.

@@ -20,6 +20,7 @@ use crate::{
     report::{Report, escape},
     sandbox::{Explanation, Job, Output, Played},
     scenario::transport_of,
+    site::SiteKind,
 };
 
 /// Maximum number of characters that an export shows of the reason of a failure.
@@ -57,7 +58,16 @@ pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
     let hosts = nodes.unwrap_or_else(|| scenario.nodes());
     let menu = scenario.menu(hosts);
     let is_quic = transport_of(scenario, seed) == Transport::Quic;
-    let mut plan = if is_quic { menu.over_quic() } else { menu }.draw_among(seed, Some(hosts));
+    let menu = if is_quic { menu.over_quic() } else { menu };
+
+    let mut plan =
+        if scenario.varies_menu() { menu.draw_varied(seed, hosts) } else { menu.draw_among(seed, Some(hosts)) };
+    if SiteKind::Sometimes.is_used() {
+        menu.aim_at_points(&mut plan, hosts);
+    }
+    menu.add_lasting_fail_points(&mut plan);
+    menu.lose_minority(&mut plan, &scenario.voters(hosts));
+
     if is_quic {
         // Jitter reorders datagrams, which QUIC takes for loss. Only a fault may do that, since the run must recover.
         plan.link.latency += std::mem::take(&mut plan.link.jitter);
@@ -136,6 +146,7 @@ pub fn perform(
         }
     }
 
+    let _current = simulation.enter();
     // All jobs share this call, because some hashers take their seed from the depth of the stack.
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let recording = simulation.recording();

@@ -1,6 +1,7 @@
 //! The task that injects faults at their planned times.
 
 use std::{
+    collections::BTreeMap,
     future::poll_fn,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
@@ -15,7 +16,7 @@ use crate::{
     ids::{HostId, NO_HOST},
     network::Stall,
     pipe::StallId,
-    plan::{Fault, FaultKind, Timed},
+    plan::{Fault, FaultKind, Hosts, Timed},
     timer::SimTimer,
     world::World,
 };
@@ -40,6 +41,10 @@ struct State {
     cues: Vec<Cue>,
     /// The active faults, with their IDs.
     active: Vec<(u64, Timed)>,
+    /// The active faults that outlast the plan, with their IDs.
+    unhealed: Vec<(u64, Fault)>,
+    /// The hosts that each lockstep has paused at the moment, by its ID.
+    paused: BTreeMap<u64, Hosts>,
 }
 
 struct Cue {
@@ -64,7 +69,7 @@ impl Player {
         cues.sort_by_key(|cue| cue.at);
         cues.reverse();
         let rng = world.draw_seed("faults").public_stream();
-        let state = Mutex::new(State { rng, cues, active: Vec::new() });
+        let state = Mutex::new(State { rng, cues, active: Vec::new(), unhealed: Vec::new(), paused: BTreeMap::new() });
         Ok(Arc::new(Self { world: Arc::downgrade(world), state }))
     }
 
@@ -85,7 +90,7 @@ impl Player {
         }
     }
 
-    /// Ends the active faults and cancels the future ones.
+    /// Ends the active faults, except for the unhealed ones, and cancels the future ones.
     pub(crate) fn stop(&self) {
         let active = self.lock(|state| {
             state.cues.clear();
@@ -94,19 +99,37 @@ impl Player {
         active.iter().for_each(|(_, timed)| self.end(timed));
     }
 
+    pub(crate) fn unhealed_hosts(&self) -> Vec<HostId> {
+        self.lock(|state| state.unhealed.iter().flat_map(|(_, fault)| fault.hosts()).map(HostId::from).collect())
+    }
+
+    pub(crate) fn end_unhealed(&self) {
+        let Some(world) = self.world.upgrade() else { return };
+        for (number, fault) in self.lock(|state| std::mem::take(&mut state.unhealed)) {
+            self.finish(&world, number, fault);
+        }
+    }
+
     fn begin(self: &Arc<Self>, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
-        if let Fault::Aimed { host, after, .. } = timed.fault {
+        if let Fault::Aimed { host, after, points, .. } = timed.fault {
             let number = world.next_fault_id();
-            world.sink.traffic.watch(number, host.get(), after);
+            world.sink.traffic.watch(number, host.get(), points, after);
             let strike = self.clone().strike(number, Timed { fault: timed.fault.unaimed(), ..timed.clone() });
             return world.executor.spawn(NO_HOST, "aimed fault".to_owned(), Box::pin(strike));
         }
         septa_core::log!(DEBUG, "fault began", fault = timed.fault);
         world.sink.emit(Event::FaultBegins { fault: timed.fault });
         let number = world.next_fault_id();
-        self.lock(|state| state.active.push((number, timed.clone())));
+        self.lock(|state| match timed.fault {
+            Fault::Unhealed { .. } => state.unhealed.push((number, timed.fault)),
+            _ => state.active.push((number, timed.clone())),
+        });
         begin(&world, number, timed);
+        if let Fault::Lockstep { hosts, every } = timed.fault {
+            let task = self.clone().keep_in_lockstep(number, hosts, every);
+            world.executor.spawn(NO_HOST, "lockstep".to_owned(), Box::pin(task));
+        }
         if let Fault::SpuriousWakes { host } = timed.fault {
             let task = self.clone().wake_spuriously(host.get(), timed.clone());
             world.executor.spawn(NO_HOST, "spurious wakes".to_owned(), Box::pin(task));
@@ -121,10 +144,40 @@ impl Player {
             Some(state.active.remove(place))
         });
         if let Some((number, _)) = was_active {
-            world.sink.emit(Event::FaultEnding { fault: timed.fault });
-            end(&world, number, timed.fault);
-            septa_core::log!(DEBUG, "fault ended", fault = timed.fault);
-            world.sink.emit(Event::FaultEnded { fault: timed.fault });
+            self.finish(&world, number, timed.fault);
+        }
+    }
+
+    fn finish(&self, world: &Arc<World>, number: u64, fault: Fault) {
+        world.sink.emit(Event::FaultEnding { fault });
+        self.resume_lockstep(number);
+        end(world, number, fault);
+        septa_core::log!(DEBUG, "fault ended", fault = fault);
+        world.sink.emit(Event::FaultEnded { fault });
+    }
+
+    async fn keep_in_lockstep(self: Arc<Self>, number: u64, hosts: Hosts, every: Duration) {
+        while self.lock(|state| state.active.iter().any(|(active, _)| *active == number)) {
+            let Some(world) = self.world.upgrade() else { return };
+            for host in hosts.iter() {
+                world.executor.pause(host.get());
+            }
+            self.lock(|state| state.paused.insert(number, hosts));
+            let end_of_pause = world.sleep(every / 4 * 3);
+            let end_of_period = world.sleep(every);
+            drop(world);
+
+            end_of_pause.await;
+            self.resume_lockstep(number);
+            end_of_period.await;
+        }
+    }
+
+    fn resume_lockstep(&self, number: u64) {
+        let Some(hosts) = self.lock(|state| state.paused.remove(&number)) else { return };
+        let Some(world) = self.world.upgrade() else { return };
+        for host in hosts.iter() {
+            world.executor.resume(host.get());
         }
     }
 
@@ -191,7 +244,9 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         Fault::CalendarJump { host, seconds } => world.host(host.get()).clock.jump(seconds),
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
-        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } => {}
+        Fault::FailPoint { points, percent } => world.fail_points.begin_fault(number, points, percent),
+        Fault::Unhealed { .. } => begin(world, number, &Timed { fault: timed.fault.unaimed(), ..timed.clone() }),
+        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } | Fault::Lockstep { .. } => {}
         Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.begin_fault(number, timed.fault),
     }
 }
@@ -211,7 +266,10 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.stop_drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.stop_lateness(by),
         Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.end_fault(number),
+        Fault::FailPoint { .. } => world.fail_points.end_fault(number),
+        Fault::Unhealed { .. } => end(world, number, fault.unaimed()),
         Fault::TornStore { .. }
+        | Fault::Lockstep { .. }
         | Fault::Reset { .. }
         | Fault::Fin { .. }
         | Fault::Tamper { .. }

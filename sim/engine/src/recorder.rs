@@ -285,7 +285,9 @@ fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
     let mut hosts = fault.hosts().map(std::num::NonZeroU32::get);
     match (fault, hosts.next(), hosts.next()) {
         (Fault::Isolate { .. } | Fault::Split { .. }, ..) => fault.cuts(from, to),
-        (Fault::UnevenLinks, ..) => true,
+        (Fault::UnevenLinks | Fault::FailPoint { .. }, ..) => true,
+        (Fault::Lockstep { hosts, .. }, ..) => hosts.contains(to),
+        (Fault::Unhealed { .. }, ..) => affects(&fault.unaimed(), from, to),
         (Fault::Partition { .. } | Fault::Reset { .. }, Some(one), Some(other)) => {
             [(one, other), (other, one)].contains(&(from, to))
         }

@@ -37,6 +37,22 @@ pub trait Scenario: Sync {
         Menu::standard(nodes)
     }
 
+    /// Whether each seed plays its own variant of the menu, which finds rare bugs sooner. Default: false.
+    ///
+    /// A variant can have more and shorter faults, lack some kinds, or put the hosts in [lockstep](Fault::Lockstep).
+    fn varies_menu(&self) -> bool {
+        false
+    }
+
+    /// The numbers of the hosts of which only a majority heals when [`Run::chaos`] ends. Default: none.
+    ///
+    /// The [others](Simulation::minority) stay down or cut off until [`Simulation::heal`]. Fewer than three hosts have
+    /// no minority.
+    fn voters(&self, nodes: u32) -> Vec<u32> {
+        let _ = nodes;
+        Vec::new()
+    }
+
     /// The names that a failure shows in place of the hosts' numbers, beginning with host 1. Default: none.
     fn host_names(&self) -> Vec<&str> {
         Vec::new()
@@ -61,7 +77,8 @@ pub trait Scenario: Sync {
 
     /// The situations that its runs are expected to [meet](Coverage::note). Default: none.
     ///
-    /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to.
+    /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to. The name of a
+    /// `sometimes!` or a `fail_point!` is a situation too.
     fn coverage(&self) -> &'static [&'static str] {
         #[allow(deprecated)]
         self.sights()
@@ -241,8 +258,9 @@ impl Failed {
 impl<'p> Run<'p> {
     /// Creates a run in a simulation where nothing has happened yet.
     #[doc(hidden)]
-    pub fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, coverage: &[&'static str]) -> Self {
-        let coverage = Coverage::of(coverage);
+    pub fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, expected: &[&'static str]) -> Self {
+        let coverage = simulation.coverage();
+        coverage.declare(expected);
         #[allow(deprecated)]
         Self {
             simulation,
@@ -268,7 +286,7 @@ impl<'p> Run<'p> {
 
     /// Fails a run that its scenario has passed, if the faults broke something or were never played, or a history is wrong.
     pub(crate) fn confirm(&self) -> Result<(), Failed> {
-        let has_faults = self.plan.faults.iter().any(|timed| timed.fault != Fault::UnevenLinks);
+        let has_faults = !self.plan.is_calm();
         match self.failed.get() {
             Some(failed) => Err(failed.clone()),
             None if has_faults && !self.simulation.has_played() => Err(Failed::Unmet {
@@ -289,7 +307,7 @@ impl<'p> Run<'p> {
         }
         self.simulation.play(&self.plan.faults)?;
         self.simulation.run_for(self.plan.heal)?;
-        self.simulation.heal();
+        self.simulation.heal_majority();
         // Later faults of the scenario itself do not count for the plan.
         let _ = self.fired.set(self.simulation.faults_fired());
         Ok(())

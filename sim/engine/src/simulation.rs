@@ -19,7 +19,8 @@ use septa_driver::runtime::Runtime;
 
 use crate::{
     blocking_files::current_disk,
-    current::Current,
+    coverage::Coverage,
+    current::{Current, CurrentGuard},
     environment::Environment,
     event::Event,
     history::{Checkable, History, Violation},
@@ -86,9 +87,7 @@ impl Simulation {
     /// Creates a simulation with the given task order.
     pub fn with_order(seed: u64, order: Order) -> Self {
         septa_driver::fs::set_simulator(current_disk);
-        let mut bytes = [0; 32];
-        bytes[..8].copy_from_slice(&seed.to_be_bytes());
-        let world = Arc::new(World::new(order, Seed::from_bytes(bytes)));
+        let world = Arc::new(World::new(order, seed));
         let state = State {
             max_steps: DEFAULT_MAX_STEPS,
             stops_at_standstill: false,
@@ -183,6 +182,15 @@ impl Simulation {
         self.world.find_host(host.get()).is_some_and(|host| !host.has_program())
     }
 
+    /// Lets `always!` and the other macros on this thread find the simulation.
+    pub(crate) fn enter(&self) -> CurrentGuard {
+        Current::of(&self.world).enter()
+    }
+
+    pub(crate) fn coverage(&self) -> Coverage {
+        self.world.coverage.clone()
+    }
+
     pub(crate) fn network(&self) -> &crate::network::Network {
         &self.world.network
     }
@@ -205,7 +213,7 @@ impl Simulation {
     /// The simulation deadlocked, reached the step limit, or broke an [invariant](Self::add_invariant). The future is
     /// dropped.
     pub fn block_on<F: Future>(&self, future: F) -> Result<F::Output, Stalled> {
-        let _current = Current::of(&self.world).enter();
+        let _current = self.enter();
         let mut future = pin!(future);
         let waker = self.world.executor.main_waker();
         waker.wake_by_ref();
@@ -428,8 +436,26 @@ impl Simulation {
 
     /// Ends the active faults and cancels the future ones. Crashed hosts restart.
     pub fn heal(&self) {
-        let players = self.lock(|state| std::mem::take(&mut state.players));
-        for player in players {
+        self.heal_majority();
+        for player in self.lock(|state| std::mem::take(&mut state.players)) {
+            player.end_unhealed();
+        }
+    }
+
+    /// Returns the numbers of the hosts that stay down or cut off until [`heal`](Self::heal) is called.
+    ///
+    /// [`Run::chaos`](crate::Run::chaos) leaves such a minority if its scenario has [voters](crate::Scenario::voters).
+    pub fn minority(&self) -> Vec<u32> {
+        let players = self.lock(|state| state.players.clone());
+        let mut hosts = Vec::from_iter(players.iter().flat_map(|player| player.unhealed_hosts()));
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts
+    }
+
+    /// Works like [`heal`](Self::heal), but leaves the [minority](Self::minority) as it is.
+    pub(crate) fn heal_majority(&self) {
+        for player in self.lock(|state| state.players.clone()) {
             player.stop();
         }
         self.world.cancel_faults();

@@ -1,4 +1,4 @@
-//! Lets [aimed faults](crate::plan::Fault::Aimed) wait for the reads and writes of a host.
+//! Lets [aimed faults](crate::plan::Fault::Aimed) wait for the reads and writes of a host, and for its points.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use crate::ids::HostId;
+use crate::{ids::HostId, plan::Points, site::Site};
 
 #[derive(Default)]
 pub(crate) struct Traffic {
@@ -22,8 +22,24 @@ pub(crate) struct Traffic {
 
 struct Watch {
     host: HostId,
+    /// The countdown starts once one of these is reached.
+    points: Option<Points>,
     left: u16,
     waker: Option<Waker>,
+}
+
+impl Watch {
+    fn has_passed(&self) -> bool {
+        self.points.is_none() && self.left == 0
+    }
+
+    fn wake_if_passed(&mut self) {
+        if self.has_passed()
+            && let Some(waker) = self.waker.take()
+        {
+            waker.wake();
+        }
+    }
 }
 
 impl Traffic {
@@ -33,24 +49,36 @@ impl Traffic {
         if self.is_watched.load(Ordering::Relaxed) {
             let host = host();
             self.lock(|watches| {
-                for watch in watches.values_mut().filter(|watch| watch.host == host) {
+                for watch in watches.values_mut().filter(|watch| watch.host == host && watch.points.is_none()) {
                     watch.left = watch.left.saturating_sub(1);
-                    watch.waker.take_if(|_| watch.left == 0).into_iter().for_each(Waker::wake);
+                    watch.wake_if_passed();
                 }
             });
         }
     }
 
-    pub(crate) fn watch(&self, fault: u64, host: HostId, count: u16) {
-        self.lock(|watches| watches.insert(fault, Watch { host, left: count, waker: None }));
+    /// Starts the countdown of the watches that wait for this point.
+    pub(crate) fn reach(&self, host: HostId, site: &Site) {
+        self.lock(|watches| {
+            for watch in watches.values_mut() {
+                if watch.host == host && watch.points.is_some_and(|points| points.contains(site)) {
+                    watch.points = None;
+                    watch.wake_if_passed();
+                }
+            }
+        });
+    }
+
+    pub(crate) fn watch(&self, fault: u64, host: HostId, points: Option<Points>, count: u16) {
+        self.lock(|watches| watches.insert(fault, Watch { host, points, left: count, waker: None }));
     }
 
     /// Waits until a watch has counted down, and ends it. False if it was cancelled.
     pub(crate) async fn passed(&self, fault: u64) -> bool {
         poll_fn(|cx| {
             self.lock(|watches| match watches.get_mut(&fault) {
-                Some(Watch { left: 1.., waker, .. }) => {
-                    *waker = Some(cx.waker().clone());
+                Some(watch) if !watch.has_passed() => {
+                    watch.waker = Some(cx.waker().clone());
                     Poll::Pending
                 }
                 _ => Poll::Ready(watches.remove(&fault).is_some()),

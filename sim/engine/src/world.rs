@@ -15,9 +15,11 @@ use septa_driver::runtime::Timer as _;
 
 use crate::{
     clock::Clock,
+    coverage::Coverage,
     disk::Disks,
     event::Event,
     executor::Executor,
+    fail_points::FailPoints,
     history::Histories,
     host::SimHost,
     ids::{HostId, MAX_HOSTS, NO_HOST, TaskId},
@@ -41,6 +43,8 @@ pub(crate) struct World {
     pub(crate) executor: Executor,
     pub(crate) disks: Disks,
     pub(crate) histories: Histories,
+    pub(crate) coverage: Coverage,
+    pub(crate) fail_points: FailPoints,
     state: Mutex<State>,
 }
 
@@ -62,7 +66,11 @@ struct State {
 }
 
 impl World {
-    pub(crate) fn new(order: Order, mut root: Seed) -> Self {
+    pub(crate) fn new(order: Order, seed: u64) -> Self {
+        let mut bytes = [0; 32];
+        bytes[..8].copy_from_slice(&seed.to_be_bytes());
+        let mut root = Seed::from_bytes(bytes);
+
         let schedule = Arc::new(Schedule::new(order, root.child("schedule")));
         let sink = Arc::new(Sink::new(schedule.clone()));
         let rng = LazyRng::new(root.child("clock"));
@@ -92,6 +100,8 @@ impl World {
             executor,
             disks: Disks::default(),
             histories: Histories::default(),
+            coverage: Coverage::default(),
+            fail_points: FailPoints::new(seed),
             state: Mutex::new(state),
         }
     }

@@ -51,6 +51,14 @@ impl<S: Scenario> Scenario for Isolated<S> {
         self.scenario.menu(nodes)
     }
 
+    fn varies_menu(&self) -> bool {
+        self.scenario.varies_menu()
+    }
+
+    fn voters(&self, nodes: u32) -> Vec<u32> {
+        self.scenario.voters(nodes)
+    }
+
     fn host_names(&self) -> Vec<&str> {
         self.scenario.host_names()
     }

@@ -87,6 +87,7 @@ impl Fencing {
 
     async fn issue(&self, host: &Host, token: u64) -> Option<()> {
         let last: u64 = host.ask(STORE, &Access { token, new: None }).await?;
+        septa::sometimes!(true, "fencing: a worker has read the number");
         host.cx.sleep(SECOND).await;
         let number = host.ask(STORE, &Access { token, new: Some(last + 1) }).await?;
 

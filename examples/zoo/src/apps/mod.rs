@@ -10,6 +10,7 @@ mod full_disk;
 mod last_writer;
 mod lease;
 mod lost_update;
+mod register;
 mod rename;
 mod retry;
 mod stale_read;
@@ -38,5 +39,6 @@ pub fn exhibits() -> Vec<Exhibit> {
         Exhibit::of::<broadcast::Broadcast>(),
         Exhibit::of::<wall_clock::WallClock>(),
         Exhibit::of::<two_phase::TwoPhase>(),
+        Exhibit::of::<register::Register>(),
     ]
 }

@@ -63,6 +63,7 @@ impl TornRecord {
         let record = if self.is_fixed { format!("{amount} {}", checksum(amount)) } else { amount.to_string() };
         // The line break comes first, so that a failed append cannot spoil the next record.
         host.cx.disk().append(LOG, format!("\n{record}")).await?;
+        septa::sometimes!(true, "torn-record: a record is not yet synced");
         host.cx.disk().sync(LOG).await?;
         host.cx.disk().sync(".").await
     }

@@ -94,6 +94,7 @@ impl TwoPhase {
                 current = new;
                 self.store(host, current).await;
             }
+            septa::sometimes!(current.phase == Phase::Prepared, "two-phase: a participant is prepared");
             reply.send(&(current == new));
         }
     }

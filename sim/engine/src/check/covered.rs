@@ -6,9 +6,11 @@ use std::{
     time::Duration,
 };
 
+use super::points;
 use crate::{
     Menu, Outcome, Summary,
     plan::{Fault, FaultKind},
+    site::SiteKind,
 };
 
 /// No shorter partition ends a connection with the default settings.
@@ -101,6 +103,14 @@ impl Covered {
         let has_lost = summary.stats.lost_connections > 0 && self.longest_partition > KEEP_ALIVE_TIMEOUT;
         if fired(FaultKind::Partition) > 0 && !has_lost {
             warn("no partition outlasted a connection, which takes 20 to 35 s by default; let faults last longer");
+        }
+        if let Some(missed) = points::missed(SiteKind::Sometimes, summary) {
+            warn(&missed);
+        }
+        if requested.contains(&FaultKind::FailPoint)
+            && let Some(missed) = points::missed(SiteKind::FailPoint, summary)
+        {
+            warn(&missed);
         }
         text
     }

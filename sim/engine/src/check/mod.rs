@@ -5,6 +5,7 @@ mod covered;
 mod difference;
 mod files;
 mod options;
+mod points;
 mod session;
 #[cfg(test)]
 mod tests;

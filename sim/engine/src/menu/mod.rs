@@ -4,6 +4,7 @@ mod partitions;
 mod rng;
 #[cfg(test)]
 mod tests;
+mod variety;
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -11,6 +12,7 @@ use self::rng::PlanRng;
 use crate::{
     Crypto, Order,
     plan::{DialFault, Fault, FaultKind, Plan, Restart, Tamper, Timed, UdpFault},
+    site::SiteKind,
 };
 
 /// The faults that can occur in a scenario.
@@ -56,6 +58,8 @@ const MAX_STANDARD_HOSTS: u32 = 256;
 const MAX_STRUCK: usize = 16;
 /// An aimed fault waits for up to this many reads and writes, which spans a few round trips.
 const MAX_AIM: u64 = 8;
+/// A fail point never fires on every call, because a loop that retries at once must end.
+const MAX_FAIL_PERCENT: u64 = 90;
 
 impl Menu {
     /// Returns a menu without faults.
@@ -75,12 +79,13 @@ impl Menu {
     ///
     /// These are partitions, resets, reboots, pauses, failing disks and wrong clocks, on the hosts from 1 to `nodes`.
     /// Hosts must be created with [`boot`](crate::Simulation::boot). Network faults spare the hosts after the 256th.
+    /// If the program has a `fail_point!`, the menu also has [`FaultKind::FailPoint`].
     pub fn standard(nodes: u32) -> Self {
         use FaultKind::*;
         let hosts = Vec::from_iter((1..=nodes).filter_map(NonZeroU32::new));
         let linked = &hosts[..nodes.min(MAX_STANDARD_HOSTS) as usize];
         let pairs = linked.iter().flat_map(|one| linked.iter().map(move |other| (*one, *other)));
-        Self {
+        let mut menu = Self {
             length: 3 * ROUND,
             faults: vec![
                 Partition,
@@ -100,7 +105,11 @@ impl Menu {
             hosts,
             links: true,
             crypto: None,
+        };
+        if SiteKind::FailPoint.is_used() {
+            menu.faults.push(FailPoint);
         }
+        menu
     }
 
     /// Returns the plan for a seed. The same seed always gives the same plan.
@@ -126,6 +135,11 @@ impl Menu {
     /// Works like [`draw`](Self::draw). Given the number of hosts, it writes `isolate` for a split that equals it.
     #[doc(hidden)]
     pub fn draw_among(&self, seed: u64, nodes: Option<u32>) -> Plan {
+        self.draw_paced(seed, nodes, 1)
+    }
+
+    /// Draws a plan that usually has `pace` times as many rounds, which are that much shorter.
+    fn draw_paced(&self, seed: u64, nodes: Option<u32>, pace: u32) -> Plan {
         let mut rng = PlanRng::new(seed);
         let mut plan = Plan { heal: self.length, ..Plan::calm(seed) };
         plan.order = if rng.one_in(4) { Order::Fifo } else { Order::Seeded };
@@ -141,7 +155,10 @@ impl Menu {
         let rounds = match rng.below(16) {
             0 => 0,
             1 | 2 => 1,
-            _ => u32::try_from(self.length.as_nanos().div_ceil(ROUND.as_nanos())).unwrap_or(u32::MAX).min(MAX_ROUNDS),
+            _ => u32::try_from(self.length.as_nanos().div_ceil(ROUND.as_nanos()))
+                .unwrap_or(u32::MAX)
+                .saturating_mul(pace)
+                .min(MAX_ROUNDS),
         };
         let round = Self { length: self.length / rounds.max(1), ..self.clone() };
         for start in (0..rounds).map(|number| round.length * number) {
@@ -299,6 +316,9 @@ impl Menu {
             FaultKind::Reorder => udp(UdpFault::Reorder(rng.short_length(Duration::from_millis(200)))),
             FaultKind::Mtu => udp(UdpFault::Mtu(1200 + rng.below(250) as u16)),
             FaultKind::NewPorts => udp(UdpFault::NewPorts),
+            FaultKind::FailPoint => {
+                Some(Fault::FailPoint { points: rng.points(), percent: rng.amount(MAX_FAIL_PERCENT) as u8 })
+            }
         }
     }
 }

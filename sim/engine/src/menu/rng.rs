@@ -4,19 +4,25 @@ use std::time::Duration;
 
 use septa_core::{Seed, SeedStream};
 
-use crate::{Cut, LinkOptions};
+use crate::{Cut, LinkOptions, plan::Points};
 
 /// The bandwidth of the slowest link, in bytes per second.
 const LEAST_BANDWIDTH: u64 = 100_000;
+/// Points are divided into at most this many shares.
+const MAX_SHARES: u64 = 15;
 
 /// Draws the parts of a plan.
 pub(super) struct PlanRng(SeedStream);
 
 impl PlanRng {
     pub(super) fn new(seed: u64) -> Self {
+        Self::for_part(seed, "plan")
+    }
+
+    pub(super) fn for_part(seed: u64, part: &str) -> Self {
         let mut bytes = [1; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
-        Self(Seed::from_bytes(bytes).child("plan").public_stream())
+        Self(Seed::from_bytes(bytes).child(part).public_stream())
     }
 
     pub(super) fn below(&mut self, bound: u64) -> u64 {
@@ -56,6 +62,12 @@ impl PlanRng {
     /// Draws a [size](Self::size) in milliseconds.
     pub(super) fn short_length(&mut self, most: Duration) -> Duration {
         Duration::from_millis(self.size(millis(most)))
+    }
+
+    /// Draws a share of all points. In a small share, a rare point is seldom hidden by a frequent one.
+    pub(super) fn points(&mut self) -> Points {
+        let shares = self.size(MAX_SHARES);
+        Points::share(self.below(shares), shares)
     }
 
     /// Draws a link. One in four is perfect, and the others have a random subset of impairments.

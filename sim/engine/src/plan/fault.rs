@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::hosts::Hosts;
+use super::{hosts::Hosts, points::Points};
+use crate::site::SiteKind;
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
 ///
@@ -157,6 +158,8 @@ pub enum Fault {
         kind: FaultKind,
         /// Number of further reads and writes of the host's sockets that happen first.
         after: u16,
+        /// If set, those are counted only after one of these `sometimes!` points has held on the host.
+        points: Option<Points>,
     },
     /// Disturbs the UDP datagrams between a host and all others, in both directions. Lasting.
     Udp {
@@ -164,6 +167,32 @@ pub enum Fault {
         host: NonZeroU32,
         /// What happens to the datagrams.
         how: UdpFault,
+    },
+    /// Makes `fail_point!` return true, on every host. Lasting.
+    #[non_exhaustive]
+    FailPoint {
+        /// The fail points that fire.
+        points: Points,
+        /// The percentage of calls that return true.
+        percent: u8,
+    },
+    /// [Pauses](Self::Pause) hosts together for the first three quarters of each period. Lasting.
+    ///
+    /// They then handle all timers and messages of that time at the same moment.
+    #[non_exhaustive]
+    Lockstep {
+        /// The affected hosts.
+        hosts: Hosts,
+        /// The period.
+        every: Duration,
+    },
+    /// Crashes or isolates a host, and does not end when the plan heals; see [`minority`](crate::Simulation::minority).
+    #[non_exhaustive]
+    Unhealed {
+        /// The affected host.
+        host: NonZeroU32,
+        /// [`Partition`](FaultKind::Partition) or [`Crash`](FaultKind::Crash).
+        kind: FaultKind,
     },
 }
 
@@ -272,7 +301,7 @@ pub enum FaultKind {
     DiskFull,
     /// [`Fault::SlowDisk`].
     SlowDisk,
-    /// [`Fault::Pause`].
+    /// [`Fault::Pause`] and [`Fault::Lockstep`].
     Pause,
     /// [`Fault::UnevenLinks`]. A menu with [`links`](crate::Menu::links) draws it.
     UnevenLinks,
@@ -288,6 +317,8 @@ pub enum FaultKind {
     Mtu,
     /// [`UdpFault::NewPorts`].
     NewPorts,
+    /// [`Fault::FailPoint`].
+    FailPoint,
 }
 
 impl FaultKind {
@@ -330,9 +361,10 @@ impl Fault {
         match self {
             Self::Stall { .. } => FaultKind::Stall,
             Self::Partition { .. } | Self::Isolate { .. } | Self::Split { .. } => FaultKind::Partition,
-            Self::Pause { .. } => FaultKind::Pause,
+            Self::Pause { .. } | Self::Lockstep { .. } => FaultKind::Pause,
+            Self::FailPoint { .. } => FaultKind::FailPoint,
             Self::UnevenLinks => FaultKind::UnevenLinks,
-            Self::Aimed { kind, .. } => *kind,
+            Self::Aimed { kind, .. } | Self::Unhealed { kind, .. } => *kind,
             Self::Reset { .. } => FaultKind::Reset,
             Self::Fin { .. } => FaultKind::Fin,
             Self::Tamper { how, .. } => how.kind(),
@@ -361,17 +393,36 @@ impl Fault {
         else {
             return None;
         };
-        Some(Self::Aimed { host, kind: self.kind(), after })
+        Some(Self::Aimed { host, kind: self.kind(), after, points: None })
     }
 
-    /// Reverses [`aimed`](Self::aimed). Other faults are returned as they are.
+    /// Returns a copy of this fault for each of its points that `is_reached` accepts, with that point alone.
+    pub(crate) fn by_point(self, is_reached: impl Fn(&str) -> bool) -> Vec<Self> {
+        let named = |kind: SiteKind, points: Points| {
+            let mut sites = kind.sites();
+            sites.retain(|site| points.contains(site) && is_reached(site.name));
+            sites.into_iter().map(Points::named)
+        };
+        match self {
+            Self::FailPoint { points, percent } => {
+                named(SiteKind::FailPoint, points).map(|points| Self::FailPoint { points, percent }).collect()
+            }
+            Self::Aimed { host, kind, after, points: Some(points) } => {
+                let aimed = |points| Self::Aimed { host, kind, after, points: Some(points) };
+                named(SiteKind::Sometimes, points).map(aimed).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the plain fault that an aimed or an unhealed one plays. Other faults are returned as they are.
     #[doc(hidden)]
     pub fn unaimed(self) -> Self {
-        match self {
-            Self::Aimed { host, kind: FaultKind::Partition, .. } => Self::Isolate { host },
-            Self::Aimed { host, kind: FaultKind::Pause, .. } => Self::Pause { host },
-            Self::Aimed { host, .. } => Self::Crash { host, restart: Restart::Same },
-            fault => fault,
+        let (Self::Aimed { host, kind, .. } | Self::Unhealed { host, kind }) = self else { return self };
+        match kind {
+            FaultKind::Partition => Self::Isolate { host },
+            FaultKind::Pause => Self::Pause { host },
+            _ => Self::Crash { host, restart: Restart::Same },
         }
     }
 
@@ -402,7 +453,13 @@ impl Fault {
         match self {
             Self::CalendarJump { seconds: 0, .. } => Some("a jump of 0 seconds has no effect"),
             Self::ClockDrift { ppm: 0, .. } => Some("a drift of 0 ppm has no effect"),
-            Self::Udp { how: UdpFault::Loss(0) | UdpFault::Repeat(0), .. } => Some("0 percent have no effect"),
+            Self::Udp { how: UdpFault::Loss(0) | UdpFault::Repeat(0), .. } | Self::FailPoint { percent: 0, .. } => {
+                Some("0 percent have no effect")
+            }
+            Self::Lockstep { every, .. } if every.as_millis() == 0 => Some("the period must be at least 1ms"),
+            Self::Unhealed { .. } => {
+                (!length.is_zero()).then_some("this fault outlasts the plan, so 'for' has no effect")
+            }
             Self::LateTimers { by, .. } | Self::SlowDisk { by, .. } | Self::Udp { how: UdpFault::Reorder(by), .. }
                 if by.is_zero() =>
             {
@@ -420,7 +477,8 @@ impl Fault {
         let pair = |one, other: Option<NonZeroU32>| Vec::from_iter(std::iter::once(one).chain(other)).into_iter();
         let (one, other) = match *self {
             Self::Split { one, other, .. } => return Vec::from_iter(one.iter().chain(other.iter())).into_iter(),
-            Self::UnevenLinks => return Vec::new().into_iter(),
+            Self::Lockstep { hosts, .. } => return Vec::from_iter(hosts.iter()).into_iter(),
+            Self::UnevenLinks | Self::FailPoint { .. } => return Vec::new().into_iter(),
             Self::Stall { from, to } | Self::Fin { from, to } | Self::Tamper { from, to, .. } => (from, Some(to)),
             Self::Partition { one, other } | Self::Reset { one, other, .. } => (one, Some(other)),
             Self::Dial { to, .. } => (to, None),
@@ -434,6 +492,7 @@ impl Fault {
             | Self::SlowDisk { host, .. }
             | Self::Isolate { host }
             | Self::Aimed { host, .. }
+            | Self::Unhealed { host, .. }
             | Self::Pause { host }
             | Self::Udp { host, .. }
             | Self::SpuriousWakes { host } => (host, None),

@@ -5,8 +5,10 @@ use std::fmt;
 use super::{
     fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault},
     hosts::{self, Hosts},
+    points::Points,
     text::{Words, Written, duration, name_of, number},
 };
+use crate::site::SiteKind;
 
 const DIAL_FAULTS: [(&str, DialFault); 5] = [
     ("refused", DialFault::Refused),
@@ -20,18 +22,28 @@ const MAX_SIDES: usize = 64;
 const RESTARTS: [(&str, Restart); 2] = [("same", Restart::Same), ("new", Restart::New)];
 
 impl Fault {
-    /// Parses the faults of one line. Only a split can need several.
+    /// Parses the faults of one line. Only a split or a lockstep can need several.
     pub(super) fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
         if words.skip("split") {
             return Self::read_split(&words.rest());
         }
-        let fault = Self::read_one(words)?;
-        if fault.aimed(0).is_none() || !words.is_at("after") {
-            return Ok(vec![fault]);
+        if words.skip("lockstep") {
+            let hosts = hosts::read(words.next("hosts, such as '1,2,3'")?)?;
+            let every = duration(words.named("every")?)?;
+            return Ok(Hosts::covering(&hosts).into_iter().map(|hosts| Self::Lockstep { hosts, every }).collect());
         }
-        let after = number(words.named("after")?)?;
+        Ok(vec![Self::read_one(words)?.read_aim(words)?])
+    }
+
+    /// Parses `after=N` and `point=..`, if they follow a fault that can be aimed.
+    fn read_aim(self, words: &mut Words<'_>) -> Result<Self, String> {
+        let is_aimed = words.is_at("after") || words.is_at("point");
+        let Some(Self::Aimed { host, kind, .. }) = self.aimed(0).filter(|_| is_aimed) else { return Ok(self) };
+
+        let after = if words.is_at("after") { number(words.named("after")?)? } else { 0 };
         let after = u16::try_from(after).map_err(|_| format!("{after} exceeds the maximum of 65535"))?;
-        Ok(Vec::from_iter(fault.aimed(after)))
+        let points = if words.is_at("point") { Some(Points::read(words, SiteKind::Sometimes)?) } else { None };
+        Ok(Self::Aimed { host, kind, after, points })
     }
 
     fn read_split(text: &str) -> Result<Vec<Self>, String> {
@@ -61,6 +73,9 @@ impl Fault {
             "isolate" => Self::Isolate { host: words.host()? },
             "pause" => Self::Pause { host: words.host()? },
             "uneven-links" => Self::UnevenLinks,
+            "stay-down" => Self::Unhealed { host: words.host()?, kind: FaultKind::Crash },
+            "stay-isolated" => Self::Unhealed { host: words.host()?, kind: FaultKind::Partition },
+            "fail" => Self::FailPoint { percent: percent(words)?, points: Points::read(words, SiteKind::FailPoint)? },
             "stall" => {
                 let (from, to) = words.hosts('>')?;
                 Self::Stall { from, to }
@@ -124,13 +139,6 @@ impl Tamper {
 
 impl UdpFault {
     fn read(words: &mut Words<'_>) -> Result<Self, String> {
-        let percent = |words: &mut Words<'_>| {
-            let percent = number(words.named("percent")?)?;
-            u8::try_from(percent)
-                .ok()
-                .filter(|it| *it <= 100)
-                .ok_or_else(|| format!("{percent} is more than 100 percent"))
-        };
         Ok(match words.next("loss, repeat, reorder, mtu or new-ports")? {
             "loss" => Self::Loss(percent(words)?),
             "repeat" => Self::Repeat(percent(words)?),
@@ -140,6 +148,11 @@ impl UdpFault {
             other => return Err(format!("'{other}' is not one of loss, repeat, reorder, mtu, new-ports")),
         })
     }
+}
+
+fn percent(words: &mut Words<'_>) -> Result<u8, String> {
+    let percent = number(words.named("percent")?)?;
+    u8::try_from(percent).ok().filter(|it| *it <= 100).ok_or_else(|| format!("{percent} is more than 100 percent"))
 }
 
 fn signed(word: &str) -> Result<i64, String> {
@@ -180,6 +193,7 @@ impl fmt::Display for FaultKind {
             Self::Reorder => "reorder",
             Self::Mtu => "mtu",
             Self::NewPorts => "new-ports",
+            Self::FailPoint => "fail-point",
         })
     }
 }
@@ -207,6 +221,12 @@ impl fmt::Display for Fault {
                 write!(f, "split {one}{}{other}", if is_one_way { '>' } else { '|' })
             }
             Self::Pause { host } => write!(f, "pause {host}"),
+            Self::Lockstep { hosts, every } => write!(f, "lockstep {hosts} every={}", Written(every)),
+            Self::FailPoint { points, percent } => write!(f, "fail percent={percent} {points}"),
+            Self::Unhealed { host, kind: FaultKind::Partition } => write!(f, "stay-isolated {host}"),
+            Self::Unhealed { host, .. } => write!(f, "stay-down {host}"),
+            Self::Aimed { after: 0, points: Some(points), .. } => write!(f, "{} {points}", self.unaimed()),
+            Self::Aimed { after, points: Some(points), .. } => write!(f, "{} after={after} {points}", self.unaimed()),
             Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
             Self::UnevenLinks => f.write_str("uneven-links"),
             Self::Udp { host, how } => write!(f, "udp {host} {how}"),

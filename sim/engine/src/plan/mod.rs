@@ -31,6 +31,7 @@ mod fault;
 mod fault_text;
 mod hosts;
 mod names;
+mod points;
 mod text;
 
 #[cfg(test)]
@@ -42,6 +43,7 @@ pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
 #[doc(hidden)]
 pub use names::fault_with_names;
+pub use points::Points;
 use text::{Words, Written, name_of};
 
 use serde::{Deserialize, Serialize};
@@ -112,6 +114,17 @@ impl Plan {
             heal: Duration::ZERO,
             faults: Vec::new(),
         }
+    }
+
+    /// Whether nothing strikes. Uneven links are a property of the network.
+    pub(crate) fn is_calm(&self) -> bool {
+        self.faults.iter().all(|timed| timed.fault == Fault::UnevenLinks)
+    }
+
+    /// Adds a fault, and keeps the faults in the order of their times.
+    pub(crate) fn insert(&mut self, timed: Timed) {
+        let index = self.faults.partition_point(|other| other.at <= timed.at);
+        self.faults.insert(index, timed);
     }
 
     /// The default healing time. Zero if there are no faults.

@@ -41,7 +41,7 @@ pub fn fault_with_names(fault: &str, names: &[&str]) -> String {
 fn name_targets(verb: &str, targets: &str, names: &[&str]) -> Option<String> {
     let (separator, shown) = match verb {
         _ if targets.contains('>') => ('>', " -> "),
-        "split" => ('|', " | "),
+        "split" | "lockstep" => ('|', " | "),
         _ => ('-', " <-> "),
     };
     let mut sides = Vec::new();
@@ -66,6 +66,7 @@ mod tests {
             ("split 1-5|6", "split a, b, c, d, e | node-1"),
             ("split 1,3>2", "split a, c -> b"),
             ("calendar-jump 3 seconds=-1", "calendar-jump c seconds=-1"),
+            ("lockstep 1-5 every=1s", "lockstep a, b, c, d, e every=1s"),
             ("uneven-links", "uneven-links"),
             ("partition 1-7", "partition 1-7"),
         ] {

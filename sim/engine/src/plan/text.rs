@@ -30,6 +30,10 @@ impl<'t> Words<'t> {
         self.0.clone().next().is_some_and(|word| word.starts_with(start))
     }
 
+    pub(super) fn remaining(&mut self) -> impl Iterator<Item = &'t str> {
+        self.0.by_ref()
+    }
+
     /// Consumes the remaining words, and joins them without spaces.
     pub(super) fn rest(&mut self) -> String {
         self.0.by_ref().collect()

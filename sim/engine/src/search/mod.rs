@@ -24,6 +24,8 @@ const PLAYS_PER_ATTEMPT: u32 = 40;
 const RESERVE_ONE_IN: u32 = 5;
 /// Number of seeds whose faults are tried.
 const OTHER_SEEDS: u64 = 60;
+/// Maximum number of points that are tried alone in place of a share.
+const MAX_SINGLE_POINTS: usize = 8;
 /// Delays that let the same faults meet another step of a protocol. They are no multiples of usual timer periods.
 const DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(137), Duration::from_millis(1_731)];
 /// The lengths to which a fault is shortened, in milliseconds.
@@ -60,6 +62,7 @@ impl<'s> Search<'s> {
             search.try_other_seeds(&found);
         });
 
+        self.name_points();
         self.remove_faults();
         self.simplify_link();
         self.move_earlier();
@@ -136,6 +139,25 @@ impl<'s> Search<'s> {
             }
             if self.faults().len() >= best.plan.faults.len() {
                 self.smallest = best;
+            }
+        }
+    }
+
+    /// Replaces each share of points with one name, or else with a fault for each point that the run has reached.
+    fn name_points(&mut self) {
+        for index in (0..self.faults().len()).rev() {
+            let timed = self.faults()[index].clone();
+            let named = timed.fault.by_point(|name| self.smallest.seen.contains_key(name));
+            if named.is_empty() {
+                continue;
+            }
+
+            for replacement in named.chunks(1).take(MAX_SINGLE_POINTS).chain([named.as_slice()]) {
+                let mut faults = self.faults().to_vec();
+                faults.splice(index..=index, replacement.iter().map(|&fault| Timed { fault, ..timed }));
+                if self.try_faults(faults) {
+                    break;
+                }
             }
         }
     }

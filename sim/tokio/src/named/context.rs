@@ -154,7 +154,7 @@ impl Context {
     /// Starts the faults, unless they have begun, and waits until they have ended.
     ///
     /// Afterwards every host is up and the network works. Connections may be gone, and a node whose dials have failed
-    /// may still wait before the next one.
+    /// may still wait before the next one. The exception is the [minority](Self::minority), if the test has one.
     pub async fn chaos(&self) {
         self.progress().chaos_requested.set();
         self.progress().chaos_ended.wait().await;
@@ -167,6 +167,20 @@ impl Context {
         // Without any wait, such a loop could keep virtual time from advancing.
         let duration = duration.max(Duration::from_millis(1));
         self.timeout(duration, self.chaos()).await.is_err()
+    }
+
+    /// Returns the names of the hosts that [`Test::heal_majority_of`](crate::Test::heal_majority_of) has not healed.
+    ///
+    /// It is empty until the faults have ended, and after [`heal`](Self::heal). Shrinking also tries runs without any.
+    pub fn minority(&self) -> Vec<&str> {
+        self.progress().minority().iter().map(String::as_str).collect()
+    }
+
+    /// Waits like [`chaos`](Self::chaos), and then heals the [minority](Self::minority) too, for all programs.
+    pub async fn heal(&self) {
+        self.chaos().await;
+        self.progress().heal_requested.set();
+        self.progress().healed.wait().await;
     }
 
     /// Returns the time of this host's monotonic clock, which faults can stop or make drift.

@@ -50,7 +50,8 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
     }
 
     let clients = members.iter().filter(|member| member.role != Role::Host).map(|member| member.name.clone());
-    let progress = Progress::new(clients.collect(), simulation.referee());
+    let names = members.iter().map(|member| member.name.clone());
+    let progress = Progress::new(names.collect(), clients.collect(), simulation.referee());
     let shared = Arc::new(Shared::default());
     let common = Arc::new(Common { peers, configure: configure.clone(), progress, shared: Arc::downgrade(&shared) });
 

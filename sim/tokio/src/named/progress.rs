@@ -22,6 +22,11 @@ const SETTLING: Duration = Duration::from_secs(1);
 pub(super) struct Progress {
     pub(super) chaos_requested: Signal,
     pub(super) chaos_ended: Signal,
+    pub(super) heal_requested: Signal,
+    pub(super) healed: Signal,
+    /// The names of all members, beginning with host 1.
+    names: Vec<String>,
+    minority: OnceLock<Vec<String>>,
     clients_returned: Signal,
     running_clients: Mutex<BTreeSet<String>>,
     failure: OnceLock<Failed>,
@@ -29,10 +34,14 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(clients: BTreeSet<String>, referee: Referee) -> Self {
+    pub(super) fn new(names: Vec<String>, clients: BTreeSet<String>, referee: Referee) -> Self {
         Self {
             chaos_requested: Signal::default(),
             chaos_ended: Signal::default(),
+            heal_requested: Signal::default(),
+            healed: Signal::default(),
+            names,
+            minority: OnceLock::new(),
             clients_returned: Signal::default(),
             running_clients: Mutex::new(clients),
             failure: OnceLock::new(),
@@ -58,6 +67,14 @@ impl Progress {
         self.referee.blame(NO_HOST_FAILS, failure.to_string());
     }
 
+    /// Returns the hosts that the faults have left down or cut off.
+    pub(super) fn minority(&self) -> &[String] {
+        match self.minority.get() {
+            Some(names) if !self.healed.is_set() => names,
+            _ => &[],
+        }
+    }
+
     /// Runs the simulation until the clients have returned.
     pub(super) fn drive(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {
         let result = self.play_phases(run, timeout);
@@ -77,7 +94,19 @@ impl Progress {
 
         run.chaos()?;
         simulation.run_for(SETTLING)?;
+        let name_of = |number: u32| self.names.get(number as usize - 1).cloned();
+        let minority = self.minority.get_or_init(|| simulation.minority().into_iter().filter_map(name_of).collect());
         self.chaos_ended.set();
+
+        if !minority.is_empty() {
+            run_until_any(simulation, &[&self.heal_requested, &self.clients_returned], timeout)?;
+            if !self.heal_requested.is_set() {
+                return self.require_returned(timeout, &format!("all hosts but {minority:?} healed"));
+            }
+            simulation.heal();
+            simulation.run_for(SETTLING)?;
+        }
+        self.healed.set();
 
         run_until_any(simulation, &[&self.clients_returned], timeout)?;
         self.require_returned(timeout, "the faults ended")

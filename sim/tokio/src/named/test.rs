@@ -4,7 +4,9 @@ use std::{fmt, ops::Range, sync::Arc, thread, time::Duration};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
-use septa_sim_engine::{Failed, Menu, Run, Scenario, Simulation, check, plan::FaultKind, sandbox::Sandbox};
+use septa_sim_engine::{
+    Failed, Menu, Run, Scenario, Simulation, check, hooks::SiteKind, plan::FaultKind, sandbox::Sandbox,
+};
 
 use super::{
     context::{Configure, Context},
@@ -56,6 +58,8 @@ pub struct Test {
     members: Vec<Member>,
     faults: Option<Vec<FaultKind>>,
     chaos_length: Option<Duration>,
+    voters: Option<Vec<String>>,
+    required_points: &'static [&'static str],
     timeout: Duration,
     transports: &'static [Transport],
     configure: Configure,
@@ -79,6 +83,8 @@ impl Test {
             members: Vec::new(),
             faults: None,
             chaos_length: None,
+            voters: None,
+            required_points: &[],
             timeout: DEFAULT_TIMEOUT,
             transports: &[Transport::Tcp],
             configure: Arc::new(|_, builder| builder),
@@ -159,6 +165,25 @@ impl Test {
         self.changed()
     }
 
+    /// Heals only a majority of these hosts when the faults end. Default: all hosts heal.
+    ///
+    /// The [others](Context::minority) stay down or cut off until a program calls [`Context::heal`]. The clients must
+    /// get their work done without them. Name at least three hosts.
+    #[doc(alias = "liveness")]
+    #[doc(alias = "quorum")]
+    pub fn heal_majority_of(mut self, hosts: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        self.voters = Some(hosts.into_iter().map(|name| name.as_ref().to_owned()).collect());
+        self.changed()
+    }
+
+    /// Names the `sometimes!` points that must hold, and the fail points that must fire, in at least one run.
+    ///
+    /// A check of 20 seeds or more fails if one never does. Other points only get a warning.
+    pub fn must_reach(mut self, points: &'static [&'static str]) -> Self {
+        self.required_points = points;
+        self.changed()
+    }
+
     /// Sets the virtual time that clients can take before the faults, and again after them. Default: 10 minutes.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -225,6 +250,7 @@ impl Test {
         if self.transports.is_empty() {
             return Err("`listen_on` needs a transport".to_owned());
         }
+        self.validate_voters()?;
         if !self.has_faults() {
             return Ok(());
         }
@@ -233,17 +259,33 @@ impl Test {
         if menu.length.is_zero() {
             return Err("no fault can strike in a `chaos_length` of 0; `.faults([])` turns faults off".to_owned());
         }
+        if menu.faults.contains(&FaultKind::FailPoint) && !SiteKind::FailPoint.is_used() {
+            return Err("the fault 'fail-point' can never strike: the program has no `fail_point!`".to_owned());
+        }
         let reason = match (menu.hosts.is_empty(), menu.pairs.is_empty()) {
-            (true, true) => {
+            (true, true) if !menu.faults.contains(&FaultKind::FailPoint) => {
                 return Err("no fault can strike; add a `.host`, or turn faults off with `.faults([])`".to_owned());
             }
-            (true, false) => "it spares clients, and the test has no `.host`",
+            (true, _) => "it spares clients, and the test has no `.host`",
             (false, _) => "it needs two hosts or clients",
         };
         match self.faults.iter().flatten().find(|kind| !menu.has_target(**kind)) {
             Some(kind) => Err(format!("the fault '{kind}' can never strike: {reason}")),
             None => Ok(()),
         }
+    }
+
+    fn validate_voters(&self) -> Result<(), String> {
+        let Some(voters) = &self.voters else { return Ok(()) };
+        for name in voters {
+            if !self.members.iter().any(|member| member.role == Role::Host && member.name == *name) {
+                return Err(format!("`heal_majority_of` names {name:?}, which is no `.host` of the test"));
+            }
+        }
+        if self.voters(self.nodes()).len() < 3 {
+            return Err("`heal_majority_of` needs at least three hosts, since fewer have no minority".to_owned());
+        }
+        Ok(())
     }
 
     fn has_faults(&self) -> bool {
@@ -283,6 +325,19 @@ impl Scenario for Test {
         menu
     }
 
+    fn varies_menu(&self) -> bool {
+        true
+    }
+
+    fn voters(&self, _nodes: u32) -> Vec<u32> {
+        let is_voter = |member: &Member| self.voters.iter().flatten().any(|name| *name == member.name);
+        (1..).zip(&self.members).filter(|(_, member)| is_voter(member)).map(|(number, _)| number).collect()
+    }
+
+    fn coverage(&self) -> &'static [&'static str] {
+        self.required_points
+    }
+
     fn requires_effect(&self, kind: FaultKind, _menu: &Menu) -> bool {
         self.faults.iter().flatten().any(|requested| *requested == kind)
     }
@@ -308,7 +363,7 @@ impl Scenario for Test {
         }
         common.progress.drive(run, self.timeout)?;
 
-        if self.has_faults() && !common.progress.chaos_requested.is_set() {
+        if (self.has_faults() || self.voters.is_some()) && !common.progress.chaos_requested.is_set() {
             return Err(Failed::Unmet {
                 wish: "the faults are played".to_owned(),
                 why: "a client must call `cx.chaos().await`, or the test must have `.faults([])`".to_owned(),
