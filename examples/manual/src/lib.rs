@@ -52,6 +52,10 @@ struct SimulatingTokio;
 #[doc = include_str!("../../../docs/guide/rare-bugs.md")]
 struct RareBugs;
 
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/histories.md")]
+struct Histories;
+
 // Embedding.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/embedding/host.md")]
