@@ -11,7 +11,7 @@ use septa_core::{Instant, multiaddr::Transport};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Broken, Failed, Run, Scenario, Simulation, Stats, TraceHash,
+    Broken, Failed, Run, Scenario, Simulation, Stalled, Stats, TraceHash,
     explain::explain,
     export::Exported,
     invariant::NO_PANICS,
@@ -92,7 +92,14 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
 
 /// Works like [`play`], and describes the run for people. `command` is the one that replays it.
 pub fn play_explained(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Explanation) {
-    let played = without_export(scenario, plan, &Job::Explain { command: command.to_owned() });
+    let until = |last_step| without_export(scenario, plan, &Job::Explain { command: command.to_owned(), last_step });
+    let mut played = until(u64::MAX);
+    // A history is checked at the end of a run, when the transcript has long dropped the events before its violation.
+    if let Err(Failed::Stalled(Stalled::Broken(broken))) = &played.outcome.result
+        && broken.step < played.outcome.stats.steps
+    {
+        played = until(broken.step);
+    }
     (played.outcome, played.explanation.expect("the job asks for it"))
 }
 
@@ -136,9 +143,9 @@ pub fn perform(
     match job {
         Job::Play => {}
         Job::Record { .. } => simulation.record(),
-        Job::Explain { .. } => {
+        Job::Explain { last_step, .. } => {
             simulation.record();
-            simulation.transcribe();
+            simulation.transcribe(*last_step);
         }
         Job::Export => {
             write_header(&mut out, scenario, plan)?;
@@ -159,7 +166,7 @@ pub fn perform(
     match job {
         Job::Play => {}
         Job::Record { command } => played.report = Some(report(command)),
-        Job::Explain { command } => {
+        Job::Explain { command, .. } => {
             let failed = played.outcome.result.as_ref().err();
             transcript.flood = transcript.flood.filter(|_| failed.is_some_and(Failed::can_be_flood));
             played.explanation = Some(explain(report(command), transcript, failed.and_then(Failed::host_name)));

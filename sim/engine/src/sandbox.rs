@@ -37,6 +37,8 @@ pub enum Job {
     },
     /// An [`Explanation`].
     Explain {
+        /// The last step whose messages and log lines are shown.
+        last_step: u64,
         /// The command that replays the run.
         command: String,
     },

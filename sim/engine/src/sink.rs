@@ -46,6 +46,7 @@ struct Observers {
     recorder: Option<Recorder>,
     exporter: Option<Exporter>,
     transcriber: Option<Transcriber>,
+    last_transcribed_step: u64,
 }
 
 impl Sink {
@@ -158,8 +159,11 @@ impl Sink {
         self.is_observed.load(Ordering::Relaxed) && self.lock(|observers| observers.exporter.is_some())
     }
 
-    pub(crate) fn transcribe(&self) {
-        self.lock(|observers| observers.transcriber = Some(Transcriber::default()));
+    pub(crate) fn transcribe(&self, last_step: u64) {
+        self.lock(|observers| {
+            observers.transcriber = Some(Transcriber::default());
+            observers.last_transcribed_step = last_step;
+        });
         self.is_observed.store(true, Ordering::Relaxed);
     }
 
@@ -187,8 +191,10 @@ impl Sink {
     }
 
     fn notify_observers(&self, now: Instant, event: Event<'_>) {
-        self.lock(|Observers { recorder, exporter, transcriber }| {
-            if let Some(transcriber) = transcriber {
+        self.lock(|Observers { recorder, exporter, transcriber, last_transcribed_step }| {
+            if let Some(transcriber) = transcriber
+                && self.stats().steps <= *last_transcribed_step
+            {
                 transcriber.handle(now, event);
             }
             if let Some(recorder) = recorder {

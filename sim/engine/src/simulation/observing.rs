@@ -45,8 +45,8 @@ impl Simulation {
     }
 
     /// Starts collecting the last messages and log lines. Hosts must not have obtained their providers yet.
-    pub(crate) fn transcribe(&self) {
-        self.world.sink.transcribe();
+    pub(crate) fn transcribe(&self, last_step: u64) {
+        self.world.sink.transcribe(last_step);
     }
 
     /// Returns an empty transcript unless [`transcribe`](Self::transcribe) was called.

@@ -15,7 +15,7 @@ use crate::{
         text::MAX_TEXT,
     },
     plan::Plan,
-    play,
+    play, play_explained,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -44,6 +44,8 @@ impl Scenario for StaleRead {
                 boot.runtime.sleep(SECOND).await;
                 write.ok(());
             }
+            boot.runtime.sleep(5 * SECOND).await;
+            boot.journal.note("long after the stale read");
         });
         run.simulation.run_for(10 * SECOND)?;
         run.simulation.history::<Register<u64>>("bob").key("x").read().ok(Some(8));
@@ -61,6 +63,12 @@ fn a_run_checks_its_history_and_shows_the_contradiction() {
    10.000000s to  10.000000s  bob    read -> Some(8)
   these are 3 of 10 operations"#;
     assert!(failed.to_string().contains(expected), "{failed}");
+}
+
+#[test]
+fn the_explanation_ends_at_the_violation() {
+    let (_, explanation) = play_explained(&StaleRead, &Plan::calm(0), "");
+    assert!(explanation.text.ends_with("write(9) -> ok\n"), "{}", explanation.text);
 }
 
 #[test]
