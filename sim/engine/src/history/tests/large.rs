@@ -3,7 +3,9 @@
 use super::workload::{Counter, Service, UNIQUE, Workload, rng};
 use crate::history::{
     Log, Register, Set,
+    linearizable::Subject,
     record::{Access, CHECKABLE, Ending, Finding, Record},
+    search::{Budget, Verdict},
 };
 
 const LARGE: Workload = Workload { operations: 3_000, clients: 5, values: UNIQUE, unknown: 40, delay: 300 };
@@ -50,4 +52,15 @@ fn a_large_log_and_a_large_set_are_decided() {
     let workload = Workload { operations: 2_000, unknown: 30, ..LARGE };
     passes_until_a_read_is_stale::<Log<usize>>(workload, 2);
     passes_until_a_read_is_stale::<Set<usize>>(workload, 2);
+}
+
+#[test]
+fn a_search_gives_up_with_its_last_step() {
+    let records = Workload { operations: 50, ..LARGE }.generate::<Counter>(&mut rng(1));
+    let problem = Counter::problem(&records, &Vec::from_iter(0..50));
+    let mut budget = Budget(usize::MAX);
+    assert!(matches!(problem.solve(&mut budget), Verdict::Linearizable));
+
+    let needed = usize::MAX - budget.0;
+    assert!(matches!(problem.solve(&mut Budget(needed)), Verdict::GaveUp { .. }));
 }
