@@ -45,6 +45,11 @@
 //!
 //! This needs Linux. On other systems only Septa and tokio's tasks and timers are simulated, and the test says so.
 //!
+//! # Rare bugs
+//!
+//! [`always!`](crate::always), [`sometimes!`](crate::sometimes) and [`fail_point!`](crate::fail_point) work anywhere in
+//! your code, and do nothing outside a run. [`Test::heal_majority_of`] tests progress while a minority stays down.
+//!
 //! # More control
 //!
 //! A [`Scenario`] creates its own hosts in a [`Simulation`], for example behind NATs, and has its own [`Menu`] of faults.
