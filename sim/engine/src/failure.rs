@@ -18,7 +18,7 @@ const MAX_ENDLESS_PLAYS: u32 = 20;
 /// Common reasons why an application is not deterministic.
 const USUAL_CAUSES: &str = "\
 what usually causes it:
-  real files, which one run leaves to the next; use a Disk
+  real files, which one run leaves to the next; use septa::fs or a Disk
   addresses, process IDs, and randomness that is read from the CPU or from /dev/urandom
 and, unless it is a `Test` or an `Isolated` scenario on Linux:
   tokio::select! and futures::select!, which pick a ready branch at random; use `biased;` or select_biased!

@@ -91,7 +91,7 @@ impl Isolation {
     fn read_answer(&self, name: &str, files: &Files) -> io::Result<(Played, String)> {
         let answer: Answer = serde_json::from_str(&wire::text_of(&files.answer)?)?;
         if let Some((host, path)) = answer.real_file {
-            let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::Disk`";
+            let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::fs`";
             self.file_warning.call_once(|| warn(name, &format!("'{host}' used the real file {path:?}. {advice}")));
         }
         Ok((answer.played, wire::text_of(&files.export)?))
