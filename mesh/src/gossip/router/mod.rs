@@ -13,6 +13,7 @@ mod rates;
 mod receive;
 mod repair;
 mod send;
+mod unannounced;
 mod verdict;
 
 use alloc::{
@@ -192,6 +193,7 @@ impl Gossip {
             self.begin_audit(topic, was_sound);
         }
         self.emit_gossip();
+        self.probe_unannounced();
         self.cache.shift(now);
     }
 

@@ -49,6 +49,8 @@ impl Gossip {
 
         let Some(peer) = self.peers.get_mut(slot) else { return };
         peer.topics.shrink_to_fit();
+        peer.heartbeats_without_greeting
+            .take_if(|_| rpc.max_frame_len.is_some() || rpc.subscriptions().next().is_some());
 
         let fruitless_before = self.fruitless_verifications();
         for message in rpc.messages().take(MAX_ENTRIES) {

@@ -119,6 +119,7 @@ impl Gossip {
                 Queued { envelope: cached.envelope.clone(), serial, purpose: Purpose::Answer, since: self.now };
             let is_queued = self.enqueue(slot, &answer);
             count(&mut self.stats.answered, is_queued.into());
+            self.infer_subscription(answer.envelope.topic, slot);
         }
     }
 
@@ -182,7 +183,7 @@ impl Gossip {
     }
 
     /// Offers the peer the messages that it may lack, as far as they could leave in time, and pins them until then.
-    fn offer(&mut self, topic: TopicKey, name: &Arc<str>, slot: Slot, can_probe: bool) {
+    pub(super) fn offer(&mut self, topic: TopicKey, name: &Arc<str>, slot: Slot, can_probe: bool) {
         // The offer itself can wait for a heartbeat.
         let pinned_until = self.after(PROMISE.saturating_add(self.config.heartbeat));
         let Some(peer) = self.peers.get_mut(slot) else { return };

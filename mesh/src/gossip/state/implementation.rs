@@ -12,6 +12,7 @@ pub(crate) enum Implementation {
     Go,
     Js,
     Py,
+    Septa,
     /// It may be rust-libp2p, with which a wrong guess costs the most.
     Other,
 }
@@ -35,6 +36,7 @@ impl Implementation {
             Some((_, implementation)) => implementation,
             // Many programs set their own agent. By default, go's gossipsub serves floodsub too, and rust's does not.
             None if info.protocols.iter().any(|protocol| protocol.as_str() == "/floodsub/1.0.0") => Self::Go,
+            None if agent.starts_with("septa/") => Self::Septa,
             None => Self::Other,
         }
     }
@@ -43,7 +45,7 @@ impl Implementation {
         match self {
             Self::Go | Self::Py => IdForm::Go,
             Self::Js => IdForm::Js,
-            Self::Other => IdForm::Rust,
+            Self::Septa | Self::Other => IdForm::Rust,
         }
     }
 
@@ -52,7 +54,7 @@ impl Implementation {
         match self {
             Self::Go | Self::Py => STOCK_RPC_LEN,
             Self::Js => JS_RPC_LEN,
-            Self::Other => 0,
+            Self::Septa | Self::Other => 0,
         }
     }
 }

@@ -73,6 +73,8 @@ pub(crate) struct PeerState {
     pub(crate) max_frame_len: Option<u32>,
     /// Whether any of its unsigned messages had an author; `None` until the first.
     pub(crate) sends_authors: Option<bool>,
+    /// `None` once it has sent a subscription, or the greeting of a Septa node.
+    pub(crate) heartbeats_without_greeting: Option<u8>,
     pub(crate) dialect: Dialect,
     pub(crate) penalty: Penalty,
     /// Its topics that this node has not joined, sorted. The others list their subscribers themselves.
@@ -99,6 +101,7 @@ impl PeerState {
             implementation,
             max_frame_len: None,
             sends_authors: None,
+            heartbeats_without_greeting: Some(0),
             dialect: if config.message_id.is_some() {
                 Dialect::Custom
             } else {

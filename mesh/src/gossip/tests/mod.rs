@@ -13,6 +13,7 @@ mod receiving;
 mod repair;
 mod seen;
 mod topics;
+mod unannounced;
 mod validation;
 
 use alloc::{format, string::String, vec, vec::Vec};

@@ -39,6 +39,8 @@ fn the_cache_keeps_a_message_for_5_heartbeats() {
     let mut s = joined(Config::default(), 1);
     s.relay(0, &signed(1));
     s.connect(1);
+    // A silent peer would be offered the message, which pins it.
+    s.send(1, rpc().subscription(b"other", true));
     for (seconds, answers) in [(4, 1), (1, 0)] {
         s.wait(seconds * SECOND);
         s.send(1, rpc().iwant([id(1)]));

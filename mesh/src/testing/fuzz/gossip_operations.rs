@@ -112,10 +112,12 @@ impl Run<'_> {
             }
             9 => script.stall(peer, flag),
             10 | 11 => {
+                link.has_announced = true;
                 link.topics.insert(topic);
                 script.send(peer, rpc().subscription(topic.as_bytes(), true));
             }
             12 => {
+                link.has_announced = true;
                 link.topics.remove(topic);
                 link.mesh.remove(topic);
                 script.send(peer, rpc().subscription(topic.as_bytes(), false));
@@ -125,6 +127,7 @@ impl Run<'_> {
                 let is_early = model.backoffs.get(&(link.id, topic)).is_some_and(|end| script.now < *end);
                 model.guilty.extend((is_early || link.grafted.replace(topic).is_some()).then_some(link.id));
                 link.topics.insert(topic);
+                link.has_announced = true;
                 link.mesh.extend((is_joined || link.told.contains(topic)).then_some(topic));
                 script.send(peer, rpc().subscription(topic.as_bytes(), true).graft(topic.as_bytes()));
             }
@@ -148,6 +151,10 @@ impl Run<'_> {
                     link.allowed.push(note);
                 }
                 script.send(peer, rpc().iwant([id]));
+                // The request can stand for a subscription that was lost.
+                if !link.has_announced && script.node.peers(note.topic).any(|id| id == link.id) {
+                    link.topics.insert(note.topic);
+                }
             }
             17 => {
                 link.declined.insert(note, script.now);

@@ -61,6 +61,8 @@ fn known_topic(name: impl AsRef<[u8]>) -> Topic {
 pub(super) struct ModelLink {
     pub(super) id: PeerId,
     pub(super) form: IdForm,
+    /// Whether it has sent any subscription.
+    pub(super) has_announced: bool,
     /// The topics that it has joined.
     pub(super) topics: BTreeSet<Topic>,
     /// The topics that it takes the node to have joined.
@@ -80,7 +82,7 @@ pub(super) struct ModelLink {
 impl ModelLink {
     pub(super) fn new(id: PeerId, form: IdForm) -> Self {
         let (topics, told, mesh, grafted, offered, declined, requests, allowed) = Default::default();
-        Self { id, form, topics, told, mesh, grafted, offered, declined, requests, allowed }
+        Self { id, form, has_announced: false, topics, told, mesh, grafted, offered, declined, requests, allowed }
     }
 }
 
