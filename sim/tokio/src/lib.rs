@@ -14,6 +14,8 @@ mod named;
     path = "linux/mod.rs"
 )]
 mod platform;
+#[doc(hidden)]
+pub mod rust_libp2p;
 
 pub use isolated::Isolated;
 pub use named::{Context, Task, Test};

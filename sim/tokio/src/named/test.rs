@@ -244,6 +244,7 @@ impl Test {
 
     /// Finds the mistakes that need no run.
     fn validate(&self) -> Result<(), String> {
+        crate::rust_libp2p::check_patch()?;
         if self.count(Role::Host) == self.members.len() {
             return Err("the test has no client, so nothing decides whether a run passes; add a `.client`".to_owned());
         }
@@ -315,10 +316,11 @@ impl Scenario for Test {
     }
 
     fn menu(&self, _nodes: u32) -> Menu {
+        let crypto = crate::rust_libp2p::required_crypto();
         if !self.has_faults() {
-            return Menu { links: true, ..Menu::calm() };
+            return Menu { links: true, crypto, ..Menu::calm() };
         }
-        let mut menu = Menu::standard(self.nodes());
+        let mut menu = Menu { crypto, ..Menu::standard(self.nodes()) };
         menu.hosts.truncate(self.count(Role::Host));
         menu.faults = self.faults.clone().unwrap_or(menu.faults);
         menu.length = self.chaos_length.unwrap_or(menu.length);
