@@ -88,5 +88,5 @@ fn after_the_faults_every_host_finds_all_servers_and_providers() {
         .host("rust-57", v0_57::programs::dht)
         .host("septa-c", septa_host)
         .observer("judge", judge)
-        .check(0..10);
+        .check(0..20);
 }

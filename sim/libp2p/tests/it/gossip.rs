@@ -93,5 +93,5 @@ fn after_the_faults_every_message_reaches_every_host() {
         .host("rust-57", v0_57::programs::gossip)
         .host("septa-c", septa_host)
         .observer("judge", judge)
-        .check(0..10);
+        .check(0..20);
 }
