@@ -60,10 +60,10 @@ impl Covered {
     pub(super) fn describe(&self, summary: &Summary, nodes: u32) -> String {
         let fired = |kind| summary.faults.get(&kind).map_or(0, |(_, fired)| *fired);
         let mut text = format!(
-            "  longest partition: {:.1?}; isolations: {} (longest {:.1?}); connections lost: {} of {}; crashes: {}\n",
-            self.longest_partition,
+            "  longest partition: {:.1}s; isolations: {} (longest {:.1}s); connections lost: {} of {}; crashes: {}\n",
+            self.longest_partition.as_secs_f64(),
             self.isolations,
-            self.longest_isolation,
+            self.longest_isolation.as_secs_f64(),
             summary.stats.lost_connections,
             summary.stats.connections,
             fired(FaultKind::Crash) + fired(FaultKind::TornStore),

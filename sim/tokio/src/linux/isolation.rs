@@ -39,6 +39,7 @@ pub(crate) struct Isolation {
     replay_timeout: OnceLock<Duration>,
     checks: AtomicU64,
     is_checking: AtomicBool,
+    has_shown: AtomicBool,
     file_warning: Once,
 }
 
@@ -51,6 +52,7 @@ impl Isolation {
             replay_timeout: OnceLock::new(),
             checks: AtomicU64::new(0),
             is_checking: AtomicBool::new(false),
+            has_shown: AtomicBool::new(false),
             file_warning: Once::new(),
         }
     }
@@ -67,10 +69,12 @@ impl Isolation {
         let request = Request { plan: plan.clone(), job: job.clone(), is_quiet, step_timeout, stop: None };
         let (files, death) = worker.run(&request)?;
         let printed = wire::text_of(&files.printed)?;
-        if !is_quiet {
-            print!("{printed}");
-        }
-        let Some(death) = death else { return self.read_answer(name, &files) };
+        let Some(death) = death else {
+            let (played, export) = self.read_answer(name, &files)?;
+            self.show(&printed, played.has_failed());
+            return Ok((played, export));
+        };
+        self.show(&printed, true);
 
         if let Cause::Timeout { longest_earlier_step } = death.cause {
             self.replay_timeout.get_or_init(|| self.step_timeout.min(2 * longest_earlier_step + REPLAY_MARGIN));
@@ -86,6 +90,17 @@ impl Isolation {
         }
         let played = perform(Simulation::of_plan(plan), &Died { name, stop }, plan, job, Box::new(io::sink()))?;
         Ok((played, "# FAILED: the process of the run has died\n".to_owned()))
+    }
+
+    /// Passes on what a run has printed. Of a check's passing runs only one is shown, or they would bury a failure.
+    fn show(&self, printed: &str, has_failed: bool) {
+        if is_quiet() {
+            return;
+        }
+        let is_first = !self.has_shown.swap(true, Ordering::Relaxed);
+        if has_failed || is_first || !self.is_checking.load(Ordering::Relaxed) {
+            print!("{printed}");
+        }
     }
 
     fn read_answer(&self, name: &str, files: &Files) -> io::Result<(Played, String)> {

@@ -8,7 +8,7 @@ use crate::host::Host;
 
 /// Maximum length of a line, in bytes. Stops output without line breaks from filling memory.
 const MAX_LINE_LEN: usize = 16 << 10;
-/// Maximum output of a run that reaches the test, in bytes. The test harness keeps that of all seeds in memory.
+/// Maximum output of a run that reaches the test, in bytes. The test harness keeps it in memory.
 const MAX_PRINTED_LEN: usize = 1 << 20;
 
 pub(super) struct Printer {

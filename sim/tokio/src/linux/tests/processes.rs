@@ -98,6 +98,19 @@ fn a_function_can_play_many_tests() {
     }
 }
 
+#[test]
+fn a_check_shows_the_prints_of_one_passing_run() {
+    if let Some(output) = output_of_second_program() {
+        assert_eq!(output.matches("0.000s app: hello").count(), 1, "{output}");
+        return;
+    }
+    let test = hosting(|_| async {
+        println!("hello");
+        Ok(())
+    });
+    test.faults([]).check(0..3);
+}
+
 #[tokio::test]
 async fn a_check_works_within_a_real_runtime() {
     let test =
