@@ -96,5 +96,9 @@ struct Snapshots;
 struct Limits;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../../docs/reference/failures.md")]
+struct Failures;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../../docs/cli/monitoring.md")]
 struct Monitoring;

@@ -31,6 +31,8 @@ pub(crate) enum Event<'e> {
     Connected { socket: u64, dialer: HostId, listener: HostId, ports: [u16; 2] },
     /// A socket accepted `bytes` to send. If a fault changed them, `tampered` is sent instead.
     Sent { socket: u64, bytes: &'e [u8], tampered: Option<&'e [u8]> },
+    /// A socket will never send these bytes of a write, because its connection has failed.
+    Unsent { socket: u64, bytes: &'e [u8] },
     /// Bytes were read from a socket; 0 means EOF.
     Read { socket: u64, count: usize },
     /// A read or a write failed.

@@ -19,7 +19,19 @@ pub struct Explanation {
     pub text: String,
 }
 
-pub(crate) fn explain(mut report: Report, mut transcript: Transcript, failed_host: Option<&str>) -> Explanation {
+/// The kind of a run's result, as far as it changes the explanation.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Verdict<'v> {
+    HostFailed(&'v str),
+    /// The failure is named after what should have been true.
+    RuleBroken,
+    /// A flood of messages can be what has stopped the run.
+    TooBusy,
+    #[default]
+    Other,
+}
+
+pub(crate) fn explain(mut report: Report, mut transcript: Transcript, verdict: Verdict<'_>) -> Explanation {
     let names = Vec::from_iter(report.hosts.iter().map(|host| host.name.as_str()));
     for row in &mut transcript.rows {
         if let Entry::Line(line) = &mut row.entry
@@ -28,8 +40,14 @@ pub(crate) fn explain(mut report: Report, mut transcript: Transcript, failed_hos
             line.text = fault_with_names(&line.text, &names);
         }
     }
-    if let Some(failure) = &mut report.failure {
-        failure.host = failed_host.and_then(|name| only_index(name, &names));
+
+    match (verdict, &mut report.failure) {
+        (Verdict::HostFailed(name), Some(failure)) => failure.host = only_index(name, &names),
+        (Verdict::RuleBroken, Some(failure)) => failure.invariant = format!("'{}' does not hold", failure.invariant),
+        _ => {}
+    }
+    if verdict != Verdict::TooBusy {
+        transcript.flood = None;
     }
 
     Explanation { html: report::html(&report, &transcript), text: report::excerpt(&report, &transcript) }

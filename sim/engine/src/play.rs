@@ -157,7 +157,7 @@ pub fn perform(
     // All jobs share this call, because some hashers take their seed from the depth of the stack.
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let recording = simulation.recording();
-    let mut transcript = simulation.take_transcript();
+    let transcript = simulation.take_transcript();
     let export = simulation.take_export();
     tear_down(simulation, &mut outcome);
 
@@ -167,9 +167,8 @@ pub fn perform(
         Job::Play => {}
         Job::Record { command } => played.report = Some(report(command)),
         Job::Explain { command, .. } => {
-            let failed = played.outcome.result.as_ref().err();
-            transcript.flood = transcript.flood.filter(|_| failed.is_some_and(Failed::can_be_flood));
-            played.explanation = Some(explain(report(command), transcript, failed.and_then(Failed::host_name)));
+            let verdict = played.outcome.result.as_ref().err().map(Failed::verdict);
+            played.explanation = Some(explain(report(command), transcript, verdict.unwrap_or_default()));
         }
         Job::Export => {
             let (exported, mut out) = export?.expect("it was started above");

@@ -93,6 +93,7 @@ impl Recorder {
             // The size of a report does not grow with the steps of a run.
             Event::Polled { .. }
             | Event::TimerExpired
+            | Event::Unsent { .. }
             | Event::Alarm { .. }
             | Event::DialFailed { .. }
             | Event::Disk { .. }

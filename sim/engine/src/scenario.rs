@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
+    explain::Verdict,
     invariant::{NO_HOST_FAILS, NO_PANICS, gist},
     plan::{Fault, FaultKind, Plan},
     report,
@@ -208,20 +209,16 @@ impl Failed {
         matches!(self, Self::Stalled(Stalled::Endless { .. } | Stalled::Standstill { .. }))
     }
 
-    /// Whether too many messages can be what has stopped the run.
-    pub(crate) fn can_be_flood(&self) -> bool {
-        matches!(self, Self::Stalled(Stalled::Endless { .. } | Stalled::Standstill { is_flood: true, .. }))
-    }
-
-    /// The name of the host that has failed, if the failure has one.
-    pub(crate) fn host_name(&self) -> Option<&str> {
+    pub(crate) fn verdict(&self) -> Verdict<'_> {
         match self {
-            Self::Host { name, .. } => Some(name),
+            Self::Host { name, .. } => Verdict::HostFailed(name),
             // The name of a task begins with that of its host.
             Self::Stalled(Stalled::Broken(Broken { invariant, why, .. })) if invariant == NO_PANICS => {
-                Some(why.split_once(": ")?.0)
+                Verdict::HostFailed(why.split(": ").next().unwrap_or_default())
             }
-            _ => None,
+            Self::Stalled(Stalled::Broken(_)) | Self::Unmet { .. } => Verdict::RuleBroken,
+            Self::Stalled(Stalled::Endless { .. } | Stalled::Standstill { is_flood: true, .. }) => Verdict::TooBusy,
+            _ => Verdict::Other,
         }
     }
 

@@ -1,16 +1,15 @@
-//! The public handle of a simulation, and its main loop.
+//! The public handle of a simulation.
 
 mod network;
 mod observing;
+mod running;
 
 use std::{
     collections::BTreeMap,
     fmt,
     net::IpAddr,
     num::NonZeroU32,
-    pin::pin,
     sync::{Arc, Mutex, PoisonError},
-    task::{Context, Poll},
     time::Duration,
 };
 
@@ -25,15 +24,13 @@ use crate::{
     event::Event,
     history::{Checkable, History, Violation},
     host::Boot,
-    ids::{MAIN, NO_HOST, ip_of},
-    invariant::{Broken, Invariant, NO_PANICS, Referee},
+    ids::{NO_HOST, ip_of},
+    invariant::{Broken, Invariant, Referee},
     panics,
     plan::{FaultKind, Plan, Timed},
     player::{Player, Unplayable},
     runtime::SimRuntime,
-    schedule::{Due, Order},
-    stalled::Stalled,
-    standstill::Watchdog,
+    schedule::Order,
     stats::Stats,
     world::World,
 };
@@ -205,107 +202,9 @@ impl Simulation {
         ip_of(number, true)
     }
 
-    /// Runs the simulation until `future` completes, and returns its output.
-    ///
-    /// Other tasks continue in the next call.
-    ///
-    /// # Errors
-    /// The simulation deadlocked, reached the step limit, or broke an [invariant](Self::add_invariant). The future is
-    /// dropped.
-    pub fn block_on<F: Future>(&self, future: F) -> Result<F::Output, Stalled> {
-        let _current = self.enter();
-        let mut future = pin!(future);
-        let waker = self.world.executor.main_waker();
-        waker.wake_by_ref();
-        let max_steps = self.lock(|state| state.max_steps);
-        let is_panic_fatal = self.lock(|state| state.is_panic_fatal);
-        let mut watchdog = self.lock(|state| state.stops_at_standstill).then(|| Watchdog::new(self.now()));
-
-        for _ in 0..max_steps {
-            let Some(due) = self.world.schedule.next() else {
-                self.check(self.stats().steps, true)?;
-                return Err(Stalled::Deadlock { tasks: self.live_tasks() });
-            };
-            let step = self.world.sink.begin_step();
-            match due {
-                Due::Alarm(alarm) => {
-                    if alarm.is_late {
-                        self.world.sink.fired(FaultKind::LateTimers, alarm.host);
-                    }
-                    self.world.sink.emit(Event::Alarm { host: alarm.host, is_late: alarm.is_late });
-                    alarm.waker.wake();
-                }
-                Due::Task(id) => {
-                    self.world.emit_polled(id);
-                    if id == MAIN {
-                        self.world.executor.begin_main();
-                        let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
-                        self.clean_up(is_panic_fatal);
-                        if let Poll::Ready(output) = polled {
-                            self.check(step, true)?;
-                            return Ok(output);
-                        }
-                    } else {
-                        if let Some(paused) = self.world.executor.run(id) {
-                            self.world.sink.fired(FaultKind::Pause, paused);
-                        }
-                        self.clean_up(is_panic_fatal);
-                    }
-                    if let Some(watchdog) = &mut watchdog {
-                        watchdog.count(&self.world, id)?;
-                    }
-                }
-            }
-            self.check(step, false)?;
-        }
-        self.check(self.stats().steps, true)?;
-        Err(Stalled::Endless { tasks: self.live_tasks() })
-    }
-
-    /// Handles the crashes and panics that the last poll caused.
-    fn clean_up(&self, is_panic_fatal: bool) {
-        self.world.run_pending_crashes();
-        if is_panic_fatal && self.world.executor.has_panics() {
-            self.blame_panics();
-        }
-    }
-
-    /// Runs the simulation for a duration of virtual time.
-    ///
-    /// # Errors
-    /// See [`block_on`](Self::block_on).
-    pub fn run_for(&self, duration: Duration) -> Result<(), Stalled> {
-        self.block_on(self.sleep(duration))
-    }
-
-    /// Runs the simulation until `holds` returns true. Returns false if `within` elapses first.
-    ///
-    /// `holds` is called at intervals of `every`; zero counts as one nanosecond.
-    ///
-    /// # Errors
-    /// See [`block_on`](Self::block_on).
-    pub fn run_until(
-        &self,
-        within: Duration,
-        every: Duration,
-        mut holds: impl FnMut() -> bool,
-    ) -> Result<bool, Stalled> {
-        let deadline = self.now().saturating_add(within);
-        loop {
-            if holds() {
-                return Ok(true);
-            }
-            let left = deadline.saturating_duration_since(self.now());
-            if left.is_zero() {
-                return Ok(false);
-            }
-            self.run_for(left.min(every.max(Duration::from_nanos(1))))?;
-        }
-    }
-
     /// Sets the step limit of each call of [`block_on`](Self::block_on). Default: [`DEFAULT_MAX_STEPS`].
     ///
-    /// Without this call, the run of a scenario also stops if [time stands still](Stalled::Standstill): after 200,000
+    /// Without this call, the run of a scenario also stops if [time stands still](crate::Stalled::Standstill): after 200,000
     /// polls at one instant, plus 2,000 for each host and 200 for each connection.
     pub fn set_max_steps(&self, max_steps: u64) {
         self.lock(|state| {
@@ -356,23 +255,6 @@ impl Simulation {
         Referee::new(&self.world)
     }
 
-    fn check(&self, step: u64, all: bool) -> Result<(), Broken> {
-        let now = self.now();
-        let broken = self.world.take_broken();
-        let (invariant, why) = match broken {
-            Some(broken) => broken,
-            None => {
-                let found = self.lock(|state| {
-                    let mut due = state.invariants.iter_mut().filter(|invariant| all || invariant.is_due(step));
-                    due.find_map(|invariant| invariant.check(now))
-                });
-                let Some(broken) = found else { return Ok(()) };
-                broken
-            }
-        };
-        Err(Broken { invariant, why, step, at: now })
-    }
-
     /// Drops all tasks and programs. Returns the task and the description of each panic that was not yet taken.
     pub(crate) fn end(&self) -> Vec<(String, String)> {
         let _current = Current::of(&self.world).enter();
@@ -383,12 +265,6 @@ impl Simulation {
     /// Takes the name and the description of a violation that was reported since the last step.
     pub(crate) fn take_broken(&self) -> Option<(String, String)> {
         self.world.take_broken()
-    }
-
-    fn blame_panics(&self) {
-        for (task, message) in self.world.executor.take_panics() {
-            self.world.break_invariant(NO_PANICS, format!("{task}: {message}"));
-        }
     }
 
     /// Returns the current true time.
@@ -502,7 +378,7 @@ impl Drop for Simulation {
         if let Some((task, message)) = self.world.executor.take_panics().first()
             && !std::thread::panicking()
         {
-            panic!("{task}: {message}");
+            panic!("{task}: {}", panics::without_location(message));
         }
     }
 }

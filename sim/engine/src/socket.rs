@@ -132,7 +132,8 @@ impl Half {
     /// Works like close(2): sends a reset if unread input is discarded, and otherwise a FIN. Once either has arrived,
     /// writes of the other end fail.
     fn close(&self) {
-        let (sink, id) = (self.sink(), self.id());
+        let sink = self.sink();
+        let id = self.id();
         let now = sink.now();
         let unread = self.input(|pipe| pipe.has_unread(now));
         if self.input(|pipe| pipe.is_stalled()) || self.output(|pipe| pipe.is_stalled()) {
@@ -162,7 +163,9 @@ impl SocketReader for SimReader {
         if buffer.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let half = &self.0;
+        let sink = self.0.sink();
+        let id = self.0.id();
         let now = sink.now();
         let read = half.input(|pipe| pipe.read(cx, now, buffer));
         match &read {
@@ -181,7 +184,9 @@ impl SocketReader for SimReader {
 
 impl SocketWriter for SimWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let half = &self.0;
+        let sink = self.0.sink();
+        let id = self.0.id();
         let now = sink.now();
         if half.output(|pipe| pipe.has_expired(now)) && half.input(|pipe| pipe.has_expired(now)) {
             half.wire.go_silent();
@@ -198,6 +203,7 @@ impl SocketWriter for SimWriter {
                 sink.emit(Event::Sent { socket: id, bytes: &data[..count], tampered: changed.as_deref() });
                 half.count_traffic(count);
                 if half.output(|pipe| pipe.reset_if_exhausted(now)) {
+                    sink.emit(Event::Unsent { socket: id, bytes: &data[count..] });
                     half.input(|pipe| {
                         pipe.forget_planned_reset();
                         pipe.reset(now);
@@ -206,6 +212,7 @@ impl SocketWriter for SimWriter {
                 Poll::Ready(Ok(count))
             }
             Poll::Ready(Err(error)) => {
+                sink.emit(Event::Unsent { socket: id, bytes: data });
                 sink.emit(Event::Failed { socket: id, why: error.kind(), is_write: true });
                 Poll::Ready(Err(error))
             }
@@ -217,7 +224,9 @@ impl SocketWriter for SimWriter {
     }
 
     fn poll_shutdown(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let half = &self.0;
+        let sink = self.0.sink();
+        let id = self.0.id();
         let now = sink.now();
         sink.emit(Event::Ended { socket: id });
         half.output(|pipe| pipe.finish(now));

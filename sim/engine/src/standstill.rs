@@ -70,3 +70,43 @@ impl Watchdog {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{future::poll_fn, task::Poll, time::Duration};
+
+    use super::*;
+    use crate::{DEFAULT_MAX_STEPS, Simulation};
+
+    const LIMIT: u64 = MAX_STEPS + STEPS_PER_HOST;
+
+    /// Runs one host that takes so many steps at the start, and as many a second later.
+    fn spin(steps: u64, setup: fn(&Simulation)) -> Result<(), Stalled> {
+        let simulation = Simulation::new(0);
+        simulation.stop_at_standstill();
+        setup(&simulation);
+        simulation.boot("busy", move |boot| async move {
+            for _ in 0..2 {
+                let mut left = steps;
+                let yielding = poll_fn(|cx| {
+                    cx.waker().wake_by_ref();
+                    left -= 1;
+                    if left == 0 { Poll::Ready(()) } else { Poll::Pending }
+                });
+                yielding.await;
+                boot.runtime.sleep(Duration::from_secs(1)).await;
+            }
+        });
+        simulation.run_for(Duration::from_secs(2))
+    }
+
+    #[test]
+    fn only_too_many_steps_at_one_instant_stop_a_run() {
+        assert_eq!(spin(LIMIT - 10, |_| {}), Ok(()));
+        assert_eq!(spin(LIMIT, |simulation| simulation.set_max_steps(DEFAULT_MAX_STEPS)), Ok(()));
+        assert_eq!(
+            spin(LIMIT, |_| {}).unwrap_err().to_string(),
+            "time stands still: a busy loop took 202000 steps at one instant; the busiest tasks: busy"
+        );
+    }
+}

@@ -107,6 +107,7 @@ impl Trace {
             Event::Host { .. }
             | Event::Alarm { .. }
             | Event::TimerExpired
+            | Event::Unsent { .. }
             | Event::Disk { .. }
             | Event::DiskLoss { .. }
             | Event::FaultEnded { .. }

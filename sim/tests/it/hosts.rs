@@ -406,7 +406,7 @@ fn what_happens_in_the_last_poll_of_what_is_waited_for_happens() {
     simulation.forbid_panics();
     let stalled = simulation.block_on(async { other.spawn_blocking(Box::new(|| panic!("on purpose"))) });
     let Err(Stalled::Broken(broken)) = stalled else { panic!("{stalled:?}") };
-    assert_eq!(broken.why, "other: blocking work: on purpose");
+    assert!(broken.why.starts_with("other: blocking work: on purpose (at "), "{broken}");
 }
 
 #[test]

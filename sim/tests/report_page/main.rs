@@ -169,6 +169,33 @@ fn hostile_text_is_only_shown() {
     assert!(message.text.ends_with(r"\u{0}\u{1b}[31m\u{202e}"), "{}", message.text);
 }
 
+#[test]
+#[ignore = "needs Chromium: `.ci/run report` runs it"]
+fn a_long_run_opens_at_its_failure_with_a_margin() {
+    let mut report = runs::failed();
+    report.faults.truncate(1);
+    report.faults[0].from = Instant::from_nanos(10_000_000_000);
+    report.end = report.failure.as_ref().unwrap().at;
+
+    let dom = open("opening", &report.to_html());
+    assert_sound(&dom);
+    let line = dom.only("the failure's line", |tag| tag.attribute("id") == Some("failure-line"));
+    assert!((90.0..95.0).contains(&percent(line, "x")));
+    assert!((15.0..20.0).contains(&percent(items(&dom, "fault")[0], "x")));
+}
+
+#[test]
+#[ignore = "needs Chromium: `.ci/run report` runs it"]
+fn the_diagram_opens_at_its_end_and_hides_protocols() {
+    let scenario = septa_sim::suite::find("gossip").unwrap();
+    let plan = septa_sim::plan_of(&*scenario, 1, Some(10));
+    let page = septa_sim::play_explained(&*scenario, &plan, "").1.html;
+
+    let dom = open("diagram", &browser::with_script(&page, include_str!("diagram.js")));
+    assert_sound(&dom);
+    assert_eq!(dom.only("<html>", |tag| tag.name == "html").attribute("data-seen"), Some("done"));
+}
+
 /// The second line of defence.
 #[test]
 #[ignore = "needs Chromium: `.ci/run report` runs it"]

@@ -114,7 +114,10 @@ impl Exporter {
             }
             Event::Boot { host, .. } => self.emit(moment, host, format_args!("starts")),
             Event::Crash { host } => self.emit(moment, host, format_args!("goes down")),
-            Event::Polled { description: None, .. } | Event::TimerExpired | Event::FaultEnding { .. } => {}
+            Event::Polled { description: None, .. }
+            | Event::TimerExpired
+            | Event::Unsent { .. }
+            | Event::FaultEnding { .. } => {}
             Event::Polled { description: Some((host, task)), .. } => {
                 let task = escape::line(task, MAX_TEXT);
                 self.emit(moment, host, format_args!("runs {task}"));

@@ -297,6 +297,15 @@
       }
       sequence.scrollTop = sequence.scrollHeight;
     });
+    timeline.addEventListener("click", ({ target }) => {
+      const item = target.closest("[data-key]");
+      if (!item) return;
+      // The rows show whole milliseconds.
+      const seconds = Math.floor((begin + Number(item.dataset.from)) / 1e6) / 1e3;
+      const times = [...sequence.querySelectorAll(".row:not([hidden]) time")];
+      const time = times.find((time) => parseFloat(time.textContent) >= seconds) ?? times.at(-1);
+      sequence.scrollTop = time.offsetTop - sequence.clientHeight / 3;
+    });
     sequence.scrollTop = sequence.scrollHeight;
   }
   root.dataset.ready = "true";

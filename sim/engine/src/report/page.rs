@@ -150,7 +150,7 @@ const CONTROLS: &str = r#"<noscript><p>The whole run is shown. Enable JavaScript
 </div>
 <p class="legend"><span class="key dialed">dialed</span><span class="key accepted">accepted</span><span class="key pending">not yet established</span>
 <span class="key band">fault</span><span class="key down">host down</span><span class="key note">note</span><span class="key warning">warning</span><span class="key failure">failure</span></p>
-<p class="keys" hidden>Arrows move between items, + and - zoom, Shift with left and right pans, 0 shows all, f the failure. Drag to pan, Ctrl and wheel to zoom.</p>
+<p class="keys" hidden>Arrow keys move between items, + and - zoom, Shift with left and right pans, 0 shows all, f the failure. Drag to pan, Ctrl and wheel to zoom.</p>
 "#;
 
 fn timeline(report: &Report, selection: &Selection, out: &mut String) -> usize {

@@ -22,8 +22,9 @@ const MIDDLE: usize = 10;
 /// Maximum number of characters shown of a log line or a message.
 const ROW_LIMIT: usize = 1_000;
 
+const LOG_GROUP: &str = "log lines";
 const OPAQUE: &str = "<p class=\"legend\">Some traffic is not shown. The simulator cannot read UDP, and so QUIC, \
-                      nor the bytes that another implementation sends.</p>\n";
+                      nor relayed connections, nor the bytes that another implementation sends.</p>\n";
 
 pub(super) fn write(report: &Report, transcript: &Transcript, out: &mut String) {
     if !transcript.rows.is_empty() {
@@ -36,16 +37,18 @@ pub(super) fn write(report: &Report, transcript: &Transcript, out: &mut String) 
     }
 }
 
-/// Writes a checkbox for each protocol. They need the script, so they are hidden until it runs.
+/// Writes a checkbox for each protocol and for the log. They need the script, so they are hidden until it runs.
 fn switches(transcript: &Transcript, out: &mut String) {
     let hides_housekeeping = transcript.hides_housekeeping();
-    let groups = BTreeMap::from_iter(transcript.messages().map(|message| (group(message), message.is_housekeeping)));
+    let mut groups =
+        BTreeMap::from_iter(transcript.messages().map(|message| (group(message), message.is_housekeeping)));
+    groups.insert(LOG_GROUP.to_owned(), false);
     out.push_str("<p id=\"protocols\" hidden>");
     for (group, is_housekeeping) in groups {
         let checked = if is_housekeeping && hides_housekeeping { "" } else { " checked" };
         let _ = write!(out, "<label><input type=\"checkbox\" value=\"{group}\"{checked}> {group}</label>");
     }
-    out.push_str("</p>\n");
+    out.push_str("Click an item of the timeline to scroll to it.</p>\n");
 }
 
 /// Returns the name of the checkbox of a message, as HTML.
@@ -159,7 +162,13 @@ impl<'d> Diagram<'d> {
         }
         let subject = escaped(&wording::subject(self.report, line));
         let text = escaped(&escape::line(&line.text, ROW_LIMIT));
-        self.row(&format!("class=\"row {class}\""), at, &dots, &format!("<b>{subject}:</b> {text}"));
+        let group = if matches!(line.kind, LineKind::Log(_)) { LOG_GROUP } else { "" };
+        self.row(
+            &format!("class=\"row {class}\" data-group=\"{group}\""),
+            at,
+            &dots,
+            &format!("<b>{subject}:</b> {text}"),
+        );
     }
 
     /// Writes a row with its part of each host's line. The arguments are HTML.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub use self::foreign::shrink_plan;
 use crate::{
-    LinkOptions, Order,
+    Failed, LinkOptions, Order,
     plan::{Plan, Timed},
     play::Outcome,
 };
@@ -29,7 +29,9 @@ const MAX_SINGLE_POINTS: usize = 8;
 /// Delays that let the same faults meet another step of a protocol. They are no multiples of usual timer periods.
 const DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(137), Duration::from_millis(1_731)];
 /// The lengths to which a fault is shortened, in milliseconds.
-const LENGTHS: [u64; 9] = [10, 100, 1_000, 2_000, 5_000, 10_000, 20_000, 40_000, 80_000];
+const LENGTHS: [u64; 5] = [100, 1_000, 5_000, 20_000, 40_000];
+/// A fault up to this length is not worth the plays to shorten it.
+const BRIEF: Duration = Duration::from_secs(1);
 
 /// Plays a plan, and returns its outcome if it fails for the same reason.
 type Fails<'s> = &'s dyn Fn(&Plan) -> Option<Outcome>;
@@ -52,6 +54,11 @@ impl<'s> Search<'s> {
     }
 
     pub(crate) fn run(&mut self) {
+        // Each failing play of an endless run takes long.
+        if self.smallest.result.as_ref().is_err_and(Failed::is_endless) {
+            return self.remove_faults();
+        }
+
         let found = self.smallest.plan.clone();
         self.within(self.limit - self.limit / RESERVE_ONE_IN, |search| {
             search.within(PLAYS_PER_ATTEMPT, Self::remove_faults);
@@ -64,7 +71,6 @@ impl<'s> Search<'s> {
 
         self.name_points();
         self.remove_faults();
-        self.simplify_link();
         self.move_earlier();
         for index in 0..self.faults().len() {
             self.shorten(index);
@@ -89,14 +95,13 @@ impl<'s> Search<'s> {
             self.remove_unplayed();
             len = len.min(self.faults().len()).div_ceil(2);
 
-            // The last faults go first, because that leaves the run unchanged until then.
-            let mut end = self.faults().len();
-            while end > 0 {
-                let start = end.saturating_sub(len);
+            let mut start = 0;
+            while start < self.faults().len() {
                 let mut faults = self.faults().to_vec();
-                faults.drain(start..end);
-                self.try_faults(faults);
-                end = start;
+                faults.drain(start..faults.len().min(start + len));
+                if !self.try_faults(faults) {
+                    start += len;
+                }
             }
         }
     }
@@ -139,6 +144,8 @@ impl<'s> Search<'s> {
             }
             if self.faults().len() >= best.plan.faults.len() {
                 self.smallest = best;
+            } else {
+                self.simplify_link();
             }
         }
     }
@@ -187,9 +194,9 @@ impl<'s> Search<'s> {
             return;
         }
         let Some(first) = self.faults().iter().map(|timed| timed.at).filter(|at| !at.is_zero()).min() else { return };
-        // Round steps keep the faults in phase with most periodic timers.
+        // Round steps keep the faults in phase with most periodic timers. One step is left for the start.
         let tens = first.as_secs() / 10;
-        for tens in [tens, tens.saturating_sub(1), tens / 2] {
+        for tens in [tens.saturating_sub(1), tens / 2] {
             let step = Duration::from_secs(10 * tens);
             let earlier = |timed: &Timed| Timed { at: timed.at.saturating_sub(step), ..timed.clone() };
             if self.try_faults(self.faults().iter().map(earlier).collect()) {
@@ -200,6 +207,9 @@ impl<'s> Search<'s> {
 
     /// Bisects [`LENGTHS`] for the shortest that a fault needs.
     fn shorten(&mut self, index: usize) {
+        if self.faults()[index].length <= BRIEF {
+            return;
+        }
         let lengths = LENGTHS.map(Duration::from_millis);
         let mut low = 0;
         let mut high = lengths.partition_point(|length| *length < self.faults()[index].length);

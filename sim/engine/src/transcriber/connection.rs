@@ -20,6 +20,9 @@ pub(super) const MAX_STREAMS: usize = 4_096;
 /// Number of unread messages of one end at which those without a row are forgotten. There are fewer rows than this.
 pub(super) const MAX_UNREAD: usize = 16_384;
 
+/// The protocol of a stream that carries a relayed connection, whose messages are encrypted once more.
+const CIRCUIT: &str = "/libp2p/circuit/relay/0.2.0/stop";
+
 /// End 0 is the dialer.
 pub(super) struct Connection {
     pub(super) hosts: [usize; 2],
@@ -40,6 +43,7 @@ struct Direction {
     /// The stream and the row of the last message.
     last: Option<(u32, RowId)>,
     has_receiver: bool,
+    has_failed: bool,
 }
 
 #[derive(Default)]
@@ -90,6 +94,16 @@ impl Connection {
         }
     }
 
+    /// Shows the messages of a failed write as lost. The end can try the same bytes again, so only the first counts.
+    pub(super) fn fail_to_send(&mut self, now: Instant, end: usize, bytes: &[u8], sealed: &Sealed, rows: &mut Rows) {
+        let direction = &mut self.directions[end];
+        if direction.has_failed || bytes.is_empty() {
+            return;
+        }
+        direction.has_failed = true;
+        self.send(now, end, bytes, sealed, rows);
+    }
+
     pub(super) fn read(&mut self, now: Instant, end: usize, count: usize, rows: &mut Rows) {
         let direction = &mut self.directions[1 - end];
         direction.read += count as u64;
@@ -131,16 +145,17 @@ impl Direction {
             unread: VecDeque::new(),
             last: None,
             has_receiver: true,
+            has_failed: false,
         }
     }
 
     fn await_read(&mut self, offset: u64, row: RowId, rows: &mut Rows) {
-        if !self.has_receiver {
-            return rows.settle(row, Delivery::Lost);
-        }
         // A long write arrives with its last frame.
         if self.unread.back().is_some_and(|(_, last)| *last == row) {
             self.unread.pop_back();
+        }
+        if !self.has_receiver || self.has_failed {
+            return rows.settle(row, Delivery::Lost);
         }
         if self.unread.len() >= MAX_UNREAD {
             self.unread.retain(|(_, row)| rows.contains(*row));
@@ -162,6 +177,7 @@ impl Streams {
         let is_opener = *opener == end;
 
         let mut payloads = stream.take(is_opener, &frame.body);
+        self.is_incomplete |= payloads.iter().any(|payload| payload.protocol == CIRCUIT);
         if frame.flags & Frame::RST != 0 {
             payloads.extend(stream.reset());
             self.open.remove(&frame.stream);

@@ -55,6 +55,11 @@ impl Transcriber {
                 connection.send(now, end_of(socket), bytes, &self.sealed, &mut self.rows);
                 self.has_opaque_traffic |= connection.is_opaque();
             }
+            Event::Unsent { socket, bytes } => {
+                if let Some(connection) = self.connections.get_mut(&(socket / 2)) {
+                    connection.fail_to_send(now, end_of(socket), bytes, &self.sealed, &mut self.rows);
+                }
+            }
             Event::Read { socket, count } => {
                 if let Some(connection) = self.connections.get_mut(&(socket / 2)) {
                     connection.read(now, end_of(socket), count, &mut self.rows);

@@ -1,6 +1,8 @@
 //! Tests that consist of named hosts and clients.
 
 mod context;
+#[cfg(test)]
+mod explanation_tests;
 mod member;
 mod paced;
 mod progress;

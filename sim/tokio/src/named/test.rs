@@ -215,6 +215,18 @@ impl Test {
         self.changed()
     }
 
+    /// Sets how a failure shows messages that are not text, JSON or CBOR.
+    ///
+    /// `describe` receives the protocol and the bytes of a message, and returns `None` to keep the default. See
+    /// [`Simulation::describe_messages`].
+    pub fn describe_messages(self, describe: impl Fn(&str, &[u8]) -> Option<String> + Send + Sync + 'static) -> Self {
+        let describe = Arc::new(describe);
+        self.setup(move |simulation| {
+            let describe = describe.clone();
+            simulation.describe_messages(move |protocol, bytes| describe(protocol, bytes));
+        })
+    }
+
     /// Calls `setup` in each run before the programs start, for example to raise the step limit or to add DNS records.
     pub fn setup(mut self, setup: impl Fn(&Simulation) + Send + Sync + 'static) -> Self {
         self.setups.push(Box::new(setup));

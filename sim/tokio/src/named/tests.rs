@@ -42,7 +42,7 @@ fn failure(test: Test) -> String {
 }
 
 #[track_caller]
-fn assert_contains(text: &str, part: &str) {
+pub(super) fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in:\n{text}");
 }
 
