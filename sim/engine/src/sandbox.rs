@@ -54,3 +54,10 @@ pub struct Played {
     pub(crate) explanation: Option<Explanation>,
     pub(crate) exported: Option<Exported>,
 }
+
+impl Played {
+    /// Whether the run has failed.
+    pub fn has_failed(&self) -> bool {
+        self.outcome.result.is_err()
+    }
+}
