@@ -213,7 +213,8 @@ impl Simulation {
         });
     }
 
-    pub(crate) fn stop_at_standstill(&self) {
+    #[doc(hidden)]
+    pub fn stop_at_standstill(&self) {
         self.lock(|state| state.stops_at_standstill = true);
     }
 

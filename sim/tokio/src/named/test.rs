@@ -15,6 +15,8 @@ use super::{
 use crate::{isolated::STEP_TIMEOUT, platform::Isolation};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
+/// Some seeds have links that carry a few bytes in each step, so a few megabytes take millions of steps.
+const MAX_STEPS: u64 = 20_000_000;
 
 type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 
@@ -370,6 +372,9 @@ impl Scenario for Test {
         if run.nodes != self.nodes() {
             return Err(invalid(format!("its hosts have names, so their number cannot be changed to {}", run.nodes)));
         }
+
+        run.simulation.set_max_steps(MAX_STEPS);
+        run.simulation.stop_at_standstill();
 
         let common = member::boot_all(run, &self.members, &self.configure);
         for setup in &self.setups {
