@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
     explain::Verdict,
+    history::UNREAD,
     invariant::{NO_HOST_FAILS, NO_PANICS, gist},
     plan::{Fault, FaultKind, Plan},
     report,
@@ -134,6 +135,8 @@ pub struct Run<'p> {
     pub(crate) fired: OnceLock<BTreeMap<FaultKind, u64>>,
     /// The error of [`chaos`](Self::chaos), which counts even if the scenario drops it.
     failed: OnceLock<Failed>,
+    /// When the faults of the plan ended.
+    healed: OnceLock<Instant>,
 }
 
 /// Why a run failed.
@@ -268,6 +271,7 @@ impl<'p> Run<'p> {
             coverage,
             fired: OnceLock::new(),
             failed: OnceLock::new(),
+            healed: OnceLock::new(),
         }
     }
 
@@ -284,6 +288,9 @@ impl<'p> Run<'p> {
     /// Fails a run that its scenario has passed, if the faults broke something or were never played, or a history is wrong.
     pub(crate) fn confirm(&self) -> Result<(), Failed> {
         let has_faults = !self.plan.is_calm();
+        if has_faults && self.healed.get().is_some_and(|healed| !self.simulation.are_histories_read_since(*healed)) {
+            self.coverage.note(UNREAD);
+        }
         match self.failed.get() {
             Some(failed) => Err(failed.clone()),
             None if has_faults && !self.simulation.has_played() => Err(Failed::Unmet {
@@ -305,6 +312,7 @@ impl<'p> Run<'p> {
         self.simulation.play(&self.plan.faults)?;
         self.simulation.run_for(self.plan.heal)?;
         self.simulation.heal_majority();
+        let _ = self.healed.set(self.simulation.now());
         // Later faults of the scenario itself do not count for the plan.
         let _ = self.fired.set(self.simulation.faults_fired());
         Ok(())

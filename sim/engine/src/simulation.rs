@@ -251,6 +251,10 @@ impl Simulation {
         checked.map_err(|Violation { invariant, why, step, at }| Broken { invariant, why, step, at })
     }
 
+    pub(crate) fn are_histories_read_since(&self, since: Instant) -> bool {
+        self.world.histories.are_read_since(since)
+    }
+
     /// Returns a handle through which tasks report a broken invariant.
     pub fn referee(&self) -> Referee {
         Referee::new(&self.world)

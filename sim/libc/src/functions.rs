@@ -139,6 +139,15 @@ replace! {
         unsafe { use_file(kernel, path) }
     }
 
+    fn statx(kernel, folder: c_int, path: *const c_char, flags: c_int, mask: c_uint, out: Opaque) -> c_int {
+        // std also calls it for open files, and probes for it without a path.
+        if folder != libc::AT_FDCWD || path.is_null() {
+            return None;
+        }
+        // SAFETY: the caller provides a C string.
+        unsafe { use_file(kernel, path) }
+    }
+
     fn mkdir(kernel, path: *const c_char, mode: mode_t) -> c_int {
         // SAFETY: the caller provides a C string.
         unsafe { use_file(kernel, path) }

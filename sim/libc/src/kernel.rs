@@ -54,7 +54,7 @@ pub enum Escape<'p> {
     Thread,
     /// It starts a process.
     Process,
-    /// It opens a file or creates a folder.
+    /// It opens or examines a file, or creates a folder.
     File(&'p Path),
 }
 

@@ -9,6 +9,7 @@ use std::{
 use super::points;
 use crate::{
     Menu, Outcome, Summary,
+    history::UNREAD,
     plan::{Fault, FaultKind},
     site::SiteKind,
 };
@@ -103,6 +104,9 @@ impl Covered {
         let has_lost = summary.stats.lost_connections > 0 && self.longest_partition > KEEP_ALIVE_TIMEOUT;
         if fired(FaultKind::Partition) > 0 && !has_lost {
             warn("no partition outlasted a connection, which takes 20 to 35 s by default; let faults last longer");
+        }
+        if let Some(runs) = summary.coverage().get(UNREAD) {
+            warn(&format!("in {runs} of {} runs, {UNREAD}, so a loss or a dead service can pass", summary.runs));
         }
         if let Some(missed) = points::missed(SiteKind::Sometimes, summary) {
             warn(&missed);

@@ -92,7 +92,7 @@ impl<'r, C: Checkable<Request = Request<V>, Response = Response<V>>, V: Ord + De
                     *witness = read;
                 }
                 if !is_present && self.records[*witness].precedes(&self.records[read]) {
-                    let why = format!("a read lacks {}, which was confirmed before it began", brief(value));
+                    let why = format!("a read lacks {}, which was confirmed or read before it began", brief(value));
                     return Err(Finding::new(NONE_LOST, why, [*witness, read]));
                 }
             }

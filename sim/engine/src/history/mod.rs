@@ -26,4 +26,4 @@ pub use model::Model;
 pub use record::Checkable;
 pub use register::Register;
 pub use set::Set;
-pub(crate) use store::{Histories, Violation};
+pub(crate) use store::{Histories, UNREAD, Violation};

@@ -19,6 +19,9 @@ pub(super) const MAX_OPERATIONS: usize = 100_000;
 /// The invariant that a history breaks if any service would have passed it.
 pub(super) const MEANINGFUL: &str = "the history proves something";
 
+/// The situation that a run counts if the faults could have lost data unnoticed.
+pub(crate) const UNREAD: &str = "a history has no successful read after the faults";
+
 /// A finding, with its text and its moment.
 pub(crate) struct Violation {
     pub(crate) invariant: String,
@@ -48,15 +51,28 @@ impl Histories {
     pub(crate) fn check(&self, sink: &Sink) -> Result<(), Violation> {
         lock(&self.0).iter().try_for_each(|store| store.check(sink))
     }
+
+    pub(crate) fn are_read_since(&self, since: Instant) -> bool {
+        lock(&self.0).iter().all(|store| store.is_read_since(since))
+    }
 }
 
 trait AnyStore: Any + Send + Sync {
     fn check(&self, sink: &Sink) -> Result<(), Violation>;
+
+    fn is_read_since(&self, since: Instant) -> bool;
 }
 
 impl<C: Checkable> AnyStore for Mutex<Store<C>> {
     fn check(&self, sink: &Sink) -> Result<(), Violation> {
         lock(self).check(sink)
+    }
+
+    fn is_read_since(&self, since: Instant) -> bool {
+        let has_read = |record: &Record<C>| {
+            record.response().is_some_and(|response| C::access(&record.request, response) != Access::Write)
+        };
+        lock(self).by_key.values().flatten().any(|record| record.start.at >= since && has_read(record))
     }
 }
 

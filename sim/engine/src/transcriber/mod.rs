@@ -79,7 +79,7 @@ impl Transcriber {
             Event::Crash { host } => self.line(now, LineKind::Effect, &[host], "goes down"),
             Event::Boot { host, life: 1.. } => self.line(now, LineKind::Effect, &[host], "starts again"),
             Event::DiskLoss { host, path, how } => {
-                self.line(now, LineKind::Effect, &[host], &format!("the crash {how} {}", path.display()));
+                self.line(now, LineKind::Log(Level::Warning), &[host], &format!("the crash {how} {}", path.display()));
             }
             _ => {}
         }

@@ -2,6 +2,7 @@
 
 use std::{
     net::{TcpListener, ToSocketAddrs},
+    path::Path,
     process::Command,
     thread,
     time::SystemTime,
@@ -44,9 +45,15 @@ fn a_real_file_gets_one_warning() {
     if let Some(output) = output_of_second_program() {
         assert_eq!(output.matches("warning: 'app' used the real file \"Cargo.toml\"").count(), 1, "{output}");
         assert_contains(&output, "1 passed");
-        assert_eq!(output.matches(": warning: ").count(), 1, "{output}");
+        assert_eq!(output.matches(": warning: ").count(), 2, "{output}");
         return;
     }
+    hosting(|_| async {
+        assert!(Path::new("README.md").exists());
+        Ok(())
+    })
+    .faults([])
+    .check(0..1);
     let test = hosting(|_| async {
         thread::available_parallelism()?;
         std::fs::read("Cargo.toml")?;

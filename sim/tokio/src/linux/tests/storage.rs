@@ -129,3 +129,22 @@ fn a_history_has_true_times_and_a_timeout_leaves_the_outcome_unknown() {
     assert_eq!(play(&test, &plan("at 2s for 20s clock-pause 1")).result, Ok(()));
     assert_contains(&super::failure(&test), "writer  write(2) -> ok");
 }
+
+#[test]
+fn a_history_without_a_read_after_the_faults_is_counted() {
+    for is_answered in [true, false] {
+        let test = hosting(wait).client("client", move |cx| async move {
+            let history = cx.history::<Register<u8>>();
+            history.write(1).ok(());
+            history.read().ok(Some(1));
+            cx.chaos().await;
+            let read = history.read();
+            if is_answered {
+                read.ok(Some(1));
+            }
+            Ok(())
+        });
+        let outcome = play(&test, &plan("at 1s for 1s pause 1"));
+        assert_eq!(outcome.seen.keys().any(|seen| seen.contains("no successful read")), !is_answered);
+    }
+}
