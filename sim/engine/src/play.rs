@@ -217,7 +217,10 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
     let mut run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.transport = transport_of(scenario, plan.seed);
     run.simulation.forbid_panics();
-    run.simulation.stop_at_standstill();
+    // A plain scenario is promised all its steps, even at one instant.
+    if scenario.sandbox().is_some() {
+        run.simulation.stop_at_standstill();
+    }
     let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
     let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(panics::describe(&*payload))));
     let Run { simulation, coverage, fired, .. } = run;

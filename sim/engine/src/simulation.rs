@@ -204,8 +204,8 @@ impl Simulation {
 
     /// Sets the step limit of each call of [`block_on`](Self::block_on). Default: [`DEFAULT_MAX_STEPS`].
     ///
-    /// Without this call, the run of a scenario also stops if [time stands still](crate::Stalled::Standstill): after 200,000
-    /// polls at one instant, plus 2,000 for each host and 200 for each connection.
+    /// Without this call, a `Test` or an `Isolated` scenario also stops if [time stands still](crate::Stalled::Standstill):
+    /// after 200,000 polls at one instant, plus 2,000 for each host and 200 for each connection.
     pub fn set_max_steps(&self, max_steps: u64) {
         self.lock(|state| {
             state.max_steps = max_steps;
