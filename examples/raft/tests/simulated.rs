@@ -10,7 +10,7 @@ use septa::{
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 const KEY: &str = "x";
-const VIOLATION: &str = "invariant broken: the history is linearizable";
+const VIOLATION: &str = "broken: the history is linearizable";
 
 fn cluster(mistake: Option<Mistake>) -> Test {
     let mut test = Test::new();

@@ -33,9 +33,8 @@ impl fmt::Display for Broken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { invariant, why, step, at } = self;
         match invariant.as_str() {
-            NO_PANICS => write!(f, "a task panicked: {why}"),
             NO_HOST_FAILS => f.write_str(why),
-            _ => write!(f, "invariant broken: {invariant}: {why} (step {step}, at {at:?})"),
+            _ => write!(f, "broken: {invariant}: {why} (step {step}, at {at:?})"),
         }
     }
 }

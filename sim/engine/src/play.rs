@@ -222,7 +222,10 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
         run.simulation.stop_at_standstill();
     }
     let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
-    let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(panics::describe(&*payload))));
+    let result = result.unwrap_or_else(|payload| {
+        let message = run.simulation.log_panic(&panics::describe(&*payload));
+        Err(Failed::Panicked(message))
+    });
     let Run { simulation, coverage, fired, .. } = run;
     let outcome = Outcome {
         plan: plan.clone(),
@@ -241,7 +244,7 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
 fn tear_down(simulation: Simulation, outcome: &mut Outcome) {
     let step = simulation.stats().steps;
     let at = simulation.now();
-    let no_panics = |why| (NO_PANICS.to_owned(), why);
+    let no_panics = |why: String| (NO_PANICS.to_owned(), panics::without_location(&why).to_owned());
     let dropped = catch_unwind(AssertUnwindSafe(|| {
         let panics = simulation.end();
         let broken = simulation.take_broken();

@@ -147,7 +147,7 @@ pub enum Failed {
     #[error(transparent)]
     Stalled(#[from] Stalled),
     /// Something that must recover did not do so in time.
-    #[error("expectation not met: {wish}: {why}")]
+    #[error("not met: {wish}: {why}")]
     #[doc(alias = "expectation")]
     Unmet {
         /// The expected state.

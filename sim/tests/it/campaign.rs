@@ -90,7 +90,7 @@ fn a_test_that_checks_says_all_that_is_needed_to_see_it_again() {
     let message = panic.downcast_ref::<String>().unwrap();
     for part in [
         "fragile fails with seed ",
-        ": expectation not met: nobody is ill: everybody is\n",
+        ": not met: nobody is ill: everybody is\n",
         "it ended after step ",
         "the smallest failing plan, with 2 of ",
         "\n  scenario fragile\n  seed ",
@@ -273,7 +273,7 @@ fn an_application_that_is_not_deterministic_is_told_so_instead_of_a_smallest_pla
     let panic = catch_unwind(|| check(0..1, &Unordered)).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     for part in [
-        "unordered fails with seed 0: the application is not deterministic: the same plan first ended with 'expectation not met: order: ",
+        "unordered fails with seed 0: the application is not deterministic: the same plan first ended with 'not met: order: ",
         "the order of std's HashMap and HashSet",
         "Instant::now",
         "randomness",
@@ -374,7 +374,7 @@ fn a_panic_at_the_end_of_a_run_is_its_failure_and_not_that_of_the_campaign() {
     let plan = plan_of(&Grumpy, 3, None);
     let (outcome, report) = play_recorded(&Grumpy, &plan, "");
     assert_eq!(outcome, play(&Grumpy, &plan));
-    assert!(report.failure.unwrap().message.starts_with(&format!("host, when dropped: on purpose (at {}:", file!())));
+    assert_eq!(report.failure.unwrap().message, "host, when dropped: on purpose");
 }
 
 /// Breaks an invariant after the last step: in the scenario itself, or in a task that is dropped.

@@ -129,7 +129,7 @@ fn what_was_said_is_there_in_the_clear_and_in_order() {
                 "alice         connection 1 > yamux go away stream 0 length ",
                 "alice         connection 1 ends its output",
                 "connection 1 is closed",
-                "# FAILED: expectation not met: nothing: there is\\nsomething",
+                "# FAILED: not met: nothing: there is\\nsomething",
                 "# hash: ",
             ],
         );

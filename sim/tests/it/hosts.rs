@@ -406,7 +406,7 @@ fn what_happens_in_the_last_poll_of_what_is_waited_for_happens() {
     simulation.forbid_panics();
     let stalled = simulation.block_on(async { other.spawn_blocking(Box::new(|| panic!("on purpose"))) });
     let Err(Stalled::Broken(broken)) = stalled else { panic!("{stalled:?}") };
-    assert!(broken.why.starts_with("other: blocking work: on purpose (at "), "{broken}");
+    assert_eq!(broken.why, "other: blocking work: on purpose");
 }
 
 #[test]
@@ -497,10 +497,9 @@ fn a_task_that_blames_or_panics_ends_the_run() {
         referee.blame("something else", "which does not matter any more");
     });
     let Err(Stalled::Broken(broken)) = simulation.run_for(Duration::from_secs(1)) else { panic!() };
-    assert_eq!(broken.to_string(), "invariant broken: two and two are four: they are five (step 4, at 3ms)");
+    assert_eq!(broken.to_string(), "broken: two and two are four: they are five (step 4, at 3ms)");
     simulation.forbid_panics();
     simulation.spawn("bad", async { panic!("on purpose") });
     let Err(Stalled::Broken(broken)) = simulation.run_for(Duration::from_secs(1)) else { panic!() };
-    assert_eq!(broken.invariant, "no task panics");
-    assert_eq!(broken.to_string(), format!("a task panicked: bad: on purpose (at {}:{})", file!(), line!() - 3));
+    assert_eq!((broken.invariant.as_str(), broken.why.as_str()), ("no task panics", "bad: on purpose"));
 }

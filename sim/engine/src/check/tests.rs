@@ -111,7 +111,7 @@ fn a_failure_leaves_its_smallest_plan_and_its_timeline() {
     let message = checked(100..120, &crashes, &[]).unwrap_err();
     let page = PathBuf::from(message.lines().find_map(|line| line.strip_prefix("the timeline is in ")).unwrap());
     assert_has(&fs::read_to_string(&page).unwrap(), &["<!doctype html>", "Failed: <b>a panic</b>"]);
-    assert_has(&message, &["a task panicked: host: assertion", &format!(" (at {}:", file!())]);
+    assert_has(&message, &["no task panics: host: assertion", &format!("a panic (at {}:", file!())]);
     let plan = page.with_extension("plan");
     assert_eq!(fs::read_to_string(&plan).unwrap().matches("\nat ").count(), 1);
     let edited = fs::read_to_string(&plan).unwrap() + "# mine\n";

@@ -9,9 +9,11 @@ use std::{
 use super::Simulation;
 use crate::{
     event::Event,
-    ids::MAIN,
+    ids::{MAIN, NO_HOST},
     invariant::{Broken, NO_PANICS},
+    panics,
     plan::FaultKind,
+    report::Level,
     schedule::Due,
     stalled::Stalled,
     standstill::Watchdog,
@@ -134,8 +136,17 @@ impl Simulation {
     }
 
     fn blame_panics(&self) {
-        for (task, message) in self.world.executor.take_panics() {
+        for (task, description) in self.world.executor.take_panics() {
+            let message = self.log_panic(&description);
             self.world.break_invariant(NO_PANICS, format!("{task}: {message}"));
         }
+    }
+
+    /// Logs the file and line of a [described](panics::describe) panic. Returns its message, which programs compare.
+    pub(crate) fn log_panic(&self, description: &str) -> String {
+        let message = panics::without_location(description);
+        let text = format!("a panic{}", &description[message.len()..]);
+        self.world.sink.emit(Event::Log { host: NO_HOST, level: Level::Warning, text: &text });
+        message.to_owned()
     }
 }
