@@ -8,6 +8,7 @@ import os
 import random
 import re
 import secrets
+import signal
 import socket
 import sqlite3
 import subprocess
@@ -15,6 +16,7 @@ import sys
 import threading
 import time
 import uuid
+import warnings
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -22,6 +24,8 @@ from datetime import UTC, date, datetime
 from functools import partial
 from pathlib import Path
 from time import monotonic
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import septa
@@ -81,7 +85,8 @@ def test_the_retry_bug_of_the_manual_is_found_shrunk_and_replayed(tmp_path: Path
     assert "2 seeds passed" in shell("SEPTA_SEEDS=0..=3 SEPTA_SHARD=0/2 python script.py", tmp_path)
 
     (tmp_path / "test_bank.py").write_text(program.replace("request.data not in booked", "True"))
-    found = shell("pytest", tmp_path)
+    # The earlier seeds pass, and would only take time.
+    found = shell("SEPTA_SEEDS=7..27 pytest", tmp_path)
     for part in "smallest failing plan, with 1 of", "assert int(balance) == paid", "bank: INFO root: payment":
         assert part in found
     assert re.search(r"SEPTA_SEED=\d+ pytest test_bank.py::test_payments_are_booked_once", found)
@@ -119,14 +124,23 @@ def leases(*, checks_again: bool) -> Test:
 
 
 def test_a_lease_bug_is_found_and_shrunk(monkeypatch: pytest.MonkeyPatch) -> None:
-    report = failure(leases(checks_again=False), range(20))
+    report = failure(leases(checks_again=False), range(3, 23))
     assert "a write without the lease" in report
     assert "smallest failing plan, with 1 of" in report
 
     monkeypatch.setenv("SEPTA_SEED", re.findall(r"SEPTA_SEED=(\d+)", report)[0])
     leases(checks_again=True).check(ONCE)
+
+    async def fails_late(cx: Context) -> None:
+        await cx.chaos()
+        assert len(cx.shared(list)) == 1
+
+    async def counts_starts(cx: Context) -> None:
+        cx.shared(list).append(cx.restarts)
+
     monkeypatch.setattr("septa.testing._session.MAX_PLAYS", 1)
-    assert "not proven smallest" in failure(leases(checks_again=False))
+    crashing = Test().faults(["crash"]).host("host", counts_starts).client("client", fails_late)
+    assert "not proven smallest" in failure(crashing)
 
 
 async def clocks(_: Context) -> None:
@@ -142,8 +156,9 @@ async def clocks(_: Context) -> None:
     assert not await asyncio.to_thread(threading.Event().wait, 10)
     loop = asyncio.get_running_loop()
     await asyncio.to_thread(lambda: asyncio.run_coroutine_threadsafe(asyncio.sleep(10), loop).result())
-    with ThreadPoolExecutor(1) as pool:
-        await asyncio.gather(*[loop.run_in_executor(pool, time.sleep, 5) for _ in range(2)])
+    local = threading.local()
+    with ThreadPoolExecutor(1, initializer=setattr, initargs=(local, "seconds", 5)) as pool:
+        await asyncio.gather(*[loop.run_in_executor(pool, lambda: time.sleep(local.seconds)) for _ in range(2)])
     assert NOW(UTC).isoformat().startswith("2020-01-01T00:04:00")
     assert date.today().year <= 2020
     assert int(time.strftime("%Y")) <= 2020
@@ -177,6 +192,10 @@ def test_time_and_randomness_are_simulated_only_in_a_run() -> None:
     for value in septa.Node().key, os.urandom(8), random.random(), GENERATOR.random(), NOW():
         sleep = partial(asyncio.sleep, random.Random(repr(value)).random())
         assert "not deterministic" in failure(calling(sleep))
+    name = str(uuid.uuid4())
+    with pytest.warns(SimulationWarning, match="may not replay"):
+        calling(partial(print, name)).check(ONCE)
+    assert "may not replay" in failure(alone(lambda _: pytest.fail(name)))
     assert isinstance(os.urandom, type(len))
     assert septa.Node().key != septa.Node().key
 
@@ -193,15 +212,17 @@ def test_leaving_the_simulation_is_reported(tmp_path: Path) -> None:
         "started a real process": lambda: subprocess.run("true"),
         "needs a real process": lambda: asyncio.create_subprocess_exec("true"),
         "uses mDNS": lambda: septa.Node(mdns=True).start(),
+        "raised SIGTERM without a handler": lambda: signal.raise_signal(signal.SIGTERM),
         "exited with code 0": lambda: os._exit(0),
     }
     for text, action in actions.items():
         assert text in failure(calling(action))
-    assert "every client returns: 'client' did not" in failure(calling(lambda: asyncio.Event().wait()))
 
     real = threading.Lock()
     real.acquire()
-    assert "'client' hangs" in failure(calling(real.acquire).step_timeout(0.2))
+    report = failure(calling(real.acquire).step_timeout(0.2))
+    assert "'client' hangs" in report
+    assert "a lock or a queue from before the run" in report
 
     with pytest.warns(SimulationWarning, match="writes the real file"):
         calling(lambda: (tmp_path / "file").write_text("")).check(ONCE)
@@ -215,6 +236,84 @@ def test_leaving_the_simulation_is_reported(tmp_path: Path) -> None:
     report = failure(alone(forgets))
     for part in "'client' failed: ValueError", "INFO root: \\x1b[2J", f"client: {'x' * 500}...":
         assert part in report
+
+
+async def raises() -> None:
+    raise ValueError("lost")
+
+
+FAILING_WORK: list[Callable[[], Any]] = [
+    lambda: asyncio.create_task(raises()),
+    lambda: asyncio.get_running_loop().run_in_executor(None, int, "lost"),
+    lambda: asyncio.run_coroutine_threadsafe(raises(), asyncio.get_running_loop()),
+]
+
+
+async def cancels_too_late(start: Callable[[], Any], cx: Context) -> None:
+    work = start()
+    cx.shared(list).append(work)
+    await asyncio.sleep(1)
+    work.cancel()
+
+
+async def handles_errors(cx: Context) -> None:
+    print(object(), cx.disk)
+    for start in FAILING_WORK:
+        awaited = start()
+        asked = start()
+        refused = asyncio.create_task(asyncio.open_connection("signals", 1))
+        await asyncio.sleep(1)
+        for work in awaited, asked, refused:
+            work.cancel()
+        with pytest.raises(ValueError, match="lost"):
+            await asyncio.wrap_future(awaited)
+        with pytest.raises(ValueError, match="lost"):
+            asked.result()
+
+
+async def handles_signals(_: Context) -> None:
+    got = asyncio.Queue[int]()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, got.put_nowait, signal.SIGTERM)
+    signal.raise_signal(signal.SIGTERM)
+    assert await got.get() == signal.SIGTERM
+    signal.signal(signal.SIGUSR1, lambda number, _: got.put_nowait(number))
+    os.kill(os.getpid(), signal.SIGUSR1)
+    assert await got.get() == signal.SIGUSR1
+
+
+async def deadlocks(_: Context) -> None:
+    async def takes_again() -> None:
+        await lock.acquire()
+
+    async def idles() -> None:
+        await asyncio.Event().wait()
+
+    lock = asyncio.Lock()
+    async with lock:
+        await asyncio.gather(idles(), idles(), takes_again())
+
+
+def test_no_error_or_warning_is_lost(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+    for start in FAILING_WORK:
+        assert "'client' failed: ValueError" in failure(alone(partial(cancels_too_late, start)))
+
+    mock = Mock()
+
+    async def careless(_: Context) -> None:
+        mock.send()
+        for action in "default", "error":
+            warnings.simplefilter(action)
+            raises()  # type: ignore[unused-coroutine]
+
+    with pytest.warns(SimulationWarning, match="`caplog`|`mock`|'raises' was never awaited") as caught:
+        alone(handles_errors).client("signals", handles_signals).client("careless", careless).check(ONCE)
+    assert len(caught) == 4
+
+    monkeypatch.setattr("septa.testing._tracebacks.MAX_STACKS", 1)
+    report = failure(alone(deadlocks))
+    for part in "every client returns: 'client' did not", "in deadlocks", "in takes_again", "not shown: 1":
+        assert part in report
+    assert "in idles" not in report
 
 
 async def polite(cx: Context) -> None:
@@ -265,6 +364,7 @@ def asks_time(check: Callable[[int, int], bool]) -> Test:
         began = monotonic()
         writer.write(b"?")
         answer = float(await reader.readline())
+        writer.close()
         assert check(round(monotonic() - began), round(answer - time.time()))
 
     return Test().host("server", tells_time).client("client", client)
@@ -273,9 +373,9 @@ def asks_time(check: Callable[[int, int], bool]) -> Test:
 def test_each_fault_has_its_effect(play: Play) -> None:
     with pytest.warns(
         SimulationWarning, match="(not reset|changes to) `test_simulation.STARTS`|no crash has lost"
-    ) as warnings:
+    ) as caught:
         play(Test().host("host", polite).client("client", hears_no_goodbye), "heal 20s\nat 2s for 5s crash 1 same")
-    assert len(warnings) == 3
+    assert len(caught) == 3
 
     effects: dict[str, Callable[[int, int], bool]] = {
         "link latency=2s\nheal 20s": lambda *seen: seen == (4, -2),

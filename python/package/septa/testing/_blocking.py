@@ -17,9 +17,10 @@ MAX_START_DELAY = MILLISECOND
 class Pool:
     """Takes the place of one `ThreadPoolExecutor` on one host."""
 
-    def __init__(self, life: Life, max_threads: int) -> None:
+    def __init__(self, life: Life, max_threads: int, initializer: Callable[[], object] | None) -> None:
         self._life = life
         self._max_threads = max_threads
+        self._initializer = initializer
         self._threads: list[Thread] = []
         self._queue: deque[tuple[Future[Any], Callable[[], object]]] = deque()
         self._unfinished = 0
@@ -35,6 +36,8 @@ class Pool:
         return future
 
     def _serve(self) -> NoReturn:
+        if self._initializer:
+            self._initializer()
         while True:
             self._life.wait(lambda: self._queue)
             self._run(*self._queue.popleft())

@@ -67,6 +67,7 @@ class Life:
         self.machine = machine
         self.restarts = next(machine.lives)
         self.threads: list[Thread] = []
+        self.signal_handlers: dict[int, object] = {}
         # The node that `Context.address` reaches.
         self.node: Node | None = None
         # The work of the operating system when a process dies, by the resource that it concerns.

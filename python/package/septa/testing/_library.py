@@ -20,10 +20,11 @@ from types import ModuleType, SimpleNamespace
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from . import _signals
 from ._blocking import Lock
 from ._file_locks import connect_database
+from ._futures import Task, ThreadsafeFuture
 from ._hosts import caller, current
-from ._loop import Task
 from ._scheduler import SECOND
 from ._sockets import Sockets
 
@@ -71,6 +72,7 @@ def simulate(seed: int, sockets: Sockets) -> None:
 
     for module in asyncio, asyncio.tasks:
         vars(module)["Task"] = Task
+    vars(asyncio.tasks)["concurrent"] = SimpleNamespace(futures=SimpleNamespace(Future=ThreadsafeFuture))
     for name in SOCKET_USERS & sys.modules.keys():
         vars(sys.modules[name])["socket"] = SimpleNamespace(**vars(socket) | {"socket": sockets.create})
 
@@ -95,8 +97,9 @@ def _replacements() -> dict[Callable[..., Any], Callable[..., Any]]:
         time.sleep: _sleep,
         os.urandom: _random_bytes,
         socket.gethostname: lambda: caller().machine.name,
-        # No signal reaches a host, and the original works only on the main thread.
-        signal.signal: lambda *_: signal.SIG_DFL,
+        signal.signal: _signals.set_handler,
+        signal.raise_signal: _signals.raise_signal,
+        os.kill: partial(_signals.kill, os.kill),
     }
     if hasattr(os, "getrandom"):
         replacements[os.getrandom] = _random_bytes

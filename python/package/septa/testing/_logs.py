@@ -1,9 +1,12 @@
-"""Turns `print` and `logging` into log lines of the calling host."""
+"""Turns `print` and `logging` into log lines of the calling host, and passes its warnings on to the test."""
 
 import io
 import logging
 import sys
+import warnings
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from ._hosts import Life, current
@@ -30,7 +33,7 @@ def capture() -> None:
     output: Any = Output()
     sys.stdout = sys.stderr = io.TextIOWrapper(output, "utf-8", "backslashreplace", write_through=True)
     # pytest's hook would collect these for a report that this process never makes.
-    sys.unraisablehook = sys.__unraisablehook__
+    sys.unraisablehook = _pass_on_unraisable
 
     # With a handler in place, `basicConfig` adds none that would print each line again.
     logging.root.handlers = [logging.NullHandler()]
@@ -39,6 +42,7 @@ def capture() -> None:
     septa = logging.getLogger("septa")
     septa.setLevel(septa.level or logging.WARNING)
     logging.captureWarnings(True)
+    warnings.showwarning = partial(_pass_on_warning, warnings.showwarning)
 
     create = logging.getLogRecordFactory()
     formatter = logging.Formatter("%(levelname)s %(name)s: %(message)s")
@@ -55,3 +59,17 @@ def capture() -> None:
         return record
 
     logging.setLogRecordFactory(create_and_log)
+
+
+def _pass_on_warning(log: Callable[..., None], text: object, kind: type, file: str, line: int, *rest: Any) -> None:
+    log(text, kind, file, line, *rest)
+    if life := current():
+        life.machine.journal.warn(f"{file}:{line}", f"{file}:{line}: {kind.__name__}: {text}")
+
+
+def _pass_on_unraisable(report: Any) -> None:
+    """Report the exception of a finalizer. With `-W error`, a coroutine that was never awaited raises one."""
+    sys.__unraisablehook__(report)
+    if life := current():
+        kind = report.exc_type.__name__
+        life.machine.journal.warn(kind, f"a finalizer has raised {kind}: {report.exc_value}")

@@ -11,6 +11,7 @@ from typing import Any, NoReturn, TypeVarTuple
 from weakref import WeakSet
 
 from ._blocking import MAX_THREADS, Pool
+from ._futures import Future, Work
 from ._hosts import Life
 from ._scheduler import MILLISECOND, SECOND
 from ._sockets import FIRST_DESCRIPTOR, Sockets
@@ -19,19 +20,6 @@ Ts = TypeVarTuple("Ts")
 
 # This many turns without a wait take a millisecond. Otherwise a loop of `sleep(0)` would stop the clock.
 TURNS_PER_MILLISECOND = 100
-
-
-class Future(asyncio.Future[Any]):
-    """Unlike its base class, it can be given a repeatable hash."""
-
-
-class Task(asyncio.Task[Any]):
-    """A task with a repeatable hash, which its loop can still find when it is done."""
-
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        super().__init__(*arguments, **options)
-        if isinstance(loop := self.get_loop(), Loop):
-            loop.tasks.add(self)
 
 
 class Selector(selectors.SelectSelector):
@@ -80,16 +68,16 @@ class Loop(BaseSelectorEventLoop):
     """The event loop of one life. It is never closed."""
 
     def __init__(self, life: Life, sockets: Sockets) -> None:
-        self.tasks: WeakSet[Task] = WeakSet()
+        self.work: WeakSet[Work] = WeakSet()
         self._life = life
         self._network = sockets.network
         self._simulated_selector = Selector(life, sockets)
         self._pools: dict[object, Pool] = {}
-        self._crashed_tasks: list[Task] = []
+        self._crashed_work: list[Work] = []
         super().__init__(self._simulated_selector)
         self.set_debug(False)
         # Collecting a task would run its `finally` blocks.
-        life.on_crash[self] = lambda: self._crashed_tasks.extend(self.tasks)
+        life.on_crash[self] = lambda: self._crashed_work.extend(self.work)
 
     def time(self) -> float:
         return self._life.machine.clock.monotonic() / SECOND
@@ -105,10 +93,17 @@ class Loop(BaseSelectorEventLoop):
     def run_in_executor(self, executor: Any, func: Callable[[*Ts], Any], *args: *Ts) -> Any:
         executor = executor or vars(self)["_default_executor"]
         if executor not in self._pools:
-            if executor and (not isinstance(executor, ThreadPoolExecutor) or _has_initializer(executor)):
-                self._life.refuse("uses an executor that is not simulated", "use `asyncio.to_thread`")
-            self._pools[executor] = Pool(self._life, executor._max_workers if executor else MAX_THREADS)
-        return asyncio.wrap_future(self._pools[executor].submit(partial(func, *args)), loop=self)
+            self._pools[executor] = self._create_pool(executor)
+        work = Work(loop=self)
+        vars(asyncio.futures)["_chain_future"](self._pools[executor].submit(partial(func, *args)), work)
+        return work
+
+    def _create_pool(self, executor: object) -> Pool:
+        if not executor:
+            return Pool(self._life, MAX_THREADS, None)
+        if not isinstance(executor, ThreadPoolExecutor):
+            self._life.refuse("uses an executor that is not simulated", "use `asyncio.to_thread`")
+        return Pool(self._life, executor._max_workers, _initializer(executor))
 
     async def getaddrinfo(self, host: Any, port: Any, *, family: int = 0, **options: int) -> Any:
         name = host.decode() if isinstance(host, bytes) else host
@@ -116,10 +111,10 @@ class Loop(BaseSelectorEventLoop):
         return [(family, options.get("type") or socket.SOCK_STREAM, 0, "", (ip, int(port or 0)))]
 
     def add_signal_handler(self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
-        """Do nothing, since no signal reaches a host."""
+        self._life.signal_handlers[sig] = lambda *_: self.call_soon_threadsafe(callback, *args)
 
     def remove_signal_handler(self, sig: int) -> bool:
-        return True
+        return self._life.signal_handlers.pop(sig, None) is not None
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
         machine = self._life.machine
@@ -131,7 +126,7 @@ class Loop(BaseSelectorEventLoop):
     def report_failed_tasks(self) -> None:
         """Report the exceptions that no code has seen. asyncio does that only when a task is collected."""
         machine = self._life.machine
-        for task in list(self.tasks):
+        for task in list(self.work):
             if task._log_traceback and (error := task.exception()):
                 # Faults cause these, and the program may have been about to handle one.
                 if not isinstance(error, OSError):
@@ -151,8 +146,9 @@ class Loop(BaseSelectorEventLoop):
         self._simulated_selector.interrupt()
 
 
-def _has_initializer(executor: ThreadPoolExecutor) -> bool:
+def _initializer(executor: Any) -> Callable[[], object] | None:
     # Python 3.14 has moved it.
-    if create_context := getattr(executor, "_create_worker_context", None):
-        return bool(create_context().initializer)
-    return bool(vars(executor)["_initializer"])
+    if hasattr(executor, "_create_worker_context"):
+        context = executor._create_worker_context()
+        return partial(context.initializer, *context.initargs) if context.initializer else None
+    return partial(executor._initializer, *executor._initargs) if executor._initializer else None

@@ -5,12 +5,13 @@ import os
 import runpy
 import shlex
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 # A script can change its folder before it calls `check`.
 _FIRST_FOLDER = Path.cwd()
+CAPTURING_FIXTURES = {"caplog", "capsys", "capsysbinary", "capfd", "capfdbinary"}
 
 
 @dataclass
@@ -22,6 +23,7 @@ class Origin:
     arguments: list[str]
     pytest_id: str | None = None
     module: str | None = None
+    capturing_fixtures: list[str] = field(default_factory=list)
 
     def run_again(self, scratch: Path) -> None:
         if self.pytest_id:
@@ -80,7 +82,11 @@ def find_origin(item: Any) -> Origin:
         pytest_id = f"{os.path.relpath(item.path, started.dir)}::{name}"
         # Unlike the command `pytest`, this form can import from the current folder.
         program = "python -m pytest" if Path(sys.argv[0]).name == "__main__.py" else "pytest"
-        return Origin(name, f"{program} {shlex.quote(pytest_id)}", started.dir, list(started.args), pytest_id)
+        command = f"{program} {shlex.quote(pytest_id)}"
+        # Not `fixturenames`, since a fixture that all tests use can ask for these too.
+        parameters = inspect.signature(item.function).parameters if hasattr(item, "function") else ()
+        capturing = sorted(CAPTURING_FIXTURES.intersection(parameters))
+        return Origin(name, command, started.dir, list(started.args), pytest_id, capturing_fixtures=capturing)
 
     main = sys.modules["__main__"]
     file = Path(getattr(main, "__file__", ""))

@@ -2,6 +2,7 @@
 
 import hashlib
 import pickle
+import re
 import signal
 from collections import Counter
 from dataclasses import dataclass, field
@@ -10,9 +11,11 @@ from pathlib import Path
 OUTCOME_FILE = "outcome"
 TRACE_FILE = "trace"
 STACKS_FILE = "stacks"
-# The first character of a line of the trace. Replays compare only events, since logs can hold addresses of objects.
+# The first character of a line of the trace. Only events must be equal in a replay, since logs can hold an `id()`.
 EVENT = "."
 LOG = " "
+# The addresses of objects and the simulator's own folders, which differ even between equal runs.
+INCIDENTAL = re.compile(r"(?<= at 0x)[0-9a-f]+|(?<=septa-run-)\w+|(?<=septa-worker-)\w+")
 
 
 @dataclass
@@ -42,6 +45,13 @@ class Outcome:
 
     def lines(self, marker: str) -> list[str]:
         return [line[1:] for line in self.trace if line.startswith(marker)]
+
+    def texts(self) -> list[str]:
+        """Return the log and the reason of the failure, in a form that replays can compare."""
+        lines = self.lines(LOG)
+        if self.failure:
+            lines.append(self.failure.why)
+        return [INCIDENTAL.sub("...", line) for line in lines]
 
     def digest(self) -> str:
         return hashlib.sha256(repr((self.lines(EVENT), self.took, self.steps)).encode()).hexdigest()[:16]

@@ -24,11 +24,15 @@ from ._network import Network
 from ._outcome import Failure
 from ._scheduler import SECOND, Scheduler
 from ._sockets import Sockets
-from ._tracebacks import awaits, stack
+from ._tracebacks import awaits, awaits_of_others, stack
 from ._variables import Variables
 
 # The time from the last fault until `chaos` returns. Crashed hosts restart in it, and delayed bytes and resets arrive.
 SETTLING = SECOND
+REAL_LOCKS = """\
+if it waits for a lock or a queue from before the run, such as a global `threading.Lock()`:
+  that one is real, and waiting for it stops all threads; create it inside the program
+"""
 
 
 class Run:
@@ -83,7 +87,8 @@ class Run:
             if self._scheduler.steps == steps and (thread := self._scheduler.running):
                 name = next((it.name for it in self._machines if it.life and thread in it.life.threads), "?")
                 why = f"'{name}' hangs: it has computed or blocked for {limit} s of real time (`Test.step_timeout`)"
-                self._journal.end(Failure(why, "hang", stack(sys._current_frames()[thread.ident]), is_slow=True))
+                details = stack(sys._current_frames()[thread.ident]) + REAL_LOCKS
+                self._journal.end(Failure(why, "hang", details, is_slow=True))
 
     def _boot(self, machine: Machine) -> None:
         life = machine.life = Life(machine)
@@ -154,8 +159,13 @@ class Run:
         self._report_failed_tasks()
         names = " and ".join(f"'{name}'" for name in self._running_clients)
         why = f"every client returns: {names} did not, within {self._test.timeout}s (`Test.timeout`) after {since}"
-        places = [f"'{name}' waits in\n{awaits(self._main_tasks[name].get_coro())}" for name in self._running_clients]
+        places = [self._stacks(name) for name in self._running_clients]
         self._journal.end(Failure(f"not met: {why}", "timeout", "".join(places)))
+
+    def _stacks(self, name: str) -> str:
+        main = self._main_tasks[name]
+        others = [task.get_coro() for task in asyncio.all_tasks(main.get_loop()) if task is not main]
+        return f"'{name}' waits in\n{awaits(main.get_coro())}{awaits_of_others(name, others)}"
 
     def _report_failed_tasks(self) -> None:
         gc.collect()

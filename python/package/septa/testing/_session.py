@@ -56,6 +56,8 @@ class Session:
         """Raise AssertionError with the explanation if the check fails."""
         for name in self._options.ignored:
             self.warnings[name] = f"{name} has no effect in Python"
+        for name in self._workers.origin.capturing_fixtures:
+            self.warnings[name] = f"`{name}` does not see the run, which is another process; assert in a client"
         if self._options.plan:
             plan = self._read_plan(self._workers.origin.folder / self._options.plan)
             if plan:
@@ -139,13 +141,13 @@ class Session:
     def _require_same(self, plan: Plan, outcome: Outcome) -> None:
         again = self._workers.second.play(plan)
         if (again.digest(), again.cause) == (outcome.digest(), outcome.cause):
+            if difference := _first_difference(outcome.texts(), again.texts()):
+                text = f"seed {plan.seed} may not replay: its log or its failure differs in another process\n"
+                self.warnings.setdefault("texts", text + difference + USUAL_CAUSES.rstrip())
             return
         text = "the application is not deterministic: the same plan "
         text += f"first ended with '{_ending(outcome)}', then with '{_ending(again)}'\n"
-        for first, second in zip_longest(outcome.lines(EVENT), again.lines(EVENT), fillvalue="nothing more"):
-            if first != second:
-                text += f"the first difference:\n  {first}\n  {second}\n"
-                break
+        text += _first_difference(outcome.lines(EVENT), again.lines(EVENT))
         if failure := outcome.failure or again.failure:
             text += failure.details
         raise self._error(plan, text + USUAL_CAUSES)
@@ -208,6 +210,13 @@ class Session:
 
     def _command(self, variable: str, value: object) -> str:
         return f"{variable}={shlex.quote(str(value))} {self._workers.origin.command}"
+
+
+def _first_difference(lines: list[str], others: list[str]) -> str:
+    for line, other in zip_longest(lines, others, fillvalue="nothing more"):
+        if line != other:
+            return f"the first difference:\n  {line}\n  {other}\n"
+    return ""
 
 
 def _ending(outcome: Outcome) -> str:

@@ -2,6 +2,7 @@
 
 import sysconfig
 import traceback
+from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
 from types import FrameType
@@ -10,6 +11,8 @@ from ._outcome import Failure
 
 SIMULATOR = str(Path(__file__).parent) + "/"
 LIBRARIES = ("<", f"{Path(__file__).parents[1]}/", sysconfig.get_path("stdlib"))
+# The different stacks that a timeout shows of the other tasks of one client.
+MAX_STACKS = 10
 
 
 def is_of_program(filename: str) -> bool:
@@ -36,11 +39,31 @@ def stack(frame: FrameType | None = None) -> str:
 
 def awaits(coroutine: object) -> str:
     """Return the chain of calls in which a coroutine waits."""
+    return "".join(_await_chain(coroutine).format())
+
+
+def awaits_of_others(name: str, coroutines: Iterable[object]) -> str:
+    """Describe the tasks that wait in the program's code. Equal stacks appear once, and the rarest come first."""
+    counts: Counter[str] = Counter()
+    for coroutine in coroutines:
+        chain = _await_chain(coroutine)
+        if any(is_of_program(frame.filename) for frame in chain):
+            counts["".join(chain.format())] += 1
+
+    text = ""
+    for place in sorted(counts, key=lambda it: (counts[it], it))[:MAX_STACKS]:
+        text += f"'{name}' also waits, with {counts[place]} of its tasks, in\n{place}"
+    if len(counts) > MAX_STACKS:
+        text += f"stacks of '{name}' that are not shown: {len(counts) - MAX_STACKS}\n"
+    return text
+
+
+def _await_chain(coroutine: object) -> traceback.StackSummary:
     frames = []
     while frame := getattr(coroutine, "cr_frame", None):
         frames.append((frame, frame.f_lineno))
         coroutine = getattr(coroutine, "cr_await", None)
-    return "".join(_relevant(traceback.StackSummary.extract(iter(frames))).format())
+    return _relevant(traceback.StackSummary.extract(iter(frames)))
 
 
 def _relevant(frames: Iterable[traceback.FrameSummary]) -> traceback.StackSummary:

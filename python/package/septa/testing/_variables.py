@@ -40,6 +40,10 @@ class Variables:
         return summaries
 
     def _summary(self, value: object, depth: int) -> object:
+        mock = sys.modules.get("unittest.mock")
+        if mock and isinstance(value, mock.NonCallableMock):
+            # The calls matter only to the test's module. They are no state that a crash should reset.
+            return len(value.mock_calls) if self._only_module else None
         if isinstance(value, int | float | str | bytes):
             return value
         kind = value if isinstance(value, type) else type(value)
