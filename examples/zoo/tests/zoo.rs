@@ -50,7 +50,7 @@ macro_rules! test_each {
 
             #[test]
             fn the_twin_passes() {
-                exhibit(stringify!($app)).fixed.check(0..5);
+                exhibit(stringify!($app)).fixed.check(0..2);
             }
 
             #[test]

@@ -12,6 +12,7 @@
 //!
 //! The test cannot fork itself, because other tests hold locks and change statics at the same time.
 
+mod hashers;
 mod isolation;
 mod kernel;
 mod life;

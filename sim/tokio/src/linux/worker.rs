@@ -16,6 +16,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use septa_sim_engine::Scenario;
 
 use super::{
+    hashers,
     origin::{Assignment, Origin},
     supervisor,
     wire::{self, Death, Files, Ready, Request},
@@ -114,6 +115,7 @@ pub(super) fn serve(scenario: &dyn Scenario) -> ! {
     static SERVING: Mutex<()> = Mutex::new(());
     let _only_one = SERVING.lock();
 
+    hashers::seed().expect("the system allows another thread");
     let socket = announce(scenario.name()).expect("the test waits for its worker");
     let mut supervisors = Vec::new();
     while let Some([report, answer, printed, export]) = wire::receive_descriptors(&socket) {

@@ -137,7 +137,8 @@ fn messages_and_log_lines_stay_text_and_the_terminal_gets_few() {
     assert!(!explanation.html.contains("<img"));
     assert!(!explanation.html.contains(['\u{1b}', '\u{202e}']));
     assert!(!explanation.text.contains(['\u{1b}', '\u{202e}']));
-    assert_eq!(explanation.text.matches("server: <img").count(), 12);
+    // The panic is the twelfth log line.
+    assert_eq!(explanation.text.matches("server: <img").count(), 11);
     assert_eq!(explanation.text.matches("client -> server").count(), 6);
 }
 
