@@ -124,7 +124,7 @@ impl Kernel for SimulatedKernel {
                 return true;
             }
             Escape::Thread if Life::current().is_some_and(|life| life.threads.take_expected()) => return true,
-            Escape::Thread => "started a real thread. Use `tokio::spawn` or `spawn_blocking`",
+            Escape::Thread => "started a real thread. Use `tokio::spawn` or `spawn_blocking`, and no `#[tokio::main]`",
             Escape::Socket => "opened a real socket. Only the connections of Septa are simulated",
             Escape::Lookup => "asked the real DNS. Give the name to Septa, as `/dns/NAME/tcp/PORT`",
             Escape::Process => "started a real process",

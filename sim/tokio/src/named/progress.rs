@@ -77,8 +77,11 @@ impl Progress {
 
     /// Runs the simulation until the clients have returned.
     pub(super) fn drive(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {
-        let result = self.play_phases(run, timeout);
-        self.failure.get().cloned().map_or(result, Err)
+        match self.play_phases(run, timeout) {
+            // This was reported first. A program's error in the same step, such as that of a refused socket, follows from it.
+            Err(Failed::Stalled(Stalled::Broken(broken))) if broken.invariant != NO_HOST_FAILS => Err(broken.into()),
+            result => self.failure.get().cloned().map_or(result, Err),
+        }
     }
 
     fn play_phases(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {

@@ -26,6 +26,15 @@ fn an_escape_fails_the_run_even_if_its_error_is_ignored() {
 }
 
 #[test]
+fn an_escape_is_named_even_if_its_error_is_returned() {
+    let test = hosting(|_| async {
+        tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        Ok(())
+    });
+    assert_contains(&failure(&test), "'app' opened a real socket");
+}
+
+#[test]
 fn a_panic_that_tokio_catches_fails_the_run() {
     assert_contains(&failure_of(|| panic!("lost")), "app: lost (at sim/tokio/src/linux/tests/escapes.rs:");
     assert_contains(&failure_of(|| drop(tokio::task::spawn_blocking(|| panic!("lost")))), "app: lost");
