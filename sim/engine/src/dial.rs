@@ -9,7 +9,7 @@
 
 use std::{
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -19,7 +19,7 @@ use septa_core::Instant;
 use septa_driver::runtime::Socket;
 
 use crate::{
-    ids::{HostId, NO_HOST},
+    ids::{HostId, NO_HOST, ip_of},
     network::{Held, Network},
     plan::DialFault,
     schedule::{Alarm, AlarmId},
@@ -36,11 +36,21 @@ pub(crate) async fn dial(network: &Arc<Network>, host: HostId, remote: SocketAdd
     // Decided when the request arrives. A host that stops before its answer is back does not accept the connection.
     let is_accepted = network.is_accepting(to, remote);
     Transit::new(network, host, to, true).await;
+    if host != to {
+        hang_if_vacant(network, [ip_of(host, remote.is_ipv6()), remote.ip()]).await;
+    }
     failure_of(fault)?;
     if !is_accepted {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
     network.connect((host, to), remote, fault == Some(DialFault::BacklogFull))
+}
+
+/// Never returns if an end has lost its address during the handshake.
+pub(crate) async fn hang_if_vacant(network: &Network, ends: [IpAddr; 2]) {
+    if network.topology(|topology| ends.iter().any(|ip| topology.addresses.is_vacant(*ip))) {
+        std::future::pending::<()>().await;
+    }
 }
 
 /// The error with which a fault answers a dial.

@@ -17,28 +17,54 @@ pub(crate) type TaskId = u32;
 /// The task that [`Simulation::block_on`](crate::Simulation::block_on) waits for.
 pub(crate) const MAIN: TaskId = 0;
 
-/// The address of a host: `10.0.x.y` or `fd00::x`.
-pub fn ip_of(host: HostId, v6: bool) -> IpAddr {
-    let [_, _, high, low] = host.to_be_bytes();
-    if v6 {
-        IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, u16::from_be_bytes([high, low])))
-    } else {
-        IpAddr::V4(Ipv4Addr::new(10, 0, high, low))
+/// One of the addresses that a host or a router can have. Its value is a part of the IP.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Alias {
+    Original = 0,
+    /// That of the fault `new-ip`.
+    New = 20,
+    /// That of the fault `extra-ip`.
+    Extra = 30,
+}
+
+impl Alias {
+    pub(crate) fn from_value(value: u16) -> Option<Self> {
+        [Self::Original, Self::New, Self::Extra].into_iter().find(|alias| *alias as u16 == value)
     }
 }
 
-/// The host that has this address.
-pub(crate) fn host_at(ip: IpAddr) -> Option<HostId> {
-    match ip {
+/// The address of a host: `10.0.x.y` or `fd00::x`.
+pub fn ip_of(host: HostId, v6: bool) -> IpAddr {
+    private_ip(host, Alias::Original, v6)
+}
+
+pub(crate) fn private_ip(host: HostId, alias: Alias, v6: bool) -> IpAddr {
+    let [_, _, high, low] = host.to_be_bytes();
+    if v6 {
+        IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, alias as u16, u16::from_be_bytes([high, low])))
+    } else {
+        IpAddr::V4(Ipv4Addr::new(10, alias as u8, high, low))
+    }
+}
+
+/// The inverse of [`private_ip`].
+pub(crate) fn parse_private(ip: IpAddr) -> Option<(HostId, Alias)> {
+    let (host, alias) = match ip {
         IpAddr::V4(ip) => match ip.octets() {
-            [10, 0, high, low] => Some(u32::from_be_bytes([0, 0, high, low])),
-            _ => None,
+            [10, alias, high, low] => (u16::from_be_bytes([high, low]), alias.into()),
+            _ => return None,
         },
         IpAddr::V6(ip) => match ip.segments() {
-            [0xfd00, 0, 0, 0, 0, 0, 0, host] => Some(u32::from(host)),
-            _ => None,
+            [0xfd00, 0, 0, 0, 0, 0, alias, host] => (host, alias),
+            _ => return None,
         },
-    }
+    };
+    Some((host.into(), Alias::from_value(alias)?))
+}
+
+/// The host to which this private address belongs.
+pub(crate) fn host_at(ip: IpAddr) -> Option<HostId> {
+    parse_private(ip).map(|(host, _)| host)
 }
 
 /// Returns the index of a host in a report, or `None` for the simulator itself.

@@ -23,6 +23,6 @@ impl Simulation {
 
     /// Restarts a router. It forgets its mappings, so the connections through it die silently.
     pub fn restart_router(&self, router: Router) {
-        self.network().topology(|topology| topology.restart(router)).iter().for_each(|wire| wire.go_silent());
+        self.network().restart_router(router);
     }
 }

@@ -29,6 +29,7 @@ pub mod history;
 pub mod hooks;
 mod host;
 mod ids;
+mod interfaces;
 mod internet;
 mod invariant;
 mod link;

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use septa_core::Instant;
 use serde::{Deserialize, Serialize};
 
 use crate::{ids::HostId, rng::LazyRng};
@@ -79,6 +80,15 @@ impl Default for LinkOptions {
             reset_after: None,
         }
     }
+}
+
+/// The limit of a [slow link](crate::plan::PathFault::SlowLink).
+#[derive(Clone, Copy)]
+pub(crate) struct Throttle {
+    /// Bytes per second.
+    pub(crate) bandwidth: u64,
+    /// The end of the fault. Data that is still queued then leaves at once.
+    pub(crate) until: Instant,
 }
 
 /// The state of [uneven links](crate::plan::Fault::UnevenLinks).

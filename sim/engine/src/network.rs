@@ -1,26 +1,30 @@
 //! Hosts, listeners and connections of the simulated network.
 
+mod datagrams;
+mod faults;
+mod paths;
+
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     io,
     net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
     task::{Context, Poll, Waker},
-    time::Duration,
 };
 
 use septa_core::{Instant, Seed};
 use septa_driver::runtime::Socket;
 
+pub(crate) use self::faults::{Held, Stall};
 use crate::{
     acceptor::SimAcceptor,
     event::Event,
     growth,
     ids::{HostId, host_at, ip_of},
-    link::{LinkOptions, Unevenness},
+    link::{LinkOptions, Throttle, Unevenness},
     nat::{sockets::Sockets, topology::Topology},
-    pipe::{Common, Pipe, StallId},
-    plan::{DialFault, Fault, FaultKind},
+    pipe::{Common, Pipe},
+    plan::DialFault,
     rng::LazyRng,
     schedule::Schedule,
     sink::Sink,
@@ -29,8 +33,6 @@ use crate::{
 
 /// Maximum number of connections that wait for an accept, per listener; further ones are refused.
 const BACKLOG: usize = 128;
-/// The bytes that a line queues at least, before it drops datagrams. A first flight of QUIC must fit.
-const MIN_DATAGRAM_QUEUE: usize = 16 * 1024;
 /// The first of the ports that are chosen when port 0 is requested.
 pub(crate) const FIRST_FREE_PORT: u16 = 49152;
 
@@ -60,6 +62,8 @@ struct State {
     stalls: Vec<Stall>,
     /// Faults that prevent dials to a host, one entry for each fault.
     dial_faults: Vec<(HostId, DialFault)>,
+    /// The hosts with a slow link, by the ID of the fault.
+    throttles: BTreeMap<u64, (HostId, Throttle)>,
     /// Dials that are blocked by stalls, in the order in which they were blocked.
     held_dials: BTreeMap<u64, Waker>,
     last_held_dial: u64,
@@ -74,22 +78,6 @@ struct Connection {
     dialer: HostId,
     listener: HostId,
     wire: Weak<Wire>,
-}
-
-/// An active fault that blocks all data in the directions that it [cuts](Fault::cuts).
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stall {
-    pub(crate) fault: Fault,
-    pub(crate) why: StallId,
-}
-
-/// The network's state of a dial that may be blocked.
-#[derive(Default)]
-pub(crate) struct Held {
-    /// Its entry among the blocked dials.
-    pub(crate) place: Option<u64>,
-    /// The kinds of faults that blocked it and were counted.
-    counted: BTreeSet<FaultKind>,
 }
 
 #[derive(Default)]
@@ -120,6 +108,7 @@ impl Network {
             is_cut: false,
             stalls: Vec::new(),
             dial_faults: Vec::new(),
+            throttles: BTreeMap::new(),
             held_dials: BTreeMap::new(),
             last_held_dial: 0,
             lines_free: BTreeMap::new(),
@@ -168,55 +157,6 @@ impl Network {
         self.lock(|state| state.txt.get(name).cloned()).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Silently cuts all connections, including future ones, or restores them.
-    pub(crate) fn set_cut(&self, is_cut: bool) {
-        if self.lock(|state| std::mem::replace(&mut state.is_cut, is_cut)) == is_cut {
-            return;
-        }
-        for direction in self.directions(|_| true) {
-            direction.with(|pipe| if is_cut { pipe.stall(None) } else { pipe.resume(None, self.now()) });
-        }
-        self.wake_held_dials();
-    }
-
-    /// Resets every connection.
-    pub(crate) fn reset_all(&self) {
-        self.directions(|_| true).iter().for_each(|way| way.with(|pipe| pipe.reset_at_once(self.now())));
-    }
-
-    /// Blocks the directions of a fault, including dials, until [`resume`](Self::resume) is called.
-    pub(crate) fn stall(&self, stall: Stall) {
-        self.lock(|state| state.stalls.push(stall));
-        self.directions(|(from, to)| stall.fault.cuts(from, to))
-            .iter()
-            .for_each(|way| way.with(|pipe| pipe.stall(Some(stall.why))));
-    }
-
-    pub(crate) fn resume(&self, stall: Stall) {
-        let was_stalled = self.lock(|state| {
-            let place = state.stalls.iter().position(|other| *other == stall)?;
-            Some(state.stalls.remove(place))
-        });
-        if was_stalled.is_some() {
-            let directions = self.directions(|(from, to)| stall.fault.cuts(from, to));
-            directions.iter().for_each(|way| way.with(|pipe| pipe.resume(Some(stall.why), self.now())));
-            self.wake_held_dials();
-        }
-    }
-
-    /// Makes all dials to a host fail until [`heal_dials`](Self::heal_dials) is called.
-    pub(crate) fn fail_dials(&self, to: HostId, how: DialFault) {
-        self.lock(|state| state.dial_faults.push((to, how)));
-    }
-
-    pub(crate) fn heal_dials(&self, to: HostId, how: DialFault) {
-        self.lock(|state| {
-            if let Some(place) = state.dial_faults.iter().position(|fault| *fault == (to, how)) {
-                state.dial_faults.remove(place);
-            }
-        });
-    }
-
     /// The directions from one host to another, on all connections.
     pub(crate) fn between(&self, from: HostId, to: HostId) -> Vec<Direction> {
         self.directions(|way| way == (from, to))
@@ -239,11 +179,6 @@ impl Network {
         })
     }
 
-    /// Cancels everything that faults were still to do to connections.
-    pub(crate) fn cancel_faults(&self) {
-        self.directions(|_| true).iter().for_each(|way| way.with(Pipe::cancel_faults));
-    }
-
     /// Makes the next `count` accepts on `addr` fail with `kind`. False if there is no listener.
     pub(crate) fn fail_accepts(&self, addr: SocketAddr, kind: io::ErrorKind, count: usize) -> bool {
         let accepting = self.lock(|state| {
@@ -257,9 +192,7 @@ impl Network {
 
     pub(crate) fn listen(self: &Arc<Self>, host: HostId, addr: SocketAddr) -> io::Result<SimAcceptor> {
         let ip = addr.ip();
-        let own = ip.is_unspecified()
-            || ip.is_loopback()
-            || ip == self.topology(|topology| topology.own_ip(host, ip.is_ipv6()));
+        let own = ip.is_unspecified() || ip.is_loopback() || self.topology(|topology| topology.is_own(host, ip));
         if !own {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
@@ -320,76 +253,6 @@ impl Network {
         self.directions(|(from, _)| from == host).iter().for_each(Direction::count_as_lost);
     }
 
-    /// When a datagram of `len` bytes that is sent now arrives. `None` if a cut, a stall or a full line loses it.
-    pub(crate) fn datagram_arrival(&self, from: HostId, to: HostId, len: usize) -> Option<Instant> {
-        if from == to {
-            return Some(self.now());
-        }
-        let waits = self.lock(|state| {
-            let stall = state.stalls.iter().find(|stall| stall.fault.cuts(from, to));
-            let is_lost = stall.inspect(|stall| self.sink.fired_between(stall.why.kind, from, to)).is_some();
-            (!is_lost && !state.is_cut).then(|| state.queue_datagram(self.now(), (from, to), len))?
-        })?;
-        Some(self.draw_arrival(from, to).saturating_add(waits))
-    }
-
-    /// Draws a number less than `below`, for the faults of datagrams.
-    pub(crate) fn draw(&self, below: u64) -> u64 {
-        self.lock(|state| state.rng.next_u64()) % below.max(1)
-    }
-
-    /// Lets a dial pass in these directions, or wakes it when it can ask again.
-    ///
-    /// Counts each kind of fault that blocks it, whether the fault was active from the start or began later.
-    pub(crate) fn pass(&self, ways: &[(HostId, HostId)], held: &mut Held, waker: &Waker) -> Poll<()> {
-        self.lock(|state| {
-            let cut_way =
-                |stall: &Stall| Some((stall.why.kind, *ways.iter().find(|way| stall.fault.cuts(way.0, way.1))?));
-            let mut held_by = state.stalls.iter().filter_map(cut_way).peekable();
-            if held_by.peek().is_none() && !state.is_cut {
-                held.place.take().into_iter().for_each(|place| drop(state.held_dials.remove(&place)));
-                return Poll::Ready(());
-            }
-            held_by
-                .filter(|(kind, _)| held.counted.insert(*kind))
-                .for_each(|(kind, (from, to))| self.sink.fired_between(kind, from, to));
-            let place = held.place.get_or_insert_with(|| {
-                state.last_held_dial += 1;
-                state.last_held_dial
-            });
-            state.held_dials.insert(*place, waker.clone());
-            Poll::Pending
-        })
-    }
-
-    /// Removes a blocked dial that was abandoned.
-    pub(crate) fn forget_dial(&self, place: u64) {
-        drop(self.lock(|state| state.held_dials.remove(&place)));
-    }
-
-    /// Wakes the blocked dials, because a fault has ended.
-    fn wake_held_dials(&self) {
-        let held = self.lock(|state| std::mem::take(&mut state.held_dials));
-        held.into_values().for_each(Waker::wake);
-    }
-
-    /// Returns the fault that a dial meets, if any. Counts the fault if it changes the result of the dial.
-    pub(crate) fn dial_fault(&self, host: HostId, to: HostId, remote: SocketAddr) -> Option<DialFault> {
-        let (fault, is_accepting) = self.lock(|state| {
-            // Faults do not affect connections of a host to itself.
-            let affects = |(faulty, _): &&(HostId, DialFault)| *faulty == to && host != to;
-            let fault = state.dial_faults.iter().find(affects).map(|(_, how)| *how);
-            (fault, state.is_accepting(to, remote))
-        });
-        let fault = fault?;
-        match fault {
-            // The dial would be refused anyway.
-            DialFault::Refused | DialFault::BacklogFull if !is_accepting => {}
-            _ => self.sink.fired_between(fault.kind(), host, to),
-        }
-        Some(fault)
-    }
-
     /// Whether there is a listener with room for another connection.
     pub(crate) fn is_accepting(&self, to: HostId, remote: SocketAddr) -> bool {
         self.lock(|state| state.is_accepting(to, remote))
@@ -434,9 +297,13 @@ impl Network {
         });
     }
 
-    /// Returns the local address of a dial from `port`, or from a free one if that is 0.
-    pub(crate) fn bind(&self, host: HostId, port: u16, remote: SocketAddr) -> io::Result<SocketAddr> {
-        let own = self.topology(|topology| topology.own_ip(host, remote.is_ipv6()));
+    /// Returns the local address of a dial. Port 0 in `from` stands for a free one.
+    pub(crate) fn bind(&self, host: HostId, from: SocketAddr, remote: SocketAddr) -> io::Result<SocketAddr> {
+        let port = from.port();
+        let own = self.topology(|topology| {
+            let is_chosen = from.is_ipv6() == remote.is_ipv6() && topology.is_own(host, from.ip());
+            if is_chosen { from.ip() } else { topology.own_ip(host, remote.is_ipv6()) }
+        });
         let ip = if remote.ip().is_loopback() { remote.ip() } else { own };
         self.lock(|state| match state.listeners.get(&(host, port, remote.is_ipv6())) {
             Some(listening) if !listening.is_shared => Err(io::ErrorKind::AddrInUse.into()),
@@ -478,20 +345,6 @@ impl Network {
 }
 
 impl State {
-    /// Returns the time until a datagram has left. `None` if the queue of the line is full.
-    fn queue_datagram(&mut self, now: Instant, way: (HostId, HostId), len: usize) -> Option<Duration> {
-        let LinkOptions { bandwidth: Some(bandwidth), capacity, .. } = self.common.options else {
-            return Some(Duration::ZERO);
-        };
-        let time_of = |len: usize| Duration::from_nanos((len as u64).saturating_mul(1_000_000_000) / bandwidth.max(1));
-        let free = self.lines_free.entry(way).or_insert(now);
-        let waits = free.saturating_duration_since(now);
-        (waits <= time_of(capacity.max(MIN_DATAGRAM_QUEUE))).then(|| {
-            *free = now.saturating_add(waits + time_of(len));
-            waits + time_of(len)
-        })
-    }
-
     fn is_accepting(&mut self, to: HostId, remote: SocketAddr) -> bool {
         self.listener_for(to, remote).is_some_and(|listening| listening.backlog.len() < BACKLOG)
     }
@@ -554,9 +407,10 @@ impl State {
         if self.is_cut {
             pipe.stall(None);
         }
-        for stall in self.stalls.iter().filter(|stall| stall.fault.cuts(from, to)) {
+        for stall in self.stalls.iter().filter(|stall| stall.cuts_tcp(from, to)) {
             pipe.stall(Some(stall.why));
         }
+        pipe.throttle(self.throttle(from, to));
         pipe
     }
 }

@@ -3,6 +3,7 @@
 mod ending;
 mod faults;
 mod in_flight;
+mod line;
 mod tampering;
 
 #[cfg(test)]
@@ -120,6 +121,10 @@ impl Pipe {
         self.from
     }
 
+    pub(crate) fn receiver(&self) -> HostId {
+        self.to
+    }
+
     /// Reads bytes that have arrived; 0 means EOF.
     pub(crate) fn read(&mut self, cx: &mut Context<'_>, now: Instant, out: &mut [u8]) -> Poll<io::Result<usize>> {
         if self.is_reset(now) {
@@ -228,7 +233,7 @@ impl Pipe {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let count = data.len().min(room).min(self.common.options.write_cut.limit(&mut self.rng));
+        let count = data.len().min(room).min(self.draw_write_limit());
         let arrives = self.occupy_line(now, count);
         let begin = self.carried;
         self.carried += count as u64;
@@ -265,17 +270,6 @@ impl Pipe {
         if let Some(id) = self.other_writer.take().and_then(|other| other.alarm) {
             self.common.schedule.stop(id);
         }
-    }
-
-    /// Queues `count` bytes on the link, and returns their arrival time.
-    fn occupy_line(&mut self, now: Instant, count: usize) -> Instant {
-        let nanos = |bandwidth: u64| (count as u128 * 1_000_000_000).div_ceil(u128::from(bandwidth.max(1)));
-        let takes = self.common.options.bandwidth.map_or(0, nanos);
-        let takes = Duration::from_nanos(u64::try_from(takes).unwrap_or(u64::MAX));
-        self.line_free = self.line_free.max(now).saturating_add(takes);
-        let arrives = self.line_free.saturating_add(self.common.draw_latency(self.from, self.to, &mut self.rng));
-        self.last_arrival = self.last_arrival.max(arrives);
-        self.last_arrival
     }
 
     pub(crate) fn finish(&mut self, now: Instant) {

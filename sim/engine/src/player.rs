@@ -234,6 +234,7 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         }
         Fault::Dial { to, how } => network.fail_dials(to.get(), how),
         Fault::Udp { host, how } => world.udp.begin_fault(number, host.get(), how),
+        Fault::Path { host, how } => network.begin_path_fault(number, host, how, timed.length),
         Fault::Crash { host, .. } => {
             if world.host(host.get()).crash(world) {
                 world.sink.fired(FaultKind::Crash, host.get());
@@ -260,6 +261,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         Fault::Pause { host } => world.executor.resume(host.get()),
         Fault::UnevenLinks => network.unevenness().end(),
         Fault::Dial { to, how } => network.heal_dials(to.get(), how),
+        Fault::Path { host, how } => network.end_path_fault(number, host, how),
         Fault::Udp { .. } => world.udp.end_fault(number),
         Fault::Crash { host, restart } => world.host(host.get()).start(world, restart),
         Fault::ClockPause { host } => world.host(host.get()).clock.resume(number),

@@ -288,6 +288,7 @@ fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
         (Fault::Isolate { .. } | Fault::Split { .. }, ..) => fault.cuts(from, to),
         (Fault::UnevenLinks | Fault::FailPoint { .. }, ..) => true,
         (Fault::Lockstep { hosts, .. }, ..) => hosts.contains(to),
+        (Fault::Udp { host, .. } | Fault::Path { host, .. }, ..) => [from, to].contains(&host.get()),
         (Fault::Unhealed { .. }, ..) => affects(&fault.unaimed(), from, to),
         (Fault::Partition { .. } | Fault::Reset { .. }, Some(one), Some(other)) => {
             [(one, other), (other, one)].contains(&(from, to))

@@ -1,6 +1,11 @@
 //! The [`Runtime`] of a simulated host.
 
-use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::{
@@ -8,7 +13,7 @@ use septa_driver::runtime::{
 };
 
 use crate::{
-    dial::dial, event::Event, file_system::SimFileSystem, host::SimHost, nat, timer::SimTimer, udp, world::World,
+    dial::dial, event::Event, file_system::SimFileSystem, host::SimHost, interfaces, nat, timer::SimTimer, world::World,
 };
 
 /// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
@@ -23,17 +28,17 @@ impl SimRuntime {
         Self { world, host, life }
     }
 
-    /// Dials from `port`, or from a free one if that is 0.
-    fn dial(&self, port: u16, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+    /// Dials from an address, in which port 0 stands for a free one.
+    fn dial(&self, from: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         let (world, host, alive) = (self.world.clone(), self.host.id, self.check_alive());
         Box::pin(async move {
             alive?;
             let network = &world.network;
-            let dialed = if port == 0 && !network.topology(|topology| topology.is_involved(host, remote.ip())) {
+            let dialed = if from.port() == 0 && !network.topology(|topology| topology.is_involved(host, remote.ip())) {
                 dial(network, host, remote).await
             } else {
                 // Boxed, so that the many plain dials stay small.
-                Box::pin(nat::dial::dial(network, |time| world.sleep(time), (host, port), remote)).await
+                Box::pin(nat::dial::dial(network, |time| world.sleep(time), (host, from), remote)).await
             };
             dialed.inspect_err(|error| network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() }))
         })
@@ -89,11 +94,11 @@ impl Runtime for SimRuntime {
     }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
-        self.dial(0, addr)
+        self.dial((Ipv4Addr::UNSPECIFIED, 0).into(), addr)
     }
 
     fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
-        self.dial(local.port(), remote)
+        self.dial(local, remote)
     }
 
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>> {
@@ -123,12 +128,11 @@ impl Runtime for SimRuntime {
     }
 
     fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
-        Box::pin(std::future::ready(Ok(udp::interfaces(self.host.id))))
+        Box::pin(std::future::ready(Ok(interfaces::list(&self.world, self.host.id))))
     }
 
-    /// A host keeps its addresses, so idle nodes need no timer for them.
     fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
+        Box::pin(interfaces::changed(self.world.clone(), self.host.id))
     }
 
     fn seed(&self) -> Seed {

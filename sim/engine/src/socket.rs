@@ -100,6 +100,10 @@ impl Direction {
         self.wire.sink.count_as_lost(self.wire.id);
     }
 
+    pub(crate) fn silence_connection(&self) {
+        self.wire.go_silent();
+    }
+
     pub(crate) fn with<T>(&self, f: impl FnOnce(&mut Pipe) -> T) -> T {
         self.wire.pipe(self.is_back, f)
     }

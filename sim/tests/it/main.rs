@@ -12,6 +12,7 @@ mod golden;
 mod hosts;
 mod on_a_host;
 mod partitions;
+mod paths;
 mod quic;
 mod recording;
 mod simulation;

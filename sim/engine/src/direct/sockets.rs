@@ -96,8 +96,10 @@ impl Sockets {
             _ => None,
         });
         for (socket, data) in socket.into_iter().cycle().zip(datagrams.split(buffer)) {
+            let mut transmit = Transmit::new(datagrams.remote, data);
+            transmit.from = datagrams.local_ip;
             // An error is a loss.
-            let _ = socket.try_send(&Transmit::new(datagrams.remote, data));
+            let _ = socket.try_send(&transmit);
         }
     }
 

@@ -11,7 +11,7 @@ use std::{num::NonZeroU32, time::Duration};
 use self::rng::PlanRng;
 use crate::{
     Crypto, Order,
-    plan::{DialFault, Fault, FaultKind, Plan, Restart, Tamper, Timed, UdpFault},
+    plan::{DialFault, Fault, FaultKind, PathFault, Plan, Restart, Tamper, Timed, UdpFault},
     site::SiteKind,
 };
 
@@ -60,6 +60,8 @@ const MAX_STRUCK: usize = 16;
 const MAX_AIM: u64 = 8;
 /// A fail point never fires on every call, because a loop that retries at once must end.
 const MAX_FAIL_PERCENT: u64 = 90;
+/// The lowest bandwidth of a slow link, in bytes per second: the 64 kbit/s of a throttled mobile plan.
+const SLOWEST_LINK: u32 = 8_000;
 
 impl Menu {
     /// Returns a menu without faults.
@@ -273,6 +275,7 @@ impl Menu {
         let tamper = |how| direction.map(|(from, to)| Fault::Tamper { from, to, how, after });
         let dial = |how| host.map(|to| Fault::Dial { to, how });
         let udp = |how| host.map(|host| Fault::Udp { host, how });
+        let path = |how| host.map(|host| Fault::Path { host, how });
         let restart = if rng.one_in(3) { Restart::New } else { Restart::Same };
         match kind {
             FaultKind::Stall => direction.map(|(from, to)| Fault::Stall { from, to }),
@@ -316,6 +319,12 @@ impl Menu {
             FaultKind::Reorder => udp(UdpFault::Reorder(rng.short_length(Duration::from_millis(200)))),
             FaultKind::Mtu => udp(UdpFault::Mtu(1200 + rng.below(250) as u16)),
             FaultKind::NewPorts => udp(UdpFault::NewPorts),
+            FaultKind::BlockUdp => path(PathFault::BlockUdp),
+            FaultKind::BlockTcp => path(PathFault::BlockTcp),
+            FaultKind::NewIp => path(PathFault::NewIp),
+            FaultKind::ExtraIp => path(PathFault::ExtraIp),
+            FaultKind::RouterRestart => path(PathFault::RouterRestart),
+            FaultKind::SlowLink => path(PathFault::SlowLink(SLOWEST_LINK << rng.below(4))),
             FaultKind::FailPoint => {
                 Some(Fault::FailPoint { points: rng.points(), percent: rng.amount(MAX_FAIL_PERCENT) as u8 })
             }

@@ -16,9 +16,12 @@ use std::{
 use septa_core::multiaddr::Transport::Tcp;
 use septa_driver::runtime::Socket;
 
-use super::sockets::{Dialing, Tuple};
+use super::{
+    sockets::{Dialing, Tuple},
+    topology::Inner,
+};
 use crate::{
-    dial::{Transit, failure_of},
+    dial::{Transit, failure_of, hang_if_vacant},
     ids::{HostId, NO_HOST},
     network::Network,
     plan::DialFault,
@@ -33,15 +36,15 @@ impl Drop for Registration<'_> {
     }
 }
 
-/// Dials from `port`, or from a free one if that is 0. `sleep` waits on the simulation's own clock.
+/// Dials from an address, in which port 0 stands for a free one. `sleep` waits on the simulation's own clock.
 pub(crate) async fn dial<S: Future<Output = ()>>(
     network: &Arc<Network>,
     sleep: impl Fn(Duration) -> S,
-    (host, port): (HostId, u16),
+    (host, from): (HostId, SocketAddr),
     remote: SocketAddr,
 ) -> io::Result<Socket> {
-    let local = network.bind(host, port, remote)?;
-    let tuple = ((host, local.port()), remote);
+    let local = network.bind(host, from, remote)?;
+    let tuple = (Inner::new(host, local), remote);
     network.sockets(|sockets| {
         sockets.connected.retain(|_, wire| wire.strong_count() > 0);
         if sockets.dialing.contains_key(&tuple) || sockets.connected.contains_key(&tuple) {
@@ -79,6 +82,7 @@ async fn request<S: Future<Output = ()>>(
             let fault = network.dial_fault(host, to, target);
             if !matches!(fault, Some(DialFault::Hanging | DialFault::Nat)) {
                 Transit::new(network, host, to, true).await;
+                hang_if_vacant(network, [source.ip(), remote.ip()]).await;
                 failure_of(fault)?;
                 let is_full = fault == Some(DialFault::BacklogFull);
                 return connect(network, [(host, local, remote), (to, target, source)], is_full);
@@ -92,7 +96,7 @@ async fn request<S: Future<Output = ()>>(
 /// Connects two ends, each given as its host and the local and remote address of its socket.
 fn connect(network: &Arc<Network>, ends: [(HostId, SocketAddr, SocketAddr); 2], is_full: bool) -> io::Result<Socket> {
     let ([(host, local, remote), (to, target, source)], now) = (ends, network.now());
-    let tuples = ends.map(|(host, local, remote)| ((host, local.port()), remote));
+    let tuples = ends.map(|(host, local, remote)| (Inner::new(host, local), remote));
     let is_crossing =
         network.sockets(|sockets| sockets.dialing.get(&tuples[1]).is_some_and(|other| other.socket.is_none()));
     if !is_crossing && !network.is_accepting(to, target) {

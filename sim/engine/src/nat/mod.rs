@@ -2,11 +2,15 @@
 //!
 //! Hosts that are neither share one private network, and cannot reach these.
 
+pub(crate) mod addresses;
 pub(crate) mod dial;
 pub(crate) mod sockets;
 pub(crate) mod topology;
 
 use std::{net::IpAddr, time::Duration};
+
+use self::addresses::Owner;
+use crate::ids::Alias;
 
 /// How a router chooses the public port of a connection (RFC 4787, section 4.1).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,14 +59,8 @@ impl Default for NatOptions {
 pub struct Router(pub(crate) u16);
 
 impl Router {
-    /// Its public address.
+    /// Its public address, unless a [fault](crate::plan::PathFault::NewIp) has replaced it.
     pub fn ip(self) -> IpAddr {
-        public_ip(12, self.0)
+        Owner::Router(self).public_ip(Alias::Original)
     }
-}
-
-/// Public hosts and routers each have a /24 of their own, so that they count as different networks.
-fn public_ip(first: u8, number: u16) -> IpAddr {
-    let [high, low] = number.to_be_bytes();
-    [first, high, low, 1].into()
 }

@@ -9,9 +9,12 @@ use std::{
 
 use septa_core::{Instant, multiaddr::Transport};
 
-use super::{Filtering, Mapping, NatOptions, Router, public_ip};
+use super::{
+    Filtering, Mapping, NatOptions, Router,
+    addresses::{Addresses, Owner},
+};
 use crate::{
-    ids::{HostId, host_at, ip_of},
+    ids::{Alias, HostId, host_at, private_ip},
     socket::Wire,
 };
 
@@ -24,14 +27,27 @@ enum Place {
     Behind(Router),
 }
 
-/// A port of a host.
-pub(crate) type Inner = (HostId, u16);
+/// A port at one address of a host.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Inner {
+    host: HostId,
+    alias: Alias,
+    port: u16,
+}
+
+impl Inner {
+    pub(super) fn new(host: HostId, local: SocketAddr) -> Self {
+        let alias = Owner::of(local.ip()).map_or(Alias::Original, |(_, alias)| alias);
+        Self { host, alias, port: local.port() }
+    }
+}
 
 /// When a packet passes a router, and its kind.
 type Packet = (Instant, Transport);
 
 #[derive(Default)]
 pub(crate) struct Topology {
+    pub(crate) addresses: Addresses,
     places: BTreeMap<HostId, Place>,
     /// The tables for TCP and for UDP.
     routers: Vec<[Table; 2]>,
@@ -54,14 +70,10 @@ struct Flow {
     wire: Weak<Wire>,
 }
 
-fn host_ip(host: HostId) -> IpAddr {
-    public_ip(11, u16::try_from(host).unwrap_or(u16::MAX))
-}
-
 impl Topology {
     pub(crate) fn make_public(&mut self, host: HostId) -> IpAddr {
         self.places.insert(host, Place::Public);
-        host_ip(host)
+        Owner::Host(host).public_ip(Alias::Original)
     }
 
     pub(crate) fn add_router(&mut self, options: NatOptions, hosts: &[HostId]) -> Router {
@@ -72,20 +84,44 @@ impl Topology {
         router
     }
 
-    /// Returns the connections that lose their mappings.
-    pub(crate) fn restart(&mut self, router: Router) -> Vec<Arc<Wire>> {
+    /// Removes all flows, and returns the connection of each, if it has one.
+    pub(crate) fn restart(&mut self, router: Router) -> Vec<Option<Arc<Wire>>> {
         let tables = self.routers.get_mut(usize::from(router.0)).into_iter().flatten();
-        tables.flat_map(|table| std::mem::take(&mut table.flows)).filter_map(|flow| flow.wire.upgrade()).collect()
+        tables.flat_map(|table| std::mem::take(&mut table.flows)).map(|flow| flow.wire.upgrade()).collect()
     }
 
-    /// Whether a dial leaves or enters the plain private network.
+    /// Whether a dial leaves or enters the plain private network, or a fault has changed an address of either end.
     pub(crate) fn is_involved(&self, host: HostId, remote: IpAddr) -> bool {
-        self.places.contains_key(&host) || host_at(remote).is_some_and(|to| self.places.contains_key(&to))
+        let is_special = |host| self.places.contains_key(&host) || self.addresses.changed_at(host).is_some();
+        is_special(host) || host_at(remote).is_some_and(is_special)
     }
 
-    /// The address of a host's interface.
+    /// Returns the owner of the address at which other networks see a host.
+    pub(crate) fn outermost(&self, host: HostId) -> Owner {
+        match self.places.get(&host) {
+            Some(Place::Behind(router)) => Owner::Router(*router),
+            _ => Owner::Host(host),
+        }
+    }
+
+    /// The default source address of a host.
     pub(crate) fn own_ip(&self, host: HostId, is_ipv6: bool) -> IpAddr {
-        if self.places.get(&host) == Some(&Place::Public) && !is_ipv6 { host_ip(host) } else { ip_of(host, is_ipv6) }
+        self.ip(host, self.addresses.default_source(Owner::Host(host)), is_ipv6)
+    }
+
+    /// Iterates over the addresses of a host's interface.
+    pub(crate) fn own_ips(&self, host: HostId) -> impl Iterator<Item = IpAddr> {
+        let aliases = self.addresses.aliases(Owner::Host(host)).iter();
+        aliases.flat_map(move |alias| [false, true].map(|is_ipv6| self.ip(host, *alias, is_ipv6)))
+    }
+
+    pub(crate) fn is_own(&self, host: HostId, ip: IpAddr) -> bool {
+        self.own_ips(host).any(|own| own == ip)
+    }
+
+    fn ip(&self, host: HostId, alias: Alias, is_ipv6: bool) -> IpAddr {
+        let is_public = self.places.get(&host) == Some(&Place::Public) && !is_ipv6;
+        if is_public { Owner::Host(host).public_ip(alias) } else { private_ip(host, alias, is_ipv6) }
     }
 
     fn table(&mut self, host: HostId, (now, transport): Packet) -> Option<(Router, &mut Table)> {
@@ -103,10 +139,11 @@ impl Topology {
         remote: SocketAddr,
     ) -> SocketAddr {
         let is_private = remote.ip().is_loopback() || host_at(remote.ip()).is_some();
-        match self.table(host, packet).filter(|_| !is_private) {
-            Some((router, table)) => SocketAddr::new(router.ip(), table.map(now, (host, local.port()), remote)),
-            None => local,
-        }
+        let Some((router, table)) = self.table(host, packet).filter(|_| !is_private) else { return local };
+
+        let port = table.map(now, Inner::new(host, local), remote);
+        let router = Owner::Router(router);
+        SocketAddr::new(router.public_ip(self.addresses.default_source(router)), port)
     }
 
     /// Returns the host and its own address at which a packet arrives. `None` if it is dropped.
@@ -120,20 +157,21 @@ impl Topology {
         if remote.ip().is_loopback() {
             return Some((from, remote));
         }
+        if self.addresses.is_vacant(remote.ip()) {
+            return None;
+        }
         if let Some(to) = host_at(remote.ip()) {
             return (self.places.get(&to).copied() == place && place != Some(Place::Public)).then_some((to, remote));
         }
-        let IpAddr::V4(ip) = remote.ip() else { return None };
-        match (ip.octets(), place?) {
-            ([11, high, low, 1], _) => {
-                let to = HostId::from(u16::from_be_bytes([high, low]));
-                (self.places.get(&to) == Some(&Place::Public)).then_some((to, remote))
-            }
+
+        let (owner, _) = Owner::of(remote.ip())?;
+        match (owner, place?) {
+            (Owner::Host(to), _) => (self.places.get(&to) == Some(&Place::Public)).then_some((to, remote)),
             // Like most, these routers do not turn a packet from inside around.
-            ([12, high, low, 1], place) if place != Place::Behind(Router(u16::from_be_bytes([high, low]))) => {
-                let first = self.routers.get(usize::from(u16::from_be_bytes([high, low])))?[0].first_host?;
-                let (to, port) = self.table(first, packet)?.1.admit(now, remote.port(), source)?;
-                Some((to, SocketAddr::new(ip_of(to, false), port)))
+            (Owner::Router(router), place) if place != Place::Behind(router) => {
+                let first = self.routers.get(usize::from(router.0))?[0].first_host?;
+                let Inner { host, alias, port } = self.table(first, packet)?.1.admit(now, remote.port(), source)?;
+                Some((host, SocketAddr::new(private_ip(host, alias, false), port)))
             }
             _ => None,
         }
@@ -147,7 +185,7 @@ impl Topology {
         remote: SocketAddr,
         wire: &Arc<Wire>,
     ) -> Option<Duration> {
-        let (_, table) = self.table(inner.0, (now, Transport::Tcp))?;
+        let (_, table) = self.table(inner.host, (now, Transport::Tcp))?;
         let flow = table.flows.iter_mut().find(|flow| (flow.inner, flow.remote) == (inner, remote))?;
         flow.wire = Arc::downgrade(wire);
         Some(table.options.lifetime)
@@ -161,7 +199,7 @@ impl Table {
         };
         let port = match self.flows.iter().find(is_shared) {
             Some(flow) => flow.port,
-            None if self.options.mapping == Mapping::KeepPort && self.is_free(inner.1, inner) => inner.1,
+            None if self.options.mapping == Mapping::KeepPort && self.is_free(inner.port, inner) => inner.port,
             None => loop {
                 self.last_port = self.last_port.checked_add(1).unwrap_or(FIRST_PORT);
                 if self.is_free(self.last_port, inner) {
@@ -178,7 +216,8 @@ impl Table {
     }
 
     fn forwarded(&self, port: u16) -> Option<Inner> {
-        self.first_host.zip(self.options.forwarded.filter(|forwarded| *forwarded == port))
+        let host = self.first_host.filter(|_| self.options.forwarded == Some(port))?;
+        Some(Inner { host, alias: Alias::Original, port })
     }
 
     fn admit(&mut self, now: Instant, port: u16, source: SocketAddr) -> Option<Inner> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::tampering::Tampering;
-use crate::plan::FaultKind;
+use crate::{link::Throttle, plan::FaultKind};
 
 /// Active and planned faults. A pipe without faults does not allocate it.
 #[derive(Default)]
@@ -17,6 +17,7 @@ pub(super) struct Faults {
     pub(super) planned_reset: Option<u64>,
     /// How long a router keeps the mapping of the connection without traffic.
     pub(super) max_idle: Option<Duration>,
+    pub(super) throttle: Option<Throttle>,
 }
 
 /// Identifies a fault that stalls pipes. Several of one kind may be active.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{hosts::Hosts, points::Points};
+use super::{hosts::Hosts, kind::FaultKind, path::PathFault, points::Points};
 use crate::site::SiteKind;
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
@@ -194,6 +194,13 @@ pub enum Fault {
         /// [`Partition`](FaultKind::Partition) or [`Crash`](FaultKind::Crash).
         kind: FaultKind,
     },
+    /// Changes the path between a host and all others: its transports, its addresses or its speed.
+    Path {
+        /// The affected host.
+        host: NonZeroU32,
+        /// The change.
+        how: PathFault,
+    },
 }
 
 /// A way to disturb datagrams.
@@ -253,108 +260,6 @@ pub enum Restart {
     New,
 }
 
-/// The kind of a fault, without its hosts or time. Faults are counted by kind.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum FaultKind {
-    /// [`Fault::Stall`].
-    Stall,
-    /// [`Fault::Partition`], [`Fault::Isolate`] and [`Fault::Split`].
-    Partition,
-    /// [`Fault::Reset`].
-    Reset,
-    /// [`Fault::Fin`].
-    Fin,
-    /// [`Tamper::Flip`].
-    Flip,
-    /// [`Tamper::Truncate`].
-    Truncate,
-    /// [`Tamper::Duplicate`].
-    Duplicate,
-    /// [`Tamper::Insert`].
-    Insert,
-    /// [`DialFault::Refused`].
-    DialRefused,
-    /// [`DialFault::Unreachable`].
-    DialUnreachable,
-    /// [`DialFault::Hanging`].
-    DialHanging,
-    /// [`DialFault::BacklogFull`].
-    BacklogFull,
-    /// [`DialFault::Nat`].
-    Nat,
-    /// [`Fault::Crash`].
-    Crash,
-    /// [`Fault::TornStore`].
-    TornStore,
-    /// [`Fault::ClockPause`].
-    ClockPause,
-    /// [`Fault::CalendarJump`].
-    CalendarJump,
-    /// [`Fault::ClockDrift`].
-    ClockDrift,
-    /// [`Fault::LateTimers`].
-    LateTimers,
-    /// [`Fault::SpuriousWakes`].
-    SpuriousWakes,
-    /// [`Fault::DiskFull`].
-    DiskFull,
-    /// [`Fault::SlowDisk`].
-    SlowDisk,
-    /// [`Fault::Pause`] and [`Fault::Lockstep`].
-    Pause,
-    /// [`Fault::UnevenLinks`]. A menu with [`links`](crate::Menu::links) draws it.
-    UnevenLinks,
-    /// In a menu: crashes after which a host always has its identity and its disk. They count as [`Crash`](Self::Crash).
-    Reboot,
-    /// [`UdpFault::Loss`].
-    Loss,
-    /// [`UdpFault::Repeat`].
-    Repeat,
-    /// [`UdpFault::Reorder`].
-    Reorder,
-    /// [`UdpFault::Mtu`].
-    Mtu,
-    /// [`UdpFault::NewPorts`].
-    NewPorts,
-    /// [`Fault::FailPoint`].
-    FailPoint,
-}
-
-impl FaultKind {
-    /// The kinds from `Stall` to `SpuriousWakes`. Its length is part of its type, so it lacks the later ones.
-    pub const ALL: [Self; 20] = [
-        Self::Stall,
-        Self::Partition,
-        Self::Reset,
-        Self::Fin,
-        Self::Flip,
-        Self::Truncate,
-        Self::Duplicate,
-        Self::Insert,
-        Self::DialRefused,
-        Self::DialUnreachable,
-        Self::DialHanging,
-        Self::BacklogFull,
-        Self::Nat,
-        Self::Crash,
-        Self::TornStore,
-        Self::ClockPause,
-        Self::CalendarJump,
-        Self::ClockDrift,
-        Self::LateTimers,
-        Self::SpuriousWakes,
-    ];
-
-    /// The kinds that affect only datagrams.
-    pub(crate) const UDP: [Self; 5] = [Self::Loss, Self::Repeat, Self::Reorder, Self::Mtu, Self::NewPorts];
-
-    /// Whether it affects only TCP.
-    pub(crate) fn is_of_tcp(self) -> bool {
-        (Self::Reset..=Self::Nat).contains(&self)
-    }
-}
-
 impl Fault {
     /// Returns the kind of the fault.
     pub fn kind(&self) -> FaultKind {
@@ -370,6 +275,7 @@ impl Fault {
             Self::Tamper { how, .. } => how.kind(),
             Self::Dial { how, .. } => how.kind(),
             Self::Udp { how, .. } => how.kind(),
+            Self::Path { how, .. } => how.kind(),
             Self::Crash { .. } => FaultKind::Crash,
             Self::TornStore { .. } => FaultKind::TornStore,
             Self::ClockPause { .. } => FaultKind::ClockPause,
@@ -384,7 +290,14 @@ impl Fault {
 
     /// Whether the fault is lasting rather than one-shot.
     pub fn lasts(&self) -> bool {
-        !matches!(self, Self::Reset { .. } | Self::Fin { .. } | Self::Tamper { .. } | Self::CalendarJump { .. })
+        !matches!(
+            self,
+            Self::Reset { .. }
+                | Self::Fin { .. }
+                | Self::Tamper { .. }
+                | Self::CalendarJump { .. }
+                | Self::Path { how: PathFault::RouterRestart, .. }
+        )
     }
 
     /// Returns this fault [aimed](Self::Aimed) at its host's traffic, if it is one that can be.
@@ -495,6 +408,7 @@ impl Fault {
             | Self::Unhealed { host, .. }
             | Self::Pause { host }
             | Self::Udp { host, .. }
+            | Self::Path { host, .. }
             | Self::SpuriousWakes { host } => (host, None),
         };
         pair(one, other)

@@ -3,8 +3,10 @@
 use std::fmt;
 
 use super::{
-    fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault},
+    fault::{DialFault, Fault, Restart, Tamper, UdpFault},
     hosts::{self, Hosts},
+    kind::FaultKind,
+    path::PathFault,
     points::Points,
     text::{Words, Written, duration, name_of, number},
 };
@@ -99,6 +101,12 @@ impl Fault {
             }
             "dial" => Self::Dial { to: words.host()?, how: words.one_of(&DIAL_FAULTS)? },
             "udp" => Self::Udp { host: words.host()?, how: UdpFault::read(words)? },
+            "block-udp" => Self::Path { host: words.host()?, how: PathFault::BlockUdp },
+            "block-tcp" => Self::Path { host: words.host()?, how: PathFault::BlockTcp },
+            "new-ip" => Self::Path { host: words.host()?, how: PathFault::NewIp },
+            "extra-ip" => Self::Path { host: words.host()?, how: PathFault::ExtraIp },
+            "router-restart" => Self::Path { host: words.host()?, how: PathFault::RouterRestart },
+            "slow-link" => Self::Path { host: words.host()?, how: PathFault::SlowLink(bandwidth(words)?) },
             "crash" => Self::Crash { host: words.host()?, restart: words.one_of(&RESTARTS)? },
             "torn-store" => Self::TornStore { host: words.host()?, restart: words.one_of(&RESTARTS)? },
             "clock-pause" => Self::ClockPause { host: words.host()? },
@@ -155,6 +163,15 @@ fn percent(words: &mut Words<'_>) -> Result<u8, String> {
     u8::try_from(percent).ok().filter(|it| *it <= 100).ok_or_else(|| format!("{percent} is more than 100 percent"))
 }
 
+fn bandwidth(words: &mut Words<'_>) -> Result<u32, String> {
+    let bandwidth = number(words.named("bandwidth")?)?;
+    match u32::try_from(bandwidth) {
+        Ok(0) => Err("a slow link needs a bandwidth above 0; 'isolate' stops all traffic".to_owned()),
+        Ok(bandwidth) => Ok(bandwidth),
+        Err(_) => Err(format!("a bandwidth of {bandwidth} exceeds the maximum of {}", u32::MAX)),
+    }
+}
+
 fn signed(word: &str) -> Result<i64, String> {
     word.parse().map_err(|_| format!("'{word}' is not a whole number"))
 }
@@ -194,6 +211,12 @@ impl fmt::Display for FaultKind {
             Self::Mtu => "mtu",
             Self::NewPorts => "new-ports",
             Self::FailPoint => "fail-point",
+            Self::BlockUdp => "block-udp",
+            Self::BlockTcp => "block-tcp",
+            Self::NewIp => "new-ip",
+            Self::ExtraIp => "extra-ip",
+            Self::RouterRestart => "router-restart",
+            Self::SlowLink => "slow-link",
         })
     }
 }
@@ -230,6 +253,8 @@ impl fmt::Display for Fault {
             Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
             Self::UnevenLinks => f.write_str("uneven-links"),
             Self::Udp { host, how } => write!(f, "udp {host} {how}"),
+            Self::Path { host, how: PathFault::SlowLink(rate) } => write!(f, "slow-link {host} bandwidth={rate}"),
+            Self::Path { host, how } => write!(f, "{} {host}", how.kind()),
         }
     }
 }

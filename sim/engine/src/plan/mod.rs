@@ -30,7 +30,9 @@
 mod fault;
 mod fault_text;
 mod hosts;
+mod kind;
 mod names;
+mod path;
 mod points;
 mod text;
 
@@ -39,10 +41,12 @@ mod tests;
 
 use std::{fmt, str::FromStr, time::Duration};
 
-pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault};
+pub use fault::{DialFault, Fault, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
+pub use kind::FaultKind;
 #[doc(hidden)]
 pub use names::fault_with_names;
+pub use path::PathFault;
 pub use points::Points;
 use text::{Words, Written, name_of};
 

@@ -8,20 +8,20 @@ mod faults;
 use std::{
     collections::BTreeMap,
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
 };
 
 use septa_core::{Instant, multiaddr::Transport};
-use septa_driver::runtime::{InterfaceAddr, RecvMeta, Timer as _, Transmit, UdpBind, UdpSocket};
+use septa_driver::runtime::{RecvMeta, Timer as _, Transmit, UdpBind, UdpSocket};
 
 use self::faults::Faults;
 use crate::{
     clock::Clock,
     event::Event,
     host::SimHost,
-    ids::{HostId, host_at, ip_of},
+    ids::{HostId, host_at},
     network::{FIRST_FREE_PORT, Network},
     plan::UdpFault,
     timer::SimTimer,
@@ -33,16 +33,6 @@ const MAX_QUEUED: usize = 1024;
 const MAX_QUEUED_BYTES: usize = 2 * 1024 * 1024;
 /// The largest payload that fits an IPv4 packet.
 const MAX_DATAGRAM: usize = 65_507;
-
-/// The addresses of a host.
-pub(crate) fn interfaces(host: HostId) -> Vec<InterfaceAddr> {
-    vec![
-        InterfaceAddr::new("lo", 1, Ipv4Addr::LOCALHOST.into(), 8),
-        InterfaceAddr::new("lo", 1, Ipv6Addr::LOCALHOST.into(), 128),
-        InterfaceAddr::new("eth0", 2, ip_of(host, false), 16),
-        InterfaceAddr::new("eth0", 2, ip_of(host, true), 64),
-    ]
-}
 
 /// The UDP sockets of all hosts.
 pub(crate) struct Udp {
@@ -118,11 +108,7 @@ impl Udp {
         if bind.interface.is_some() != ip.is_multicast() || source.is_ipv6() != ip.is_ipv6() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        if !(source.is_unspecified()
-            || source.is_loopback()
-            || host_at(source) == Some(host)
-            || source == self.own_ip(host, source))
-        {
+        if !source.is_unspecified() && !self.has_ip(host, source) {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
         let key = self.lock(|state| {
@@ -143,7 +129,14 @@ impl Udp {
         Ok(Box::new(SimUdpSocket { key, udp: self, life: owner.life(), owner, ip, source }))
     }
 
-    /// The address of a host's interface in the family of `like`.
+    fn has_ip(&self, host: HostId, ip: IpAddr) -> bool {
+        self.network.topology(|topology| match host_at(ip) {
+            Some(owner) => owner == host && !topology.addresses.is_vacant(ip),
+            None => ip.is_loopback() || topology.is_own(host, ip),
+        })
+    }
+
+    /// The default source address of a host in the family of `like`.
     fn own_ip(&self, host: HostId, like: IpAddr) -> IpAddr {
         self.network.topology(|topology| topology.own_ip(host, like.is_ipv6()))
     }
@@ -205,7 +198,7 @@ struct SimUdpSocket {
     /// The life of the host that has bound it.
     life: u32,
     ip: IpAddr,
-    /// The source of its datagrams. If unspecified, it depends on the destination.
+    /// The source of its datagrams. If unspecified, each datagram can name one.
     source: IpAddr,
 }
 
@@ -214,7 +207,7 @@ impl UdpSocket for SimUdpSocket {
         Poll::Ready(self.try_send(transmit))
     }
 
-    fn try_send(&self, &Transmit { to, data, .. }: &Transmit<'_>) -> io::Result<()> {
+    fn try_send(&self, &Transmit { to, data, from, .. }: &Transmit<'_>) -> io::Result<()> {
         if data.len() > MAX_DATAGRAM || to.is_ipv6() != self.ip.is_ipv6() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
@@ -223,11 +216,16 @@ impl UdpSocket for SimUdpSocket {
             return Err(io::ErrorKind::NetworkDown.into());
         }
         let (port, host, _) = self.key;
-        let source = match self.source {
-            source if !source.is_unspecified() => source,
+        let source = match from {
+            _ if !self.source.is_unspecified() => self.source,
+            Some(from) if !from.is_unspecified() => from,
             _ if to.ip().is_loopback() => to.ip(),
             _ => self.udp.own_ip(host, to.ip()),
         };
+        if source.is_ipv6() != to.is_ipv6() || !self.udp.has_ip(host, source) {
+            return Err(io::ErrorKind::AddrNotAvailable.into());
+        }
+
         self.udp.send(host, SocketAddr::new(source, port), to, data);
         Ok(())
     }
