@@ -14,9 +14,9 @@ use std::{
 use septa_core::crypto::AwsLc as DefaultProvider;
 #[cfg(not(feature = "aws-lc-rs"))]
 use septa_core::crypto::RustCrypto as DefaultProvider;
-use septa_core::{Instant, Seed, crypto::Provider};
+use septa_core::{Instant, Seed, connection::Congestion, crypto::Provider};
 use septa_driver::{
-    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, share_port, unix_time, write_last},
+    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, set_congestion, share_port, unix_time, write_last},
     runtime::{
         Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
     },
@@ -216,6 +216,10 @@ impl SocketWriter for TokioWriter {
 
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.half()?.poll_shutdown(cx)
+    }
+
+    fn set_congestion(&mut self, congestion: Congestion) -> io::Result<()> {
+        set_congestion(SockRef::from(self.half()?.get_mut().as_ref()), congestion)
     }
 }
 

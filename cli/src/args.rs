@@ -1,6 +1,7 @@
 //! The command line.
 
 pub(crate) mod address;
+pub(crate) mod congestion;
 mod control;
 mod dht;
 mod help;
@@ -24,10 +25,11 @@ use std::{
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use septa_core::connection::DialSecurity;
+use septa_core::connection::{Congestion, DialSecurity};
 use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
+use congestion::CongestionArgs;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use monitor::MonitorArgs;
@@ -85,6 +87,8 @@ pub(crate) enum Command {
         /// Give up after this time.
         #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
         timeout: Duration,
+        #[command(flatten)]
+        congestion: CongestionArgs,
     },
     /// Create, import or show an identity file.
     Id {
@@ -172,6 +176,28 @@ pub(crate) enum Command {
         /// The shell to print the script for.
         shell: Shell,
     },
+}
+
+impl Command {
+    /// Returns the value of `--congestion`, unless the command reads it with its other settings.
+    pub(crate) fn congestion(&self) -> Option<Congestion> {
+        match self {
+            Self::Send(args) => args.network.congestion.chosen,
+            Self::Recv(args) => args.network.congestion.chosen,
+            Self::Demo { congestion, .. } => congestion.chosen,
+            Self::Listen(args) => args.congestion.chosen,
+            Self::Relay(args) => args.congestion.chosen,
+            Self::Chat(args) => args.congestion.chosen,
+            Self::Ping { dial, .. } | Self::Identify { dial } | Self::Echo { dial, .. } | Self::Perf { dial, .. } => {
+                dial.congestion.chosen
+            }
+            Self::Dht { command: DhtCommand::Find { join, .. } | DhtCommand::Provide { join, .. } } => {
+                join.congestion.chosen
+            }
+            Self::Node(_) | Self::Packages(_) => None,
+            Self::Id { .. } | Self::Key { .. } | Self::Control(_) | Self::Sim(_) | Self::Completions { .. } => None,
+        }
+    }
 }
 
 /// Arguments of `sim`.
@@ -286,6 +312,8 @@ pub(crate) struct ListenArgs {
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 /// Arguments of `chat`.
@@ -324,6 +352,8 @@ pub(crate) struct ChatArgs {
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) ssh: SshArgs,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 /// Arguments of every command that dials.
@@ -349,6 +379,8 @@ pub(crate) struct DialArgs {
     /// each ping.
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 /// The values of `--security`.

@@ -1,13 +1,21 @@
 //! The context of every command: the runtime and the output.
 
-use std::{cell::RefCell, path::Path, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::future::join_all;
-use septa_core::{Identity, Seed, connection::DialSecurity};
+use septa_core::{
+    Identity, Seed,
+    connection::{Congestion, DialSecurity},
+};
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
-use crate::{failure::Failure, identity_file, key_log::KeyLogFile, otlp, output::Output};
+use crate::{failure::Failure, identity_file, key_log::KeyLogFile, log, otlp, output::Output};
 
 /// The agent version that identify reports.
 pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
@@ -19,6 +27,7 @@ pub(crate) const SHUTDOWN: Duration = Duration::from_secs(3);
 pub(crate) struct Context {
     runtime: Arc<TokioRuntime>,
     pub(crate) output: Output,
+    congestion: Cell<Option<Congestion>>,
     ends: RefCell<Vec<End>>,
 }
 
@@ -33,7 +42,19 @@ impl Context {
     pub(crate) fn new(output: Output) -> Result<Self, Failure> {
         let runtime = TokioRuntime::current()
             .map_err(|error| Failure::new(format_args!("cannot start: {error}"), "check the limits of this process"))?;
-        Ok(Self { runtime: Arc::new(runtime), output, ends: RefCell::default() })
+        Ok(Self { runtime: Arc::new(runtime), output, congestion: Cell::new(None), ends: RefCell::default() })
+    }
+
+    /// Chooses the congestion control of the nodes and endpoints that are configured afterwards.
+    pub(crate) fn set_congestion(&self, congestion: Option<Congestion>) {
+        self.congestion.set(congestion);
+    }
+
+    /// Returns the chosen congestion control, and makes sure that a refusal by the system will be shown.
+    fn congestion(&self) -> Option<Congestion> {
+        let congestion = self.congestion.get()?;
+        log::show_warnings();
+        Some(congestion)
     }
 
     /// A seed from the operating system.
@@ -56,7 +77,10 @@ impl Context {
 
     /// Configures a node with `identity`, whose connection keys go to `keylog`, if given.
     pub(crate) fn node(&self, identity: Identity, keylog: Option<&Path>) -> Result<NodeBuilder, Failure> {
-        let builder = otlp::configure(Node::builder(identity).agent_version(AGENT));
+        let mut builder = otlp::configure(Node::builder(identity).agent_version(AGENT));
+        if let Some(congestion) = self.congestion() {
+            builder = builder.congestion(congestion);
+        }
         Ok(match keylog {
             Some(file) => builder.dangerous_key_log(KeyLogFile::open(file)?),
             None => builder,
@@ -91,6 +115,9 @@ impl Context {
         security: DialSecurity,
     ) -> Result<Endpoint, Failure> {
         let mut builder = Endpoint::builder(identity).agent_version(AGENT).dial_security(security);
+        if let Some(congestion) = self.congestion() {
+            builder = builder.congestion(congestion);
+        }
         if let Some(file) = keylog {
             builder = builder.dangerous_key_log(KeyLogFile::open(file)?);
         }

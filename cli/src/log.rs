@@ -18,8 +18,12 @@ use crate::{
     console::{STDERR, WhenFull},
     failure::Failure,
     otlp,
+    output::warn,
 };
 use line::Line;
+
+/// The events of this target say that `--congestion` was refused. Unless they are logged, they are printed as warnings.
+const CONGESTION: &str = "septa_driver::congestion";
 
 /// The events to log, such as `debug` or `warn,septa_cluster=debug`. The level is `info` unless it is given.
 #[derive(Clone, PartialEq, Debug)]
@@ -70,6 +74,11 @@ pub(crate) fn start(filter: Filter, otlp: Option<otlp::Endpoint>) -> Result<(), 
     Ok(())
 }
 
+/// Prints only the warnings about the command's options. Does nothing after [`start`].
+pub(crate) fn show_warnings() {
+    let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(layer(Filter::off(), print)));
+}
+
 fn print(line: String) {
     STDERR.print(line, WhenFull::Drop(line::dropped));
 }
@@ -81,15 +90,16 @@ fn layer(Filter(targets): Filter, print: fn(String)) -> impl Layer<Registry> {
         .map(|(_, level)| level)
         .chain(targets.default_level())
         .chain(has_relay.then_some(LevelFilter::DEBUG))
-        .max();
+        .fold(LevelFilter::WARN, Ord::max);
     let lines = Lines { targets: targets.clone(), print };
     let is_wanted = move |meta: &Metadata<'_>| {
         // The exporter would repeat its error for each batch. `otlp` reports the first one, with its cause.
         let is_repeated = meta.target().starts_with("opentelemetry") && *meta.level() == Level::ERROR;
         let is_enabled = targets.would_enable(meta.target(), meta.level()) && !is_repeated;
-        meta.is_event() && (is_enabled || has_relay && meta.target().starts_with(relay::TARGET))
+        meta.is_event()
+            && (is_enabled || meta.target() == CONGESTION || has_relay && meta.target().starts_with(relay::TARGET))
     };
-    lines.with_filter(filter_fn(is_wanted).with_max_level_hint(most.unwrap_or(LevelFilter::OFF)))
+    lines.with_filter(filter_fn(is_wanted).with_max_level_hint(most))
 }
 
 struct Lines {
@@ -100,7 +110,10 @@ struct Lines {
 impl<S: Subscriber> Layer<S> for Lines {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = Line::of(event);
-        if !line.target.starts_with(relay::TARGET) || relay::admit(&mut line, &self.targets) {
+        if line.target == CONGESTION && !self.targets.would_enable(CONGESTION, &line.level) {
+            let cause = line.fields.iter().find_map(|(_, value)| value.as_str()).unwrap_or_default();
+            warn(format_args!("{}: {cause}", line.message));
+        } else if !line.target.starts_with(relay::TARGET) || relay::admit(&mut line, &self.targets) {
             (self.print)(line.render());
         }
     }

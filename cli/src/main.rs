@@ -98,8 +98,9 @@ fn begin(has_node: bool, output: Output) -> Result<(Runtime, Context), Failure> 
 }
 
 async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    context.set_congestion(command.congestion());
     match command {
-        Command::Demo { timeout } => commands::demo::run(context, timeout).await,
+        Command::Demo { timeout, .. } => commands::demo::run(context, timeout).await,
         Command::Id { command: IdCommand::New { out } } => commands::id::new(context, &out),
         Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(context, &file, &out),
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(context, &file),

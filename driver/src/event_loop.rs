@@ -6,7 +6,7 @@ use std::{
     future::poll_fn,
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::Arc,
+    sync::{Arc, Once},
     task::{Context, Poll},
     time::Duration,
 };
@@ -19,6 +19,7 @@ use septa_core::{
 };
 
 use crate::{
+    congestion,
     endpoint::Target,
     node::connect_failure,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer, UdpBind, UdpSocket},
@@ -46,6 +47,7 @@ pub struct EventLoop {
     buffer: Vec<u8>,
     /// Turns since the task last yielded.
     turns: u32,
+    congestion_warning: Once,
 }
 
 struct Open {
@@ -72,6 +74,7 @@ impl EventLoop {
             timer,
             buffer: vec![0; TRANSMIT_BUFFER],
             turns: 0,
+            congestion_warning: Once::new(),
         }
     }
 
@@ -207,8 +210,9 @@ impl EventLoop {
                 break;
             }
             match acceptor.poll_accept(cx) {
-                Poll::Ready(Ok(socket)) => {
+                Poll::Ready(Ok(mut socket)) => {
                     if let Ok(id) = host.handle_accepted(now, endpoints(&socket)) {
+                        congestion::apply(host.congestion(), &mut socket, &self.congestion_warning);
                         self.sockets.insert(id, socket.into());
                     }
                     is_busy = true;
@@ -232,8 +236,9 @@ impl EventLoop {
         self.dials.retain(|id, dial| {
             let Poll::Ready(outcome) = dial.as_mut().poll(cx) else { return true };
             match outcome {
-                Ok(socket) => {
+                Ok(mut socket) => {
                     host.handle_connected(now, *id, endpoints(&socket));
+                    congestion::apply(host.congestion(), &mut socket, &self.congestion_warning);
                     self.sockets.insert(*id, socket.into());
                 }
                 Err(error) => host.handle_dial_failed(now, *id, connect_failure(&error)),

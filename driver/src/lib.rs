@@ -42,6 +42,7 @@ mod broadcast;
 pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;
+mod congestion;
 mod connection;
 #[cfg(feature = "content")]
 pub mod content;

@@ -5,7 +5,7 @@
 
 pub use septa_core::{
     ExpectedPeer, Identity, InvalidPeerId, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
-    connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake, Security},
+    connection::{Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, Security},
     crypto::Provider,
     trace::{Propagator, TraceContext},
 };

@@ -1,4 +1,4 @@
-//! Cubic, until the connection closes.
+//! One of quinn's congestion controllers, until the connection closes.
 //!
 //! quinn holds its last packet back while the congestion window is full and data waits. No acknowledgement can free
 //! the window then, so the peer would learn of the close only by its silence.
@@ -14,31 +14,53 @@ use std::{
 
 use quinn_proto::{
     RttEstimator,
-    congestion::{Controller, ControllerFactory, CubicConfig},
+    congestion::{BbrConfig, Controller, ControllerFactory, ControllerMetrics, CubicConfig},
 };
+use septa_core::connection::Congestion as Algorithm;
 
 /// Builds the controller of one connection.
-#[derive(Default)]
-pub(crate) struct Congestion(AtomicBool);
+pub(crate) struct Congestion {
+    algorithm: Option<Algorithm>,
+    is_closed: AtomicBool,
+}
 
 impl Congestion {
+    pub(crate) fn new(algorithm: Option<Algorithm>) -> Arc<Self> {
+        Arc::new(Self { algorithm, is_closed: AtomicBool::new(false) })
+    }
+
     /// Lifts the window. A closed connection sends no more than a packet for each that it receives.
     pub(crate) fn close(&self) {
-        self.0.store(true, Ordering::Relaxed);
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 }
 
 impl ControllerFactory for Congestion {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        Box::new(UntilClosed(Arc::new(CubicConfig::default()).build(now, mtu), self))
+        let controller = match self.algorithm {
+            // BBR draws the phase of its pacing gain from the system's randomness. quinn paces by the window alone, so
+            // the draw changes no packet, and a simulation still repeats. A test checks that.
+            Some(Algorithm::Bbr) => Arc::new(BbrConfig::default()).build(now, mtu),
+            _ => Arc::new(CubicConfig::default()).build(now, mtu),
+        };
+        Box::new(UntilClosed(controller, self))
     }
 }
 
 struct UntilClosed(Box<dyn Controller>, Arc<Congestion>);
 
+#[warn(clippy::missing_trait_methods, reason = "a default would hide the call from the wrapped controller")]
 impl Controller for UntilClosed {
+    fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
+        self.0.on_sent(now, bytes, last_packet_number);
+    }
+
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
         self.0.on_ack(now, sent, bytes, app_limited, rtt);
+    }
+
+    fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
+        self.0.on_end_acks(now, in_flight, app_limited, largest_acked);
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
@@ -51,7 +73,11 @@ impl Controller for UntilClosed {
 
     fn window(&self) -> u64 {
         // The pacer, too, stands aside for more than 32 bits.
-        if self.1.0.load(Ordering::Relaxed) { 1 << 32 } else { self.0.window() }
+        if self.1.is_closed.load(Ordering::Relaxed) { 1 << 32 } else { self.0.window() }
+    }
+
+    fn metrics(&self) -> ControllerMetrics {
+        self.0.metrics()
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {

@@ -36,7 +36,7 @@ impl quic::Pending for Dialing {
             None => shared.tls.clone(),
         };
         let starter = Starter::new(tls, setup.expected, setup.seed.child("handshake"));
-        let congestion = Arc::<Congestion>::default();
+        let congestion = Congestion::new(setup.congestion);
         let config = config::client(starter.clone(), config::transport(setup.config, congestion.clone()), setup.seed);
         let mut state = shared.lock();
         let started = state.quinn.connect(shared.clock.to_std(now), config, remote, "");
@@ -69,7 +69,7 @@ impl quic::Pending for Accepting {
     fn start(mut self: Box<Self>, now: Instant, setup: Setup<'_>) -> Result<Box<dyn quic::Connection>, CloseReason> {
         let (shared, incoming) = (self.shared.clone(), self.incoming.take().ok_or(CloseReason::Io)?);
         let starter = Starter::new(shared.tls.clone(), setup.expected, setup.seed);
-        let (mut config, congestion) = ((*shared.server).clone(), Arc::<Congestion>::default());
+        let (mut config, congestion) = ((*shared.server).clone(), Congestion::new(setup.congestion));
         (config.crypto, config.transport) = (starter.clone(), config::transport(setup.config, congestion.clone()));
         let (is_unproven, mut reply, mut state) = (!incoming.remote_address_validated(), Vec::new(), shared.lock());
         match state.quinn.accept(incoming, shared.clock.to_std(now), &mut reply, Some(Arc::new(config))) {

@@ -95,8 +95,13 @@ mod tests {
         let endpoint =
             Quic::new(Arc::new(septa_tls::testing::tls(1, Arc::new(RustCrypto))), seed()).endpoint(socket(0));
         let mut connections = Vec::from_iter((0..=MAX_QUEUED_IN_ALL / MAX_QUEUED).map(|key| {
-            let setup =
-                Setup { key: key as u64, expected: ExpectedPeer::Any, seed: seed(), config: &Default::default() };
+            let setup = Setup {
+                key: key as u64,
+                expected: ExpectedPeer::Any,
+                seed: seed(),
+                config: &Default::default(),
+                congestion: None,
+            };
             let (mut connection, mut out) = (endpoint.dial(socket(1), None).start(now, setup).unwrap(), [0; 1452]);
             connection.poll_transmit(now, &mut out).unwrap();
             // A short header for the source id of the first packet.

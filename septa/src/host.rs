@@ -50,7 +50,7 @@ pub use septa_core::{
     requests::{Event as RequestsEvent, Requests},
 };
 #[cfg(feature = "async")]
-pub use septa_driver::adapter::new_seed;
+pub use septa_driver::adapter::{new_seed, set_congestion};
 #[cfg(feature = "quic")]
 pub use septa_quic::Quic;
 #[cfg(feature = "tls")]

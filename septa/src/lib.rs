@@ -104,7 +104,9 @@ pub use septa_core::Format;
 pub use septa_core::{
     AddressError, AnyError as Error, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
     channel::{ChannelOptions, Received},
-    connection::{CloseReason, Config as ConnectionConfig, DialSecurity, OwnHandshake, ReadError, WriteError},
+    connection::{
+        CloseReason, Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, ReadError, WriteError,
+    },
     machine::InboundLimits,
     node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered},
     requests::{CircuitBreaker, RequestOptions},

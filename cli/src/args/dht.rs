@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::dht::{Config, Key};
 
-use super::{Relays, address};
+use super::{CongestionArgs, Relays, address};
 
 const KEY_FORMS: &str = "a content ID of 64 hex digits, name:TEXT, registry:KEY or hex:BYTES";
 
@@ -61,6 +61,8 @@ pub(crate) struct DhtArgs {
     /// The identity file. Default: a new identity for this run.
     #[arg(long, value_name = "FILE")]
     pub(crate) identity: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 /// The goal of `dht find`.

@@ -48,6 +48,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("trusted-proxy", "NETWORK", "Believe X-Forwarded-For on WebSockets from this IP or network; can be repeated"),
     one("tls-cert", "FILE", "The certificate chain for listening on wss://, in PEM. A renewed one is picked up"),
     one("tls-key", "FILE", "The private key of --tls-cert, in PEM. Default: the same file"),
+    one("congestion", "NAME", super::congestion::HELP),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one(
         "socket",

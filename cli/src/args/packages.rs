@@ -60,6 +60,8 @@ pub(crate) struct HomeArgs {
     /// A file with the settings of septa node. Default: SEPTA_CONFIG.
     #[arg(long, value_name = "FILE")]
     config: Option<OsString>,
+    #[arg(long, value_name = "NAME", help = super::congestion::HELP)]
+    congestion: Option<OsString>,
     /// Give up after waiting this long for other nodes.
     #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
@@ -68,7 +70,12 @@ pub(crate) struct HomeArgs {
 impl HomeArgs {
     /// Returns the flags that `septa node` has, too.
     pub(crate) fn flags(&self) -> NodeFlags {
-        NodeFlags::given([("home", &self.home), ("key-file", &self.key_file), ("config", &self.config)])
+        NodeFlags::given([
+            ("home", &self.home),
+            ("key-file", &self.key_file),
+            ("config", &self.config),
+            ("congestion", &self.congestion),
+        ])
     }
 }
 

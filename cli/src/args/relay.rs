@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, PeerId};
 
-use super::{MonitorArgs, address, quantity, websocket::WebSocketArgs};
+use super::{CongestionArgs, MonitorArgs, address, quantity, websocket::WebSocketArgs};
 
 /// Arguments of `relay`.
 #[derive(Args, Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct RelayArgs {
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 /// The relays through which a command is reached.

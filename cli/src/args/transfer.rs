@@ -6,7 +6,7 @@ use clap::Args;
 use septa_core::Multiaddr;
 use septa_driver::offer::Code;
 
-use super::{Relays, address, quantity};
+use super::{CongestionArgs, Relays, address, quantity};
 
 /// Arguments of `send`.
 #[derive(Args, Debug)]
@@ -62,6 +62,8 @@ pub(crate) struct NetworkArgs {
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,
+    #[command(flatten)]
+    pub(crate) congestion: CongestionArgs,
 }
 
 impl RecvArgs {

@@ -39,6 +39,7 @@ use crate::{
 pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failure> {
     let (settings, output) = (settings::read(flags)?, context.output);
     log::start(settings.log, settings.otlp)?;
+    context.set_congestion(settings.congestion);
     let is_further = |path: &_| !matches!(&settings.role, Role::Packages(options) if options.home.socket() == *path);
     // First, so that a node that was started twice ends before it meets the cluster.
     let socket = settings.socket.filter(is_further);

@@ -11,7 +11,7 @@ mod snapshots;
 
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use septa_core::{Identity, Multiaddr, group::Key, websocket};
+use septa_core::{Identity, Multiaddr, connection::Congestion, group::Key, websocket};
 use septa_driver::{
     cluster::{Config, septa_cluster::MAX_MEMBERS},
     dht,
@@ -19,7 +19,7 @@ use septa_driver::{
 
 use crate::{
     args::{
-        NodeFlags, address, quantity,
+        NodeFlags, address, congestion, quantity,
         websocket::{WebSocketArgs, networks, origin},
     },
     control::Socket,
@@ -55,6 +55,7 @@ const OF_CLUSTER: [&str; 12] = [
 pub(crate) struct Settings {
     pub(crate) role: Role,
     pub(crate) announce: Vec<Multiaddr>,
+    pub(crate) congestion: Option<Congestion>,
     pub(crate) socket: Option<PathBuf>,
     pub(crate) http: Option<SocketAddr>,
     pub(crate) cargo: Option<SocketAddr>,
@@ -102,14 +103,15 @@ pub(crate) fn read(flags: NodeFlags) -> Result<Settings, Failure> {
 }
 
 /// Reads the settings of the node that a command for packages starts if none is running.
-pub(crate) fn of_command(flags: NodeFlags) -> Result<Options, Failure> {
+pub(crate) fn of_command(flags: NodeFlags) -> Result<(Options, Option<Congestion>), Failure> {
     let mut layers = Layers::read(flags, env::vars_os());
     layers.ignored.iter().for_each(warn);
     // The home folder would remember the cluster's key, and the node would take a member's port.
     layers.reject("cluster", "these are the settings of a cluster; packages need their own");
     let mut options = packages::options(&mut layers, true);
     options.websocket = websocket(&mut layers, &options.listen);
-    layers.finish().map(|()| options)
+    let congestion = layers.one("congestion", congestion::parse);
+    layers.finish().map(|()| (options, congestion))
 }
 
 /// Finds the socket of the node that has these settings.
@@ -135,6 +137,7 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
     let settings = Settings {
         announce: layers.list("announce", |text| announced(text, listen)),
         role,
+        congestion: layers.one("congestion", congestion::parse),
         socket: layers.path("socket", Socket::check),
         http: layers.one("http", address::to_serve_http),
         cargo: layers.one("cargo", address::to_serve_cargo),

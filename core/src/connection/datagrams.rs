@@ -4,7 +4,7 @@ use alloc::{boxed::Box, string::ToString, sync::Arc};
 use core::net::SocketAddr;
 
 use super::{
-    CloseReason, Config, Connection, DENIAL_WINDOW, Security, codes,
+    CloseReason, Config, Congestion, Connection, DENIAL_WINDOW, Security, codes,
     mux::Mux,
     phase::{Muxer, Phase},
     security::Secured,
@@ -30,10 +30,11 @@ impl Connection {
         credentials: Arc<Credentials>,
         now: Instant,
         (pending, key): (Box<dyn Pending>, u64),
+        congestion: Option<Congestion>,
     ) -> Self {
         let (mut connection, expected, seed) = Self::without_phase(link, config, credentials, now);
         let config = connection.config.yamux.clone();
-        match pending.start(now, Setup { key, expected, seed, config: &config }) {
+        match pending.start(now, Setup { key, expected, seed, config: &config, congestion }) {
             Ok(quic) => connection.phase = Phase::QuicHandshake(Box::new(Session::new(quic, config, now))),
             Err(reason) => connection.end(reason),
         }

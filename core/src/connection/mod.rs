@@ -7,6 +7,7 @@
 mod close;
 pub mod codes;
 mod config;
+mod congestion;
 mod datagrams;
 mod delivery;
 mod error;
@@ -37,6 +38,7 @@ pub use config::{
     Admission, Config, ConfigError, ConfigErrors, DialSecurity, HandshakeMode, MAX_DRAIN_TIMEOUT, MIN_SEND_QUOTA,
     OwnHandshake,
 };
+pub use congestion::Congestion;
 pub use delivery::Delivery;
 pub use error::{
     CloseReason, DenyReason, HandshakeError, HandshakeRefusal, Layer, NoRoom, OpenError, ProtocolError, ReadError,

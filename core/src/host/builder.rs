@@ -10,7 +10,7 @@ use crate::crypto::AwsLc as DefaultProvider;
 use crate::crypto::RustCrypto as DefaultProvider;
 use crate::{
     Identity, Instant, ProtocolId, Seed,
-    connection::{self, ConfigErrors},
+    connection::{self, ConfigErrors, Congestion},
     crypto::Provider,
     node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
     noise::Credentials,
@@ -27,6 +27,7 @@ pub struct HostBuilder {
     served: Vec<ProtocolId>,
     provider: Arc<dyn Provider>,
     tls: Option<Arc<dyn Handshaker>>,
+    congestion: Option<Congestion>,
 }
 
 /// The host was not created.
@@ -54,6 +55,7 @@ impl Host {
             served: Vec::new(),
             provider: Arc::new(DefaultProvider),
             tls: None,
+            congestion: None,
         }
     }
 }
@@ -91,6 +93,14 @@ impl HostBuilder {
         self
     }
 
+    /// Chooses the congestion control. The host applies it to QUIC.
+    ///
+    /// TCP sockets belong to the event loop, which reads the choice from [`Host::congestion`]. Default: none.
+    pub fn congestion(mut self, congestion: Congestion) -> Self {
+        self.congestion = Some(congestion);
+        self
+    }
+
     /// Creates the host, with an empty address book.
     ///
     /// # Errors
@@ -118,7 +128,9 @@ impl HostBuilder {
 
         let mut config = self.connection_config;
         config.protocols = config.protocols.iter().chain(&self.served).cloned().collect();
-        Ok(Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))?)
+        let mut host = Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))?;
+        host.congestion = self.congestion;
+        Ok(host)
     }
 }
 
@@ -129,6 +141,7 @@ impl fmt::Debug for HostBuilder {
             .field("config", &self.config)
             .field("connection_config", &self.connection_config)
             .field("serve", &self.served)
+            .field("congestion", &self.congestion)
             .finish_non_exhaustive()
     }
 }

@@ -50,7 +50,7 @@ pub use crate::quic::Datagrams;
 pub use crate::stream_id::StreamId;
 use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed, ToMultiaddr,
-    connection::{self, ConfigErrors},
+    connection::{self, ConfigErrors, Congestion},
     node::{AttemptId, KeepError, Node},
     noise::Credentials,
     protocol::{identify::Info, perf},
@@ -135,6 +135,7 @@ pub struct Host {
     /// `None` without QUIC.
     udp: Option<Box<Udp>>,
     shares_ports: bool,
+    congestion: Option<Congestion>,
     shutdown: Shutdown,
     /// When a shutdown cuts off the connections that are left.
     cut_at: Option<Instant>,
@@ -193,6 +194,7 @@ impl Host {
             traversing: None,
             udp: None,
             shares_ports: false,
+            congestion: None,
             shutdown: Shutdown::Running,
             cut_at: None,
             parting: None,

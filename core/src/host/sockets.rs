@@ -5,11 +5,21 @@ use alloc::boxed::Box;
 use super::{Action, Entry, Host, Output, slots::index_of, traversal::Request};
 use crate::{
     Connection, ConnectionId, Instant, Link, Multiaddr,
-    connection::DenyReason,
+    connection::{Congestion, DenyReason},
     node::{AttemptId, DialFailure, Endpoints},
 };
 
 impl Host {
+    /// Chooses the congestion control of future connections, as the [builder](super::HostBuilder::congestion) does.
+    pub fn set_congestion(&mut self, congestion: Congestion) {
+        self.congestion = Some(congestion);
+    }
+
+    /// Returns the congestion control that the event loop should set on each TCP socket, once that is connected.
+    pub fn congestion(&self) -> Option<Congestion> {
+        self.congestion
+    }
+
     /// Handles an accepted socket.
     ///
     /// # Errors

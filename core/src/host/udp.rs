@@ -131,7 +131,7 @@ impl Host {
         pending: Box<dyn Pending>,
         (config, credentials): Settings,
     ) {
-        let connection = Connection::over_quic(link, config, credentials, self.now, (pending, id.0));
+        let connection = Connection::over_quic(link, config, credentials, self.now, (pending, id.0), self.congestion);
         let serial = self.slots.next_serial();
         self.slots.fill(Box::new(Entry {
             socket: Socket::Udp,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::Datagrams;
 use crate::{
     ExpectedPeer, Identity, Instant, PublicKey, Seed,
-    connection::CloseReason,
+    connection::{CloseReason, Congestion},
     tls::CipherSuite,
     yamux::{self, Priority},
 };
@@ -67,6 +67,8 @@ pub struct Setup<'a> {
     pub seed: Seed,
     /// The limits on streams, and keep-alive.
     pub config: &'a yamux::Config,
+    /// The congestion control, if the application has chosen one.
+    pub congestion: Option<Congestion>,
 }
 
 /// One QUIC connection. Calls about a stream that it has forgotten do nothing.

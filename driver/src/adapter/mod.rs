@@ -4,6 +4,7 @@
 //! in this crate uses them.
 
 mod build;
+mod congestion;
 mod connect;
 mod identity;
 mod interfaces;
@@ -20,6 +21,7 @@ mod write_last;
 #[doc(hidden)]
 pub use build::start;
 pub use build::{BuildError, build, build_node, start_node};
+pub use congestion::set_congestion;
 pub use connect::{connect_from, share_port};
 pub use identity::{
     IdentityError, is_readable_by_others, load_identity, load_or_create_identity, new_identity, save_identity,
@@ -29,7 +31,7 @@ pub use listen::listen;
 #[doc(hidden)]
 pub use offload::{Offload, UdpIo};
 pub use septa_tls::has_aes_instructions;
-pub use sockets::{AcceptByFuture, socket};
+pub use sockets::{AcceptByFuture, socket, tcp_socket};
 pub use system::{MonotonicClock, OsSeeds, new_seed, unix_time};
 pub use timer::SleepTimer;
 #[cfg(feature = "dns")]

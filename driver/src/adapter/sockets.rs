@@ -2,15 +2,20 @@
 
 use std::{
     fmt, io,
-    net::SocketAddr,
+    net::{Shutdown, SocketAddr},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
 };
 
 use futures_io::{AsyncRead, AsyncWrite};
+use septa_core::connection::Congestion;
+use socket2::SockRef;
 
-use crate::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter};
+use crate::{
+    congestion::unsupported_by_runtime,
+    runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter},
+};
 
 /// Wraps a TCP stream in a [`Socket`]. The stream closes when both halves are dropped.
 ///
@@ -21,10 +26,32 @@ where
     S: Send + Sync + 'static,
     for<'a> &'a S: AsyncRead + AsyncWrite + Unpin,
 {
-    let stream = Arc::new(stream);
-    let (local, remote) = addrs;
-    let writer = Box::new(Writer { stream: stream.clone(), shut_down });
-    Socket { reader: Box::new(Reader(stream)), writer, local, remote }
+    with_reader(
+        Writer { stream: Arc::new(stream), shut_down, set_congestion: |_, _| Err(unsupported_by_runtime()) },
+        addrs,
+    )
+}
+
+/// Works like [`socket`] for a socket of the operating system, whose options the driver can then set.
+pub fn tcp_socket<S>(stream: S, addrs: (SocketAddr, SocketAddr)) -> Socket
+where
+    S: Send + Sync + 'static,
+    for<'a> &'a S: AsyncRead + AsyncWrite + Unpin + Into<SockRef<'a>>,
+{
+    let writer = Writer::<S> {
+        stream: Arc::new(stream),
+        shut_down: |stream| Into::<SockRef<'_>>::into(stream).shutdown(Shutdown::Write),
+        set_congestion: |stream, congestion| super::set_congestion(stream.into(), congestion),
+    };
+    with_reader(writer, addrs)
+}
+
+fn with_reader<S>(writer: Writer<S>, (local, remote): (SocketAddr, SocketAddr)) -> Socket
+where
+    S: Send + Sync + 'static,
+    for<'a> &'a S: AsyncRead + AsyncWrite + Unpin,
+{
+    Socket { reader: Box::new(Reader(writer.stream.clone())), writer: Box::new(writer), local, remote }
 }
 
 struct Reader<S>(Arc<S>);
@@ -41,6 +68,7 @@ where
 struct Writer<S> {
     stream: Arc<S>,
     shut_down: fn(&S) -> io::Result<()>,
+    set_congestion: fn(&S, Congestion) -> io::Result<()>,
 }
 
 impl<S: Send + Sync> SocketWriter for Writer<S>
@@ -53,6 +81,10 @@ where
 
     fn poll_shutdown(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready((self.shut_down)(&self.stream))
+    }
+
+    fn set_congestion(&mut self, congestion: Congestion) -> io::Result<()> {
+        (self.set_congestion)(&self.stream, congestion)
     }
 }
 

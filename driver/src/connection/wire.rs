@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use septa_core::{
     Connection as Core, Link, Multiaddr,
-    connection::Config,
+    connection::{Config, Congestion},
     multiaddr::Transport,
     node::{Endpoints, Path},
     noise::Credentials,
@@ -58,6 +58,7 @@ impl Wire {
     pub(crate) fn start(
         self,
         (link, config, credentials): (Link, Arc<Config>, Arc<Credentials>),
+        congestion: Option<Congestion>,
         owner: Box<dyn Owner>,
         tasks: &Arc<Tasks>,
         prepare: impl FnOnce(&Arc<Shared>),
@@ -77,7 +78,10 @@ impl Wire {
                 shared
             }
             Self::Quic(Begun { pending, mut place }) => {
-                let shared = share(Core::over_quic(link, config, credentials, now, (pending, place.new_key())), None);
+                let shared = share(
+                    Core::over_quic(link, config, credentials, now, (pending, place.new_key()), congestion),
+                    None,
+                );
                 tasks.spawn_unpin("connection", QuicTask::new(shared.clone(), place));
                 shared
             }

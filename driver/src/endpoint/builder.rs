@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use septa_core::{
     Identity, ProtocolId,
-    connection::{Admission, Config, DialSecurity, OwnHandshake},
+    connection::{Admission, Config, Congestion, DialSecurity, OwnHandshake},
     crypto::Provider,
     noise::{Credentials, KeyLog},
     protocol::identify,
@@ -55,6 +55,7 @@ pub struct EndpointBuilder {
     own_handshake: Option<OwnHandshake>,
     /// Replaces that of `config`.
     dial_security: Option<DialSecurity>,
+    congestion: Option<Congestion>,
     has_tls: bool,
     has_quic: bool,
     websocket: websocket::Config,
@@ -75,6 +76,7 @@ impl EndpointBuilder {
             config: Config::default(),
             own_handshake: None,
             dial_security: None,
+            congestion: None,
             has_tls: true,
             has_quic: true,
             websocket: websocket::Config::default(),
@@ -111,6 +113,16 @@ impl EndpointBuilder {
     #[must_use]
     pub fn dial_security(mut self, security: DialSecurity) -> Self {
         self.dial_security = Some(security);
+        self
+    }
+
+    /// Chooses the congestion control with which the endpoint sends, over TCP and QUIC.
+    ///
+    /// [`Congestion::Bbr`] fills a line that loses packets. If the system refuses the choice, TCP keeps the system's
+    /// algorithm, and one warning is logged. Default: none.
+    #[must_use]
+    pub fn congestion(mut self, congestion: Congestion) -> Self {
+        self.congestion = Some(congestion);
         self
     }
 
@@ -235,7 +247,8 @@ impl EndpointBuilder {
             self.websocket = self.websocket.with_tls(Arc::new(self.system_tls));
         }
 
-        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports, self.websocket);
+        let mut inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports, self.websocket);
+        inner.congestion = self.congestion;
         Ok(Endpoint::new(inner))
     }
 
@@ -276,6 +289,7 @@ impl fmt::Debug for EndpointBuilder {
             .field("connection_config", &self.config)
             .field("own_handshake", &self.own_handshake)
             .field("dial_security", &self.dial_security)
+            .field("congestion", &self.congestion)
             .field("tls", &self.has_tls)
             .field("quic", &self.has_quic)
             .field("websocket", &self.websocket)

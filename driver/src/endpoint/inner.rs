@@ -4,13 +4,18 @@ use std::{
     collections::BTreeMap,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, Once, PoisonError, Weak},
     time::Duration,
 };
 
 use septa_core::{
-    Link, Multiaddr, ProtocolId, connection::Config, multiaddr::Transport, node::Path, noise::Credentials,
-    protocol::identify, websocket,
+    Link, Multiaddr, ProtocolId,
+    connection::{Config, Congestion},
+    multiaddr::Transport,
+    node::Path,
+    noise::Credentials,
+    protocol::identify,
+    websocket,
 };
 use septa_nat::Announcement;
 
@@ -24,6 +29,7 @@ use super::{
     target::{is_dialable, is_supported},
 };
 use crate::{
+    congestion,
     connection::{Ends, Shared, Wire},
     error::ListenError,
     runtime::Runtime,
@@ -42,6 +48,8 @@ pub(crate) struct EndpointInner {
     /// `None` without QUIC.
     pub(super) ports: Option<Ports>,
     pub(crate) websocket: websocket::Config,
+    pub(super) congestion: Option<Congestion>,
+    congestion_warning: Once,
     state: Mutex<State>,
 }
 
@@ -82,6 +90,8 @@ impl EndpointInner {
             profile,
             ports,
             websocket,
+            congestion: None,
+            congestion_warning: Once::new(),
             state: Mutex::default(),
         }
     }
@@ -154,25 +164,35 @@ impl EndpointInner {
     pub(crate) fn start(
         &self,
         slot: Slot,
-        socket: Wire,
+        mut socket: Wire,
         link: Link,
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
+        if let Wire::Stream(socket, _) = &mut socket {
+            congestion::apply(self.congestion, socket, &self.congestion_warning);
+        }
+
         let key = slot.id;
         let owner = Box::new(Membership { slot, origin });
-        socket.start((link, self.config.clone(), self.credentials.clone()), owner, &self.tasks, |shared| {
-            register(shared);
-            let shut_down = self.state(|state| {
-                state.connections.insert(key, Arc::downgrade(shared));
-                state.shut_down
-            });
-            // The configuration only holds the protocols that were known when the endpoint was built.
-            self.serve_on(shared);
-            if shut_down {
-                shared.kill();
-            }
-        })
+        socket.start(
+            (link, self.config.clone(), self.credentials.clone()),
+            self.congestion,
+            owner,
+            &self.tasks,
+            |shared| {
+                register(shared);
+                let shut_down = self.state(|state| {
+                    state.connections.insert(key, Arc::downgrade(shared));
+                    state.shut_down
+                });
+                // The configuration only holds the protocols that were known when the endpoint was built.
+                self.serve_on(shared);
+                if shut_down {
+                    shared.kill();
+                }
+            },
+        )
     }
 
     pub(crate) fn add_listener(&self, listener: &Arc<ListenerShared>) -> Result<u64, ListenError> {

@@ -34,6 +34,11 @@ impl SocketReader for Half {
 }
 
 impl SocketWriter for Half {
+    /// The connection to the relay already has the algorithm.
+    fn set_congestion(&mut self, _: septa_core::connection::Congestion) -> io::Result<()> {
+        Ok(())
+    }
+
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         self.0.poll_write_slice(cx, data).map_err(|error| cut(matches!(error, WriteError::ConnectionLost(_))))
     }

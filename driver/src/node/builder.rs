@@ -4,7 +4,7 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
     Identity, Multiaddr,
-    connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake},
+    connection::{Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake},
     crypto::Provider,
     multiaddr::Transport,
     node::{Config, Node as Core, Restored},
@@ -193,6 +193,16 @@ impl NodeBuilder {
     #[must_use]
     pub fn dial_security(mut self, security: DialSecurity) -> Self {
         self.endpoint = self.endpoint.dial_security(security);
+        self
+    }
+
+    /// Chooses the congestion control with which the node sends, over TCP and QUIC.
+    ///
+    /// [`Congestion::Bbr`] fills a line that loses packets. If the system refuses the choice, TCP keeps the system's
+    /// algorithm, and one warning is logged. Default: none.
+    #[must_use]
+    pub fn congestion(mut self, congestion: Congestion) -> Self {
+        self.endpoint = self.endpoint.congestion(congestion);
         self
     }
 

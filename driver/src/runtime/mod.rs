@@ -17,6 +17,7 @@ use std::{
 pub use file_system::{FileHandle, FileStat, FileSystem, FileWrite};
 use septa_core::{
     Instant, Seed,
+    connection::Congestion,
     crypto::{Provider, RustCrypto},
 };
 pub use udp::{InterfaceAddr, RecvMeta, Transmit, UdpBind, UdpSocket};
@@ -226,6 +227,14 @@ pub trait SocketWriter: Send {
 
     /// Shuts down the output; input can still arrive.
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
+
+    /// Chooses the socket's congestion control, as [`crate::adapter::set_congestion`] does.
+    ///
+    /// # Errors
+    /// The socket keeps its algorithm, and stays usable. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn set_congestion(&mut self, _congestion: Congestion) -> io::Result<()> {
+        Err(crate::congestion::unsupported_by_runtime())
+    }
 }
 
 /// A listening TCP socket. Dropping it stops listening.

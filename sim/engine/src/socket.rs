@@ -187,6 +187,11 @@ impl SocketReader for SimReader {
 }
 
 impl SocketWriter for SimWriter {
+    /// Simulated TCP has no congestion control, so there is nothing to refuse.
+    fn set_congestion(&mut self, _: septa_core::connection::Congestion) -> io::Result<()> {
+        Ok(())
+    }
+
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let half = &self.0;
         let sink = self.0.sink();

@@ -49,7 +49,9 @@ pub(super) struct ServiceClient<'a> {
 impl<'a> ServiceClient<'a> {
     /// Reads the settings. The first call finds or starts the node.
     pub(super) fn new(context: &'a Context, args: &HomeArgs, registry: Option<PeerId>) -> Result<Self, Failure> {
-        Ok(Self { context, options: settings::of_command(args.flags())?, registry, timeout: args.timeout, own: None })
+        let (options, congestion) = settings::of_command(args.flags())?;
+        context.set_congestion(congestion);
+        Ok(Self { context, options, registry, timeout: args.timeout, own: None })
     }
 
     pub(super) fn home(&self) -> &Home {
