@@ -55,6 +55,10 @@ impl UdpSocket for TokioUdpSocket {
         self.0.local_addr()
     }
 
+    fn may_fragment(&self) -> bool {
+        self.1.may_fragment()
+    }
+
     fn max_segments(&self) -> usize {
         self.1.max_segments()
     }

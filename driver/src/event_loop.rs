@@ -104,6 +104,11 @@ impl EventLoop {
         Ok(local)
     }
 
+    /// Whether the UDP socket at `addr` may fragment datagrams. Pass it to `Quic::may_fragment` for MTU discovery.
+    pub fn may_fragment(&self, addr: SocketAddr) -> bool {
+        self.udp.get(&addr).is_none_or(|socket| socket.may_fragment())
+    }
+
     /// Runs the host until it has an event. Cancel safe, so a timeout around it gives the application a timer.
     pub async fn next(&mut self, host: &mut Host) -> Event {
         poll_fn(|cx| self.poll_next(cx, host)).await

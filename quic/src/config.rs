@@ -49,12 +49,11 @@ pub(crate) fn endpoint(reset_key: ResetKey, seed: Seed) -> EndpointConfig {
 
 /// The limits of a connection.
 pub(crate) fn transport(limits: &yamux::Config, congestion: Arc<Congestion>) -> Arc<TransportConfig> {
-    // quinn grants new streams only once an eighth of them has ended, which must not lower the limit.
     let streams = u32::try_from(limits.max_streams).unwrap_or(u32::MAX).min(1 << 16);
     let keep_alive = limits.keep_alive;
     let mut config = TransportConfig::default();
     config
-        .max_concurrent_bidi_streams((streams + streams / 7 + 1).into())
+        .max_concurrent_bidi_streams(streams.into())
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
         .stream_receive_window(limits.max_window.min(STREAM_WINDOW).into())
@@ -69,7 +68,6 @@ pub(crate) fn transport(limits: &yamux::Config, congestion: Arc<Congestion>) -> 
     Arc::new(config)
 }
 
-/// A listener follows a peer to another port, as after a NAT has changed its mapping. The routes forbid another IP.
 pub(crate) fn server(starter: Arc<Starter>, token_key: TokenKey, clock: Arc<Clock>) -> ServerConfig {
     let mut config = ServerConfig::new(starter, Arc::new(token_key));
     config

@@ -14,7 +14,7 @@ use quinn_proto::{
 use septa_core::{
     Instant,
     connection::{CloseReason, Priority, ProtocolError, codes},
-    quic::{self, Datagrams, Event, MAX_DATAGRAM_LEN, Read, Status},
+    quic::{self, Datagrams, Event, MAX_DATAGRAM_LEN, Path, Read, Status},
     tls::Alert,
 };
 
@@ -23,6 +23,9 @@ use crate::{
     congestion::Congestion,
     endpoint::Shared,
     handshake::Starter,
+    migration::Migration,
+    source::Source,
+    stream_credit::StreamCredit,
 };
 
 /// The reason of a close that may have lost data. It tells the peer what a reset of TCP would.
@@ -39,7 +42,10 @@ pub(crate) struct Connection {
     congestion: Arc<Congestion>,
     /// Whether it counts among the handshakes whose address may be forged.
     is_unproven: bool,
-    local_ip: Option<IpAddr>,
+    migration: Migration,
+    /// `None` if the IP is fixed: by the socket, or because the peer has dialed it.
+    source: Option<Source>,
+    stream_credit: StreamCredit,
     /// quinn needs `&mut` to tell it.
     deadline: Option<Instant>,
     /// No deadline is earlier.
@@ -52,19 +58,23 @@ impl Connection {
     pub(crate) fn new(
         shared: Arc<Shared>,
         handle: ConnectionHandle,
-        quinn: quinn_proto::Connection,
+        mut quinn: quinn_proto::Connection,
         (starter, congestion): (Arc<Starter>, Arc<Congestion>),
         is_unproven: bool,
     ) -> Self {
-        let (handle, local_ip) = (Some(handle), quinn.local_ip());
+        let migration = Migration::new(quinn.remote_address());
+        let source = (quinn.side().is_client() && shared.socket.ip().is_unspecified()).then(Source::default);
+        let stream_credit = StreamCredit::new(&mut quinn);
         Self {
             shared,
-            handle,
+            handle: Some(handle),
             quinn,
             starter,
             congestion,
             is_unproven,
-            local_ip,
+            migration,
+            source,
+            stream_credit,
             deadline: None,
             earliest: Instant::EPOCH,
             is_alone: false,
@@ -115,8 +125,18 @@ impl quic::Connection for Connection {
         else {
             return 0;
         };
-        self.local_ip = self.local_ip.or(queue.local_ip);
-        queue.datagrams.into_iter().for_each(|datagram| self.quinn.handle_event(datagram));
+
+        for datagram in queue.datagrams {
+            let Some(datagram) = self.migration.filter(&self.quinn, datagram) else { continue };
+            match &mut self.source {
+                Some(source) => source.receive(&mut self.quinn, datagram),
+                None => self.quinn.handle_event(datagram.event),
+            }
+        }
+        if let Some(source) = &mut self.source {
+            source.after_receive(&self.quinn);
+        }
+
         self.quinn.set_send_window(self.send_window());
         self.is_alone |= self.quinn.is_closed() && self.quinn.stats().frame_rx.connection_close > 0;
         self.settle();
@@ -136,14 +156,29 @@ impl quic::Connection for Connection {
 
     fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
         let segments @ 1.. = (out.len() / MAX_DATAGRAM_LEN).min(MAX_SEGMENTS) else { return None };
+        if let Some(source) = &mut self.source
+            && let Some(copy) = source.poll_copy(out)
+        {
+            return Some(copy);
+        }
+
+        self.stream_credit.grant(&mut self.quinn);
+        let sent_before = self.migration.before_transmit(&self.quinn);
         let mut buffer = self.shared.take_buffer();
         let transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
+        if let Some(before) = &sent_before {
+            self.migration.after_transmit(&self.quinn, before);
+        }
         self.settle();
-        let datagrams = transmit.and_then(|transmit| {
+
+        let mut datagrams = transmit.and_then(|transmit| {
             out.get_mut(..transmit.size)?.copy_from_slice(buffer.get(..transmit.size)?);
             Some(self.shared.describe(&transmit))
         });
         self.shared.put_buffer(buffer);
+        if let (Some(source), Some(datagrams)) = (&mut self.source, &mut datagrams) {
+            source.send(now, &self.quinn, datagrams, out);
+        }
         datagrams
     }
 
@@ -178,8 +213,24 @@ impl quic::Connection for Connection {
         }
     }
 
-    fn local_addr(&self) -> SocketAddr {
-        SocketAddr::new(self.local_ip.unwrap_or(self.shared.socket.ip()), self.shared.socket.port())
+    fn path(&self) -> Path {
+        let socket = self.shared.socket;
+        let local_ip = self.source.as_ref().map_or(self.quinn.local_ip(), |source| source.ip);
+        Path {
+            local: SocketAddr::new(local_ip.unwrap_or(socket.ip()), socket.port()),
+            remote: self.migration.validated,
+            candidate: self.migration.candidate(),
+        }
+    }
+
+    fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool) {
+        let held = self.migration.take(ip);
+        if is_admitted {
+            for datagram in held {
+                self.quinn.handle_event(datagram.event);
+            }
+            self.settle();
+        }
     }
 
     fn ping(&mut self) {
@@ -211,7 +262,13 @@ impl quic::Connection for Connection {
     }
 
     fn accept(&mut self) -> Option<u64> {
-        self.quinn.streams().accept(Dir::Bi).map(u64::from)
+        let id = self.quinn.streams().accept(Dir::Bi)?;
+        self.stream_credit.handle_accepted();
+        Some(id.into())
+    }
+
+    fn grant_stream(&mut self) {
+        self.stream_credit.handle_freed();
     }
 
     fn read(&mut self, id: u64, mut max: usize, take: &mut dyn FnMut(&[u8])) -> Read {

@@ -57,14 +57,14 @@ enum Output {
 }
 
 impl Endpoint {
-    pub(crate) fn new(tls: Arc<Tls>, socket: SocketAddr, mut seed: Seed) -> Self {
+    pub(crate) fn new(tls: Arc<Tls>, socket: SocketAddr, may_fragment: bool, mut seed: Seed) -> Self {
         let ((identity, provider), clock) = (parts(&tls), Arc::new(Clock::new()));
         let (mut secret, noise) = (seed.secret_stream(), seed.public_stream());
         let starter = Starter::new(tls.clone(), ExpectedPeer::Any, seed.child("unused"));
         let token_key = TokenKey { provider: provider.clone(), secret: secret.next_key().into() };
         let server = config::server(starter, token_key, clock.clone());
         let config = config::endpoint(ResetKey::new(identity, socket), seed.child("connection ids"));
-        let quinn = quinn_proto::Endpoint::new(Arc::new(config), None, true, Some(secret.next_key()));
+        let quinn = quinn_proto::Endpoint::new(Arc::new(config), None, !may_fragment, Some(secret.next_key()));
         let (routes, unproven, events) = Default::default();
         let state = Mutex::new(State { quinn, routes, unproven, events, noise });
         Self(Arc::new(Shared { tls, socket, clock, server: Arc::new(server), state, buffer: Mutex::default() }))

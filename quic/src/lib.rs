@@ -8,8 +8,11 @@ mod connection;
 mod endpoint;
 mod handshake;
 mod keys;
+mod migration;
 mod pending;
 mod routes;
+mod source;
+mod stream_credit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -26,12 +29,22 @@ use septa_tls::Tls;
 pub struct Quic {
     tls: Arc<Tls>,
     seed: Seed,
+    may_fragment: bool,
 }
 
 impl Quic {
     /// Creates the QUIC side of the identity of `tls`, which must be that of the host.
     pub fn new(tls: Arc<Tls>, seed: Seed) -> Self {
-        Self { tls, seed }
+        Self { tls, seed, may_fragment: true }
+    }
+
+    /// Sets whether the system may fragment the datagrams of the sockets that are added from now on. Default: true.
+    ///
+    /// If so, datagrams stay at 1,200 bytes, because MTU discovery would take a fragmented probe for a success. Pass
+    /// false after setting an option such as `IP_MTU_DISCOVER` or `IP_DONTFRAG`.
+    pub fn may_fragment(&mut self, may_fragment: bool) -> &mut Self {
+        self.may_fragment = may_fragment;
+        self
     }
 
     /// Accepts connections on the socket that is bound to `socket`, and dials from it.
@@ -49,6 +62,6 @@ impl Quic {
     /// Creates the endpoint of a socket, for another scheduler than `Host`.
     #[doc(hidden)]
     pub fn endpoint(&mut self, socket: SocketAddr) -> Box<dyn quic::Endpoint> {
-        Box::new(endpoint::Endpoint::new(self.tls.clone(), socket, self.seed.child("endpoint")))
+        Box::new(endpoint::Endpoint::new(self.tls.clone(), socket, self.may_fragment, self.seed.child("endpoint")))
     }
 }

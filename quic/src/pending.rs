@@ -41,7 +41,7 @@ impl quic::Pending for Dialing {
         let mut state = shared.lock();
         let started = state.quinn.connect(shared.clock.to_std(now), config, remote, "");
         let (handle, quinn) = started.map_err(|error| CloseReason::Failed { cause: error.to_string() })?;
-        state.routes.insert(handle, setup.key, remote.ip());
+        state.routes.insert(handle, setup.key);
         drop(state);
         Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), false)))
     }
@@ -74,7 +74,7 @@ impl quic::Pending for Accepting {
         let (is_unproven, mut reply, mut state) = (!incoming.remote_address_validated(), Vec::new(), shared.lock());
         match state.quinn.accept(incoming, shared.clock.to_std(now), &mut reply, Some(Arc::new(config))) {
             Ok((handle, quinn)) => {
-                state.routes.insert(handle, setup.key, self.ends.1.ip());
+                state.routes.insert(handle, setup.key);
                 drop(state);
                 Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), is_unproven)))
             }

@@ -21,28 +21,32 @@ pub(crate) struct Routes {
 
 struct Route {
     key: u64,
-    /// Limits and bans are by IP, so a connection must stay at the one that was admitted.
-    remote: IpAddr,
     queue: Queue,
 }
 
 #[derive(Default)]
 pub(crate) struct Queue {
-    pub(crate) datagrams: Vec<ConnectionEvent>,
+    pub(crate) datagrams: Vec<Received>,
     pub(crate) len: usize,
-    /// Where the last of them has arrived.
-    pub(crate) local_ip: Option<IpAddr>,
+}
+
+/// A datagram that is not authenticated yet.
+pub(crate) struct Received {
+    pub(crate) event: ConnectionEvent,
+    pub(crate) from: IpAddr,
+    /// `None` if the socket does not report it.
+    pub(crate) to: Option<IpAddr>,
 }
 
 impl Queue {
     fn memory(&self) -> usize {
-        self.len + self.datagrams.len() * size_of::<ConnectionEvent>()
+        self.len + self.datagrams.len() * size_of::<Received>()
     }
 }
 
 impl Routes {
-    pub(crate) fn insert(&mut self, handle: ConnectionHandle, key: u64, remote: IpAddr) {
-        self.routes.insert(handle, Route { key, remote, queue: Queue::default() });
+    pub(crate) fn insert(&mut self, handle: ConnectionHandle, key: u64) {
+        self.routes.insert(handle, Route { key, queue: Queue::default() });
     }
 
     pub(crate) fn remove(&mut self, handle: ConnectionHandle) {
@@ -58,13 +62,15 @@ impl Routes {
         len: usize,
         from: &Datagrams,
     ) -> Option<u64> {
-        let Route { key, queue, .. } = self.routes.get_mut(&handle).filter(|route| route.remote == from.remote.ip())?;
-        let memory = len + size_of::<ConnectionEvent>();
+        let Route { key, queue } = self.routes.get_mut(&handle)?;
+        let memory = len + size_of::<Received>();
         if queue.memory() + memory > MAX_QUEUED || self.queued + memory > MAX_QUEUED_IN_ALL {
             return None;
         }
-        (queue.len, queue.local_ip, self.queued) = (queue.len + len, from.local_ip, self.queued + memory);
-        queue.datagrams.push(datagram);
+
+        self.queued += memory;
+        queue.len += len;
+        queue.datagrams.push(Received { event: datagram, from: from.remote.ip(), to: from.local_ip });
         (queue.datagrams.len() == 1).then_some(*key)
     }
 

@@ -1,5 +1,7 @@
 //! Hosts in memory, at the limits of an endpoint.
 
+mod migration;
+
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{
@@ -154,23 +156,6 @@ fn replies_that_wait_for_a_poll_are_limited() {
     }
     net.step();
     assert_eq!(net.in_flight.iter().filter(|datagram| datagram.data[0] & 0xf0 == 0xf0).count(), 256);
-}
-
-#[test]
-fn a_connection_follows_its_dialer_to_another_port_but_not_to_another_ip() {
-    for (moved, is_followed) in [(SocketAddr::new(socket(0).ip(), 7), true), (socket(9), false)] {
-        let mut net = connected(&Config::default());
-        let id = stream(&mut net);
-        net.connection(0, 1).unwrap().stream(id).write(b"moved").unwrap();
-        let (mut has_arrived, mut is_answered) = (false, false);
-        net.run(SECOND, |net| {
-            net.in_flight.iter_mut().filter(|datagram| datagram.from == socket(0)).for_each(|it| it.from = moved);
-            is_answered |= net.in_flight.iter().any(|datagram| datagram.to == moved);
-            has_arrived |= net.connection(1, 0).unwrap().stream(id).read(&mut [0; 9]) == Ok(5);
-            false
-        });
-        assert_eq!((has_arrived, is_answered), (is_followed, is_followed), "{moved}");
-    }
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! A connection over QUIC: datagrams in and out, in place of the upgrade and the records.
 
 use alloc::{boxed::Box, string::ToString, sync::Arc};
-use core::net::SocketAddr;
+use core::net::IpAddr;
 
 use super::{
-    CloseReason, Config, Congestion, Connection, DENIAL_WINDOW, Security, codes,
+    CloseReason, Config, Congestion, Connection, DENIAL_WINDOW, Event, Security, codes,
     mux::Mux,
     phase::{Muxer, Phase},
     security::Secured,
@@ -75,6 +75,7 @@ impl Connection {
 
         let now = self.now;
         let datagrams = self.quic()?.poll_transmit(now, out);
+        self.update_path();
         match datagrams {
             Some(datagrams) => self.count_sent(datagrams.len),
             None => self.close_if_over(),
@@ -82,9 +83,9 @@ impl Connection {
         datagrams
     }
 
-    /// The address of this end of a QUIC connection.
-    pub fn quic_local_addr(&self) -> Option<SocketAddr> {
-        Some(self.quic_ref()?.quic.local_addr())
+    /// The current addresses of a QUIC connection.
+    pub fn quic_path(&self) -> Option<quic::Path> {
+        Some(self.quic_ref()?.path)
     }
 
     /// Handles datagrams that the system has refused to send. Only a dial ends by that: an open connection outlasts a
@@ -127,6 +128,15 @@ impl Connection {
 
     /// Follows the library after input or a timeout: to the end of the handshake, the streams, and the end.
     pub(super) fn after_quic(&mut self) {
+        if !self.has_node()
+            && let Some(session) = self.quic()
+        {
+            while let Some(ip) = session.quic.path().candidate {
+                session.admit_ip(ip, true);
+            }
+        }
+        self.update_path();
+
         if let Some(secured) = self.quic().and_then(|session| session.secured.take()) {
             self.quic_secured(secured);
         }
@@ -145,6 +155,28 @@ impl Connection {
                 self.linger(reason);
             }
         }
+    }
+
+    fn update_path(&mut self) {
+        let has_migrated = self.quic().is_some_and(Session::update_path);
+        if has_migrated {
+            self.events.push_once(Event::Migrated);
+        }
+    }
+
+    /// Handles the node's verdict on datagrams from a new IP.
+    pub(super) fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool) {
+        if let Some(session) = self.quic() {
+            session.admit_ip(ip, is_admitted);
+            self.after_quic();
+        }
+    }
+
+    /// Whether the node has yet to hear of a change of the addresses.
+    #[inline]
+    pub(super) fn is_path_unreported(&self) -> bool {
+        let Phase::Open(streams) = &self.phase else { return false };
+        matches!(&streams.session, Mux::Quic(session) if session.is_path_unreported)
     }
 
     fn quic_secured(&mut self, event: quic::Event) {

@@ -65,6 +65,8 @@ pub enum Event {
     OpenUnblocked,
     /// The connection has closed and the transport can be dropped. Emitted exactly once, as the last event.
     Closed,
+    /// The peer of a QUIC connection has moved to another address, and has proved that it receives there.
+    Migrated,
 }
 
 const _: () = assert!(size_of::<Event>() <= 64);
@@ -76,7 +78,7 @@ const IDLE_CAPACITY: usize = 16;
 /// The events that the driver has not polled yet.
 ///
 /// The queue needs no limit of its own. `Incoming`, `OpenUnblocked` and `HandshakeReadable` have a [`Wake`] each, and
-/// the other events of the connection occur once. Each stream has at most one event of each kind here, and releasing
+/// the connection's other events are in it once. Each stream has at most one event of each kind here, and releasing
 /// the stream removes them.
 #[derive(Debug, Default)]
 pub(super) struct Events {
@@ -144,6 +146,13 @@ impl Events {
             _ if self.over => {}
             Some(Event::Closed) => self.queue.insert(self.queue.len().saturating_sub(1), event),
             _ => room::push_back(&mut self.queue, event),
+        }
+    }
+
+    /// Queues an event, unless it is queued already.
+    pub(super) fn push_once(&mut self, event: Event) {
+        if !self.queue.contains(&event) {
+            self.push(event);
         }
     }
 

@@ -53,6 +53,7 @@ impl Connection {
             ConnectionMessage::Admission(verdict) if self.decide_on_client(verdict) => {}
             ConnectionMessage::Admission(Ok(())) => self.admit(now),
             ConnectionMessage::Admission(Err(reason)) => self.deny(now, reason),
+            ConnectionMessage::IpAdmission { ip, is_admitted } => self.admit_ip(ip, is_admitted),
             ConnectionMessage::Policy(protocols) => self.serve(protocols),
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Retire { code } => self.retire(now, code),
@@ -86,6 +87,11 @@ impl Connection {
             Reported::Secured if matches!(self.phase, Phase::Open(_)) => {
                 (Reported::Opened, NodeMessage::Opened { is_ready: false })
             }
+            Reported::Opened | Reported::Ready if self.is_path_unreported() => {
+                let session = self.quic()?;
+                session.is_path_unreported = false;
+                (reported, NodeMessage::Path(Box::new(session.path)))
+            }
             Reported::Secured | Reported::Opened | Reported::Ready => {
                 let has_loss = self.count_loss();
                 if self.answer_query().is_none() && !has_loss {
@@ -101,6 +107,9 @@ impl Connection {
     /// Whether [`poll_node`](Self::poll_node) has a message. Cheap enough to call after every operation.
     pub fn wants_node(&self) -> bool {
         let Some(reporting) = &self.reporting else { return false };
+        if self.is_path_unreported() {
+            return true;
+        }
         // The usual case, which event loops ask about for every message.
         if let (Reported::Ready, None, Phase::Open(streams)) = (&reporting.reported, &reporting.query, &self.phase) {
             return streams.session.has_loss();

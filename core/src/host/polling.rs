@@ -155,8 +155,8 @@ impl Host {
     #[cold]
     pub(super) fn report_to_node(&mut self, index: u32) {
         let Some(entry) = self.slots.at(index) else { return };
-        if let Some(local) = entry.connection.quic_local_addr() {
-            self.node.set_local_addr(entry.id, Transport::Quic.at(local));
+        if let Some(path) = entry.connection.quic_path() {
+            self.node.set_local_addr(entry.id, Transport::Quic.at(path.local));
         }
 
         while let Some(message) = entry.connection.poll_node() {

@@ -134,6 +134,7 @@ impl Host {
             }
             connection::Event::OpenUnblocked => return Some(Event::OpenUnblocked { connection }),
             connection::Event::HandshakeReadable => return Some(Event::HandshakeReadable { connection }),
+            connection::Event::Migrated => return None,
             // The node reports these.
             connection::Event::Secured { .. } | connection::Event::Ready | connection::Event::Closed => return None,
         };

@@ -1,7 +1,7 @@
 //! Messages between a node and a connection, with one slot for each kind.
 
 use alloc::boxed::Box;
-use core::time::Duration;
+use core::{net::IpAddr, time::Duration};
 
 use crate::{
     Instant, PeerId, ProtocolSet,
@@ -91,6 +91,8 @@ pub(crate) enum NodeMessage {
     Opened {
         is_ready: bool,
     },
+    /// The addresses of an open QUIC connection have changed, or a new IP waits for admission.
+    Path(Box<crate::quic::Path>),
     Report(Box<Report>),
     /// The last message.
     Closed {
@@ -121,6 +123,11 @@ pub struct ToConnection(pub(crate) ConnectionMessage);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionMessage {
     Admission(Result<(), DenyReason>),
+    /// The verdict on the candidate of a [`NodeMessage::Path`].
+    IpAdmission {
+        ip: IpAddr,
+        is_admitted: bool,
+    },
     /// Protocols that inbound streams can negotiate from now on.
     Policy(ProtocolSet),
     Query(Query),
@@ -157,7 +164,7 @@ impl ToNode {
 impl Slotted for ToNode {
     fn slot(&self) -> usize {
         match self.0 {
-            NodeMessage::Requested(_) | NodeMessage::Secured { .. } => 0,
+            NodeMessage::Requested(_) | NodeMessage::Secured { .. } | NodeMessage::Path(_) => 0,
             NodeMessage::Opened { .. } => 1,
             NodeMessage::Report(_) => 2,
             NodeMessage::Closed { .. } => 3,
@@ -177,7 +184,7 @@ impl Slotted for ToConnection {
         match self.0 {
             // Precedes admission, which at once answers the streams that the peer has already opened.
             ConnectionMessage::Policy(_) => 0,
-            ConnectionMessage::Admission(_) => 1,
+            ConnectionMessage::Admission(_) | ConnectionMessage::IpAdmission { .. } => 1,
             ConnectionMessage::Query(_) => 2,
             ConnectionMessage::Retire { .. }
             | ConnectionMessage::Close { .. }

@@ -176,6 +176,7 @@ impl Node {
             NodeMessage::Requested(client) => self.websocket_requested(from, client),
             NodeMessage::Secured { peer } => self.secured(from, peer),
             NodeMessage::Opened { is_ready } => self.opened(from, is_ready),
+            NodeMessage::Path(path) => self.handle_quic_path(from, &path),
             NodeMessage::Report(report) => self.reported(from, report),
             NodeMessage::Closed { reason, last } => {
                 let loss = Loss::of(&reason);

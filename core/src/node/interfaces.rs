@@ -14,10 +14,12 @@ use super::{
     leading_ip,
     transition::{DialState, Input},
 };
-use crate::{ConnectionId, Instant, PeerId};
+use crate::{ConnectionId, Instant, PeerId, Role, multiaddr::Transport};
 
 /// How long an address can be missing while the machine has another one. A connection survives a shorter outage.
 const GRACE: Duration = Duration::from_secs(3);
+/// The further time in which a dialed QUIC connection can move to another address. Not every peer follows.
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The addresses of the machine.
 #[derive(Debug)]
@@ -37,6 +39,8 @@ impl Node {
     /// An address is lost if an earlier call listed it and a new one has replaced it, or if it has been missing for
     /// 3 s while the machine had another one. Without any other address the connections stay, since no dial could
     /// succeed. Each address that appears also ends the backoff of all peers.
+    ///
+    /// A dialed QUIC connection has 2 s more, in which it tries to go on from another address.
     #[must_use]
     pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) -> Vec<(ConnectionId, String)> {
         self.advance(now);
@@ -75,13 +79,22 @@ impl Node {
         }
 
         let mut lost = Vec::new();
-        if missing.values().any(|until| *until <= now) {
+        let mut migrating = Vec::new();
+        if missing.values().any(|until| *until != Instant::NEVER) {
             for (id, entry) in &mut self.connections {
-                if let Some(ip) = entry.exposed_ip().filter(|ip| missing.get(ip).is_some_and(|until| *until <= now)) {
+                let Some((ip, until)) = entry.exposed_ip().and_then(|ip| missing.get_key_value(&ip)) else { continue };
+                if entry.can_migrate() && now < until.saturating_add(MIGRATION_TIMEOUT) {
+                    migrating.push(*id);
+                } else if *until <= now {
                     entry.has_lost_address = true;
                     lost.push((*id, format!("this machine no longer has the address {ip}")));
                 }
             }
+        }
+
+        // A connection moves only when it misses an acknowledgement.
+        for id in migrating {
+            self.probe(id, Duration::ZERO);
         }
 
         // Relays first, so that no circuit is dialed again over a dead connection.
@@ -107,6 +120,12 @@ impl Node {
 }
 
 impl Entry {
+    /// Whether it can go on from another local address. A circuit moves with the connection to its relay.
+    fn can_migrate(&self) -> bool {
+        let is_quic = self.endpoints.local.transport() == Some(Transport::Quic);
+        is_quic && self.counts_as_open() && (self.role == Role::Dialer || self.is_relayed)
+    }
+
     /// The local IP, unless the peer has the same one: such a connection passes no interface that could be down.
     fn exposed_ip(&self) -> Option<IpAddr> {
         leading_ip(&self.endpoints.local).filter(|ip| leading_ip(&self.endpoints.remote) != Some(*ip))

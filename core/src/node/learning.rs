@@ -77,10 +77,12 @@ impl Node {
         self.connection(&connection).map(|entry| &entry.endpoints)
     }
 
-    /// Replaces the address of this end. A UDP socket on every address has its IP only once the peer has responded.
+    /// Sets the local address during a handshake. A UDP socket on every address learns its IP from the first response.
     #[doc(hidden)]
     pub fn set_local_addr(&mut self, connection: ConnectionId, local: Multiaddr) {
-        self.connections.entry(connection).and_modify(|entry| entry.endpoints.local = local);
+        if let Some(entry) = self.connections.get_mut(&connection).filter(|entry| entry.is_arriving()) {
+            entry.endpoints.local = local;
+        }
     }
 
     /// The scope of a connection's peer. At an address without one, the peer can be anywhere, and is trusted least.

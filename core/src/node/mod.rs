@@ -37,6 +37,7 @@ mod limits;
 mod logging;
 mod loss;
 mod metrics;
+mod migration;
 mod pace;
 mod path;
 mod peer;

@@ -1,7 +1,11 @@
 //! What a QUIC library provides: packets, loss recovery, the handshake, and streams named by their QUIC id.
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
-use core::{fmt, net::SocketAddr, time::Duration};
+use core::{
+    fmt,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -85,8 +89,10 @@ pub trait Connection: Send + Sync {
     fn poll_event(&mut self) -> Option<Event>;
     /// Returns the current counters.
     fn status(&self) -> Status;
-    /// The address of this end. The IP of a dialer can be unspecified until the peer has responded.
-    fn local_addr(&self) -> SocketAddr;
+    /// Returns the current addresses. They can change with any datagram, received or sent.
+    fn path(&self) -> Path;
+    /// Processes or drops the datagrams of a [candidate](Path::candidate).
+    fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool);
     /// Asks the peer for a sign of life.
     fn ping(&mut self);
     /// Closes at once with `code`, or without one as a failure. Unacknowledged data is lost.
@@ -102,6 +108,8 @@ pub trait Connection: Send + Sync {
     fn open(&mut self) -> Option<u64>;
     /// Returns the next stream that the peer has opened.
     fn accept(&mut self) -> Option<u64>;
+    /// Lets the peer open a stream in place of an accepted one. Nothing else grants streams after the handshake.
+    fn grant_stream(&mut self);
     /// Passes at most `max` received bytes to `take`.
     fn read(&mut self, id: u64, max: usize, take: &mut dyn FnMut(&[u8])) -> Read;
     /// Takes from the front of `data`. If it takes nothing, [`Event::Writable`] or [`Event::Stopped`] follows.
@@ -119,6 +127,17 @@ pub trait Connection: Send + Sync {
     /// Whether the peer has acknowledged the data of all streams. `unfinished` is one whose output is open. False if
     /// that stream has no credit.
     fn is_acknowledged(&mut self, unfinished: u64) -> bool;
+}
+
+/// The addresses of a [`Connection`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Path {
+    /// This end. The IP of a dialer can be unspecified until the peer has responded.
+    pub local: SocketAddr,
+    /// The last address of the peer that was validated.
+    pub remote: SocketAddr,
+    /// Another IP, whose datagrams wait for [`Connection::admit_ip`]. They may be forged.
+    pub candidate: Option<IpAddr>,
 }
 
 /// An event of a [`Connection`].

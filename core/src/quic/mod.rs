@@ -12,6 +12,6 @@ mod stream;
 mod window;
 
 pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, closeness, destination};
-pub use interface::{Connection, Endpoint, EndpointEvent, Event, Pending, Read, Setup, Status};
+pub use interface::{Connection, Endpoint, EndpointEvent, Event, Path, Pending, Read, Setup, Status};
 pub(crate) use session::Session;
 pub use window::{BASE_WINDOW, STREAM_WINDOW};

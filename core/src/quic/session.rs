@@ -6,12 +6,12 @@ use alloc::{
     sync::Arc,
     vec::Vec,
 };
-use core::{mem, time::Duration};
+use core::{mem, net::IpAddr, time::Duration};
 
 use bytes::Bytes;
 
 use super::{
-    Connection, Event, STREAM_WINDOW, Status,
+    Connection, Event, Path, STREAM_WINDOW, Status,
     stream::{Input, Output, Stream, from_wire, to_wire},
     window::Window,
 };
@@ -38,6 +38,12 @@ pub(crate) struct Session {
     pub(super) now: Instant,
     pub(crate) status: Status,
     pub(crate) last_received: Instant,
+    /// The addresses at the last [`update_path`](Self::update_path).
+    pub(crate) path: Path,
+    /// Whether they have changed since the node was told.
+    pub(crate) is_path_unreported: bool,
+    /// The streams that this end has opened. They have a limit of their own, since the peer's are already granted.
+    outbound: usize,
     pub(super) streams: BTreeMap<StreamId, Box<Stream>>,
     /// At most two for each stream, and two others.
     pub(super) events: VecDeque<yamux::Event>,
@@ -70,6 +76,9 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn new(quic: Box<dyn Connection>, config: Arc<yamux::Config>, now: Instant) -> Self {
         Self {
+            path: quic.path(),
+            is_path_unreported: false,
+            outbound: 0,
             quic,
             now,
             status: Status::default(),
@@ -108,6 +117,18 @@ impl Session {
             self.take_events();
         }
         len
+    }
+
+    /// Follows the library's addresses. Returns true if the peer has a new one.
+    pub(crate) fn update_path(&mut self) -> bool {
+        let before = mem::replace(&mut self.path, self.quic.path());
+        self.is_path_unreported |= self.path != before;
+        self.path.remote != before.remote
+    }
+
+    pub(crate) fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool) {
+        self.quic.admit_ip(ip, is_admitted);
+        self.take_events();
     }
 
     /// Never fails: the library detects a silent peer, and the session has then [ended](Self::ended).
@@ -165,20 +186,20 @@ impl Session {
     }
 
     pub(crate) fn open(&mut self) -> Result<StreamId, OpenError> {
-        let opened = (self.streams.len() < self.config.max_streams).then(|| self.quic.open()).flatten();
+        let opened = (self.outbound < self.config.max_streams).then(|| self.quic.open()).flatten();
         self.open_armed = opened.is_none();
         let wire = opened.ok_or(OpenError::Blocked)?;
         let id = from_wire(wire).ok_or(OpenError::IdsExhausted)?;
         self.streams.insert(id, Box::new(Stream { read_armed: true, ..Stream::default() }));
+        self.outbound = self.outbound.saturating_add(1);
         Ok(id)
     }
 
     pub(crate) fn accept(&mut self) -> Option<StreamId> {
         while let Some(wire) = self.quic.accept() {
-            let is_full = self.streams.len() >= self.config.max_streams;
             match (from_wire(wire), self.refusing) {
-                (Some(id), None) if !is_full => {
-                    self.streams.insert(id, Box::default());
+                (Some(id), None) => {
+                    self.streams.insert(id, Box::new(Stream { is_inbound: true, ..Stream::default() }));
                     self.handle_readable(id);
                     // The event may have come before the stream was known here.
                     if let Some(code) = self.quic.stopped(wire) {
@@ -187,7 +208,10 @@ impl Session {
                     }
                     return Some(id);
                 }
-                (_, code) => self.abort(wire, code.unwrap_or(codes::stream::RESOURCE_LIMIT)),
+                (_, code) => {
+                    self.abort(wire, code.unwrap_or(codes::stream::RESOURCE_LIMIT));
+                    self.quic.grant_stream();
+                }
             }
         }
         self.incoming_armed = true;
@@ -274,7 +298,14 @@ impl Session {
         self.ready.remove(&stream.place(id));
         self.account.recount(stream.recv.capacity(), 0);
         self.window.lagging = self.window.lagging.saturating_sub(stream.is_lagging.into());
-        self.unblock_open();
+
+        if stream.is_inbound {
+            self.quic.grant_stream();
+            self.may_transmit = true;
+        } else {
+            self.outbound = self.outbound.saturating_sub(1);
+            self.unblock_open();
+        }
     }
 
     fn unblock_open(&mut self) {

@@ -24,6 +24,7 @@ pub(super) fn to_wire(id: StreamId) -> u64 {
 
 #[derive(Default, Debug)]
 pub(super) struct Stream {
+    pub(super) is_inbound: bool,
     pub(super) recv: ChunkQueue,
     pub(super) input: Input,
     /// Whether the library may have input that did not fit `recv`.

@@ -200,7 +200,7 @@ impl Services {
     #[inline]
     pub fn concerns(&self, event: &connection::Event) -> bool {
         match (event, &self.work) {
-            (connection::Event::Closed, _) => true,
+            (connection::Event::Closed | connection::Event::Migrated, _) => true,
             (_, None) => false,
             (connection::Event::OpenUnblocked, _) => true,
             (event, Some(work)) => event.stream().is_some_and(|id| work.tasks.contains_key(&id)),
@@ -211,6 +211,10 @@ impl Services {
     pub fn handle_event(&mut self, connection: &mut Connection, now: Instant, event: &connection::Event) {
         if let Some(id) = event.stream() {
             return self.advance(connection, now, id);
+        }
+        if matches!(event, connection::Event::Migrated) {
+            // The peer cannot see the address that its NAT has chosen, and needs it for hole punching.
+            self.push(connection);
         }
         for task in self.work.as_mut().map(|work| mem::take(&mut work.unopened)).unwrap_or_default() {
             self.open_or_fail(connection, now, task);

@@ -58,6 +58,15 @@ impl UdpIo {
         1
     }
 
+    /// See [`UdpSocket::may_fragment`](crate::runtime::UdpSocket::may_fragment).
+    pub fn may_fragment(&self) -> bool {
+        #[cfg(feature = "quic")]
+        if let Some(Offload(state)) = &self.0 {
+            return state.may_fragment();
+        }
+        true
+    }
+
     /// Returns the way to receive, unless the runtime's own call will do.
     pub fn if_offloading(&self) -> Option<&Offload> {
         self.0.as_ref()

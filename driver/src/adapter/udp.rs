@@ -140,6 +140,10 @@ impl<S: AsRef<net::UdpSocket> + Send + Sync> UdpSocket for Registered<S> {
         })
     }
 
+    fn may_fragment(&self) -> bool {
+        self.io.may_fragment()
+    }
+
     fn max_segments(&self) -> usize {
         self.io.max_segments()
     }

@@ -5,7 +5,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use septa_core::{Connection as Core, Instant, Role};
+use septa_core::{Connection as Core, Instant, Role, multiaddr::Transport};
 
 use super::{
     dispatch::Effects,
@@ -70,10 +70,12 @@ impl Shared {
             let remote = other.forwarded_for.map_or(self.ends.remote, |ip| (ip, self.ends.remote.port()).into());
             return Ends { transport: other.transport, remote, ..self.ends };
         }
-        // A dial from a UDP socket on every address learns its IP from the first response.
-        let is_vague = self.ends.local.ip().is_unspecified();
-        let learned = is_vague.then(|| self.with_lock(|inner| inner.core().ok()?.quic_local_addr())).flatten();
-        Ends { local: learned.unwrap_or(self.ends.local), ..self.ends }
+        if self.ends.transport == Transport::Quic
+            && let Some(path) = self.with_lock(|inner| inner.core().ok()?.quic_path())
+        {
+            return Ends { local: path.local, remote: path.remote, ..self.ends };
+        }
+        self.ends
     }
 
     pub(crate) fn runtime(&self) -> &dyn Runtime {

@@ -15,7 +15,7 @@ use septa_tls::Tls;
 
 use crate::{
     connection::Port,
-    runtime::{InterfaceAddr, UdpBind},
+    runtime::{InterfaceAddr, UdpBind, UdpSocket},
     tasks::Tasks,
 };
 
@@ -31,8 +31,13 @@ impl Ports {
     }
 
     /// Returns a port that listens on `addr`. The connections of an earlier listener may still hold its socket.
+    ///
+    /// If any port will do, it is the one from which earlier dials have left, because their peers have observed that.
     pub(super) async fn listen(&self, tasks: &Arc<Tasks>, addr: SocketAddr) -> io::Result<Arc<Port>> {
-        let port = match self.all().into_iter().find(|port| port.local == addr && !port.is_listening()) {
+        let fits = |local: SocketAddr| {
+            local == addr || (addr.port() == 0 && local.ip() == addr.ip() && addr.ip().is_unspecified())
+        };
+        let port = match self.all().into_iter().find(|port| fits(port.local) && !port.is_listening()) {
             Some(port) => port,
             None => self.bind(tasks, addr).await?,
         };
@@ -70,7 +75,7 @@ impl Ports {
 
     async fn bind(&self, tasks: &Arc<Tasks>, addr: SocketAddr) -> io::Result<Arc<Port>> {
         let socket = tasks.runtime.bind_udp(UdpBind::quic(addr)).await?;
-        let endpoint = new_endpoint(self.tls.clone(), socket.local_addr()?, tasks.runtime.seed())?;
+        let endpoint = new_endpoint(self.tls.clone(), &*socket, tasks.runtime.seed())?;
         let port = Port::start(tasks, socket, endpoint);
         self.open.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&port));
         Ok(port)
@@ -98,12 +103,12 @@ fn has_route(interfaces: &[InterfaceAddr], own: SocketAddr, remote: SocketAddr) 
 }
 
 #[cfg(feature = "quic")]
-fn new_endpoint(tls: Arc<Tls>, socket: SocketAddr, seed: Seed) -> io::Result<Box<dyn quic::Endpoint>> {
-    Ok(septa_quic::Quic::new(tls, seed).endpoint(socket))
+fn new_endpoint(tls: Arc<Tls>, socket: &dyn UdpSocket, seed: Seed) -> io::Result<Box<dyn quic::Endpoint>> {
+    Ok(septa_quic::Quic::new(tls, seed).may_fragment(socket.may_fragment()).endpoint(socket.local_addr()?))
 }
 
 #[cfg(not(feature = "quic"))]
-fn new_endpoint(_: Arc<Tls>, _: SocketAddr, _: Seed) -> io::Result<Box<dyn quic::Endpoint>> {
+fn new_endpoint(_: Arc<Tls>, _: &dyn UdpSocket, _: Seed) -> io::Result<Box<dyn quic::Endpoint>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -29,6 +29,11 @@ pub trait UdpSocket: Send + Sync {
     fn max_segments(&self) -> usize {
         1
     }
+
+    /// Whether the system may fragment its datagrams, which turns off QUIC's MTU discovery. The default is true.
+    fn may_fragment(&self) -> bool {
+        true
+    }
 }
 
 impl dyn UdpSocket {

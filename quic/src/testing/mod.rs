@@ -69,6 +69,7 @@ pub fn host(number: usize, seed: u8, config: &Config, provider: &Arc<dyn Provide
     let credentials = septa_core::testing::credentials_with(number as u8 + 1, provider.clone());
     let mut host = Host::bare(node, config, credentials, Instant::EPOCH);
     Quic::new(Arc::new(septa_tls::testing::tls(number as u8 + 1, provider.clone())), seed)
+        .may_fragment(false)
         .listen(&mut host, socket(number));
     host
 }

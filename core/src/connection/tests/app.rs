@@ -49,7 +49,7 @@ impl App {
             Event::Readable { id } => self.read_on(connection, id),
             Event::Writable { id } => self.write_on(connection, id),
             Event::Negotiated { .. } | Event::OpenUnblocked | Event::Secured { .. } | Event::Open | Event::Ready => {}
-            Event::Refused { .. } | Event::Closed | Event::HandshakeReadable => panic!("{event:?}"),
+            Event::Refused { .. } | Event::Closed | Event::HandshakeReadable | Event::Migrated => panic!("{event:?}"),
         }
     }
 

@@ -385,6 +385,7 @@ impl World {
             Event::Closed => self.closed[end as usize] += 1,
             Event::Ready => self.handle_ready(end),
             Event::HandshakeReadable => assert!(self.hear(end), "HandshakeReadable is not true"),
+            Event::Migrated => panic!("a byte stream cannot migrate"),
             Event::Secured { .. } | Event::Open | Event::Negotiated { .. } => {}
         }
     }

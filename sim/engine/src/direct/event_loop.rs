@@ -107,6 +107,7 @@ impl EventLoop {
         #[cfg(feature = "quic")]
         if let Some(quic) = &mut self.quic {
             let socket = self.state.runtime.bind_udp(septa_driver::runtime::UdpBind::unicast(addr)).await?;
+            quic.may_fragment(socket.may_fragment());
             self.sockets.insert(Slot::Udp(Box::new((addr, socket))));
             quic.listen(&mut self.host, addr);
         }

@@ -250,6 +250,10 @@ impl UdpSocket for SimUdpSocket {
         })
     }
 
+    fn may_fragment(&self) -> bool {
+        false
+    }
+
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(SocketAddr::new(self.ip, self.key.0))
     }

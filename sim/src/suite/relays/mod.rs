@@ -117,10 +117,6 @@ impl Scenario for Relays {
                 // After a quick restart a node punches from a spare port, at which it does not listen.
                 let worst = places.map(|place| match homes[place] {
                     Home::Lenient if network.has_restarted(place) => Home::Usual,
-                    // QUIC outlasts the change of its port, of which the relay does not tell.
-                    Home::Carrier if run.transport == Transport::Quic && routers.iter().any(|it| it.0 == place) => {
-                        Home::Symmetric
-                    }
                     home => home,
                 });
                 let is_best = [pair, worst].into_iter().any(|pair| path == Some(Home::can_punch(pair)));
