@@ -65,6 +65,8 @@ pub(crate) struct PeerLink {
     pub(crate) scope: Scope,
     /// `None` until the peer has identified itself.
     pub(crate) claims: Option<Claims>,
+    /// Whether a punch through this relay has failed while its observation was stale.
+    pub(crate) has_spoiled_punch: bool,
 }
 
 /// The useful part of a peer's identify information.
@@ -72,6 +74,8 @@ pub(crate) struct PeerLink {
 pub(crate) struct Claims {
     /// The address at which the peer sees this node.
     pub(crate) observed: Option<Socket>,
+    /// Whether the node seems to have moved since. Not every peer reports the new address.
+    pub(crate) is_observation_stale: bool,
     /// Some of its public addresses, if it is relayed.
     pub(crate) public: Vec<Socket>,
     pub(crate) is_relay: bool,
@@ -92,6 +96,7 @@ impl PeerLink {
             remote,
             scope: connection_info.scope(),
             claims: None,
+            has_spoiled_punch: false,
         };
 
         if let Some(info) = &connection_info.info {
@@ -105,10 +110,13 @@ impl PeerLink {
         let is_direct = self.path == Path::Direct;
         let mut addrs: Vec<_> = remote.addrs().iter().filter_map(Socket::of).collect();
 
+        self.has_spoiled_punch &= remote.is_observation_stale();
+
         // This node may lack QUIC, so that must not displace TCP.
         addrs.sort_by_key(|addr| addr.transport);
         self.claims = Some(Claims {
             observed: info.observed_addr.as_ref().and_then(Socket::of_end).filter(|_| is_direct),
+            is_observation_stale: remote.is_observation_stale(),
             // Half of the addresses that a peer can name are left for the punch.
             public: addrs
                 .into_iter()

@@ -45,6 +45,8 @@ pub(crate) struct Connection {
     migration: Migration,
     /// `None` if the IP is fixed: by the socket, or because the peer has dialed it.
     source: Option<Source>,
+    /// See [`Path::challenges`].
+    challenges: u64,
     stream_credit: StreamCredit,
     /// quinn needs `&mut` to tell it.
     deadline: Option<Instant>,
@@ -74,6 +76,7 @@ impl Connection {
             is_unproven,
             migration,
             source,
+            challenges: 0,
             stream_credit,
             deadline: None,
             earliest: Instant::EPOCH,
@@ -132,6 +135,9 @@ impl quic::Connection for Connection {
                 Some(source) => source.receive(&mut self.quinn, datagram),
                 None => self.quinn.handle_event(datagram.event),
             }
+        }
+        if self.quinn.side().is_client() {
+            self.challenges = self.quinn.stats().frame_rx.path_challenge;
         }
         if let Some(source) = &mut self.source {
             source.after_receive(&self.quinn);
@@ -220,6 +226,7 @@ impl quic::Connection for Connection {
             local: SocketAddr::new(local_ip.unwrap_or(socket.ip()), socket.port()),
             remote: self.migration.validated,
             candidate: self.migration.candidate(),
+            challenges: self.challenges,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Hosts in memory, at the limits of an endpoint.
 
 mod migration;
+mod streams;
 
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -65,7 +65,8 @@ pub enum Event {
     OpenUnblocked,
     /// The connection has closed and the transport can be dropped. Emitted exactly once, as the last event.
     Closed,
-    /// The peer of a QUIC connection has moved to another address, and has proved that it receives there.
+    /// The dialer of a QUIC connection has another address. A listener has validated it. A dialer only knows that the
+    /// listener has challenged its path, which a forged packet can cause, too.
     Migrated,
 }
 

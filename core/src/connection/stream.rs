@@ -222,6 +222,16 @@ impl Stream<'_> {
         self.connection.release_stream(self.id);
     }
 
+    /// Puts an unused inbound QUIC stream back, so that the peer waits. It is accepted again later.
+    ///
+    /// Returns false, and changes nothing, over Yamux or if the stream or its connection has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn defer(&mut self) -> bool {
+        let Phase::Open(streams) = &mut self.connection.phase else { return false };
+        streams.defer(self.id, self.connection.now, &mut self.connection.events)
+    }
+
     /// Blocks a write that comes too late for a close. An error would make the writer reset the stream, and with it the
     /// data that the close still delivers.
     #[inline]

@@ -1,6 +1,7 @@
 //! The streams of an open connection: the multiplexer and the negotiation on each stream.
 
 mod deadlines;
+mod deferring;
 mod direct;
 mod draining;
 mod entry;
@@ -20,6 +21,7 @@ use alloc::{
 use core::time::Duration;
 
 use deadlines::Deadlines;
+use deferring::Deferred;
 use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
@@ -61,6 +63,8 @@ pub(super) struct Streams {
     /// Inbound streams whose protocol is agreed and that the application has not accepted yet.
     /// Bounded by the session's stream limit.
     incoming: VecDeque<StreamId>,
+    /// Inbound streams that the application had no room for. Boxed, because there are usually none.
+    deferred: Option<Box<Deferred>>,
     /// Armed while `accept` has nothing to return.
     accepting: Wake,
     /// Armed while `open` is blocked.
@@ -125,6 +129,7 @@ impl Streams {
             entries: BTreeMap::new(),
             takes_early_end,
             incoming: VecDeque::new(),
+            deferred: None,
             accepting: Wake::Armed,
             opening: Wake::Idle,
             deadlines: Deadlines::default(),
@@ -318,12 +323,8 @@ impl Streams {
                 self.session.cork(id);
             }
 
-            self.incoming.push_back(id);
             cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
-            if self.accepting.wake() {
-                cx.events.push(Event::Incoming);
-            }
-            return;
+            return self.offer(id, cx.events);
         }
 
         if core::mem::take(&mut entry.finish_when_agreed) {
@@ -485,6 +486,7 @@ impl Streams {
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
                 self.ended.add(protocol, entry.traffic, false);
+                self.hasten_deferred(protocol);
             }
         }
         self.session.release(id);
@@ -519,6 +521,7 @@ impl Streams {
     /// blocked call.
     pub(super) fn end(&mut self, events: &mut Events) {
         self.lost = true;
+        self.resume(usize::MAX, events);
         self.deadlines = Deadlines::default();
         let unusable = |entry: &Entry| entry.released || entry.internal || (entry.unaccepted && !entry.is_agreed());
         let ids: Vec<StreamId> = self.entries.iter().filter(|(_, entry)| unusable(entry)).map(|(id, _)| *id).collect();
@@ -535,7 +538,8 @@ impl Streams {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        earlier(self.deadlines.next(), self.session.poll_timeout())
+        let retry_at = self.deferred.as_ref().map(|deferred| deferred.retry_at());
+        earlier(earlier(self.deadlines.next(), retry_at), self.session.poll_timeout())
     }
 
     pub(super) fn memory_used(&self) -> usize {

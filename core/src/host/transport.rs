@@ -208,6 +208,11 @@ impl Transport for Host {
         }
     }
 
+    fn defer(&mut self, stream: StreamId) -> bool {
+        let Some(mut stream) = self.stream(stream) else { return false };
+        stream.defer()
+    }
+
     fn release(&mut self, stream: StreamId, reset: Option<u32>) {
         let Some(mut stream) = self.stream(stream) else { return };
         if let Some(code) = reset {

@@ -163,6 +163,11 @@ pub trait Transport {
 
     /// Gives up a stream. With a code it is reset first.
     fn release(&mut self, stream: StreamId, reset: Option<u32>);
+
+    /// Gives an unused inbound stream back, to be accepted again later. False if it cannot wait, which is the default.
+    fn defer(&mut self, _stream: StreamId) -> bool {
+        false
+    }
 }
 
 /// Whether a peer can be talked to.

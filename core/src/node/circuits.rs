@@ -5,8 +5,8 @@
 use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{
-    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, alternate_families, connections::Entry, dial::Target,
-    punching::Punching,
+    AttemptId, Circuit, Endpoints, Event, Intent, Node, Path, Scope, alternate_families, connections::Entry,
+    dial::Target, punching::Punching,
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
@@ -77,6 +77,14 @@ impl Node {
             return Route::Punch(port);
         }
         self.route_of_dial(id).unwrap_or(Route::Plain)
+    }
+
+    /// Whether an attempt is for a relay or a persistent peer. The node can dial those as soon as it is built.
+    #[doc(hidden)]
+    pub fn is_for_kept_peer(&self, id: AttemptId) -> bool {
+        let is_persistent = |peer| self.book.intent(peer) == Some(Intent::Persistent);
+        matches!(self.route(id), Route::Preferably(_))
+            || matches!(self.attempts.get(&id), Some(Target::Peer(peer)) if is_persistent(peer))
     }
 
     fn route_of_dial(&self, id: AttemptId) -> Option<Route> {

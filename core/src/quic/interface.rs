@@ -138,6 +138,8 @@ pub struct Path {
     pub remote: SocketAddr,
     /// Another IP, whose datagrams wait for [`Connection::admit_ip`]. They may be forged.
     pub candidate: Option<IpAddr>,
+    /// The path challenges that a dialer has received. They suggest that a NAT has changed its address.
+    pub challenges: u64,
 }
 
 /// An event of a [`Connection`].

@@ -1,6 +1,6 @@
 //! The input of streams: from the library to their queues, and from there to the application.
 
-use core::mem;
+use core::{mem, time::Duration};
 
 use bytes::Bytes;
 
@@ -50,6 +50,10 @@ impl Session {
         };
         stream.is_cut_off |= matches!((stream.input, stream.output), (Input::Reset(_), Output::Stopped(_)));
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(taken as u64);
+
+        if taken > 0 {
+            self.last_input = self.now;
+        }
 
         let was_lagging = mem::replace(&mut stream.is_lagging, next == Read::More);
         self.window.lagging =
@@ -114,6 +118,18 @@ impl Session {
 
     pub(crate) fn is_receiving(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|stream| stream.input == Input::Open)
+    }
+
+    /// Whether the peer has opened the stream, and has not reset it.
+    pub(crate) fn is_awaited_by_peer(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.is_inbound && !matches!(stream.input, Input::Reset(_)))
+    }
+
+    /// Whether an inbound stream has had no data yet, while others had some in the last `period`.
+    pub(crate) fn may_be_delayed(&self, id: StreamId, period: Duration) -> bool {
+        let is_empty =
+            self.streams.get(&id).is_some_and(|stream| stream.is_inbound && stream.stats.bytes_received == 0);
+        is_empty && self.now < self.last_input.saturating_add(period)
     }
 
     pub(crate) fn stop(&mut self, id: StreamId, code: u32) {

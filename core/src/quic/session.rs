@@ -38,6 +38,8 @@ pub(crate) struct Session {
     pub(super) now: Instant,
     pub(crate) status: Status,
     pub(crate) last_received: Instant,
+    /// When data of any stream was last taken from the library.
+    pub(super) last_input: Instant,
     /// The addresses at the last [`update_path`](Self::update_path).
     pub(crate) path: Path,
     /// Whether they have changed since the node was told.
@@ -83,6 +85,7 @@ impl Session {
             now,
             status: Status::default(),
             last_received: now,
+            last_input: now,
             streams: BTreeMap::new(),
             events: VecDeque::new(),
             ready: BTreeSet::new(),
@@ -119,11 +122,11 @@ impl Session {
         len
     }
 
-    /// Follows the library's addresses. Returns true if the peer has a new one.
+    /// Follows the library's addresses. Returns true if the dialer may have a new one.
     pub(crate) fn update_path(&mut self) -> bool {
         let before = mem::replace(&mut self.path, self.quic.path());
         self.is_path_unreported |= self.path != before;
-        self.path.remote != before.remote
+        self.path.remote != before.remote || self.path.challenges != before.challenges
     }
 
     pub(crate) fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool) {

@@ -269,6 +269,11 @@ impl Server {
     }
 
     pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
+        // Before the rate, so that a stream counts only once however long it waits.
+        if self.scheduler.is_full(&peer) && io.transport.defer(stream) {
+            return;
+        }
+
         let not_before = match self.limits.filter(|_| self.mode == Mode::Exchange).map(|it| io.admit(it, peer)) {
             None | Some(Verdict::Admit) => None,
             Some(Verdict::Delay(until)) => Some(until),

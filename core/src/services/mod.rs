@@ -22,7 +22,7 @@ pub use profile::{Profile, Traversal};
 #[doc(inline)]
 pub use crate::protocol::identify::{Info, RemoteInfo};
 use crate::{
-    Connection, Instant, ProtocolId, Seed,
+    Connection, Instant, ProtocolId, Role, Seed,
     connection::{self, OpenError, ReadError, StreamId, WriteError, codes},
     protocol::{
         self,
@@ -105,7 +105,7 @@ impl Services {
         self.has_identify_failed
     }
 
-    /// Takes over an accepted stream of one of the [`PROTOCOLS`], or resets it if the peer has too many.
+    /// Takes over an accepted stream of one of the [`PROTOCOLS`], unless the peer has too many: then it waits or is reset.
     pub fn accept(&mut self, connection: &mut Connection, now: Instant, id: StreamId) {
         let (task, max) = match connection.stream(id).protocol() {
             Some(name) if *name == protocol::ping::PROTOCOL => {
@@ -119,7 +119,7 @@ impl Services {
         self.admit(connection, now, id, task, max);
     }
 
-    /// Takes over an accepted stream of [perf](protocol::perf), or resets it if the peer has too many.
+    /// Takes over an accepted stream of [perf](protocol::perf), unless the peer has too many: then it waits or is reset.
     ///
     /// A request for more than `max_download` bytes is refused.
     pub fn accept_perf(&mut self, connection: &mut Connection, now: Instant, id: StreamId, max_download: u64) {
@@ -129,7 +129,7 @@ impl Services {
     fn admit(&mut self, connection: &mut Connection, now: Instant, id: StreamId, task: Task, max: usize) {
         if self.tasks().filter(|other| mem::discriminant(*other) == mem::discriminant(&task)).count() < max {
             self.begin(connection, now, id, task);
-        } else {
+        } else if !connection.stream(id).defer() {
             task::give_up(connection, id, Some(codes::stream::RESOURCE_LIMIT));
         }
     }
@@ -213,8 +213,7 @@ impl Services {
             return self.advance(connection, now, id);
         }
         if matches!(event, connection::Event::Migrated) {
-            // The peer cannot see the address that its NAT has chosen, and needs it for hole punching.
-            self.push(connection);
+            return self.handle_migrated(connection, now);
         }
         for task in self.work.as_mut().map(|work| mem::take(&mut work.unopened)).unwrap_or_default() {
             self.open_or_fail(connection, now, task);
@@ -253,6 +252,18 @@ impl Services {
         let event = self.work.as_mut()?.events.pop_front();
         self.tidy();
         event
+    }
+
+    /// Updates the observed address. A dialer cannot see which one its NAT has chosen, and needs it for hole punching.
+    fn handle_migrated(&mut self, connection: &mut Connection, now: Instant) {
+        if connection.role() == Role::Listener {
+            self.push(connection);
+        } else if let Some(remote) = self.remote.as_mut().filter(|remote| remote.info().observed_addr.is_some())
+            && !remote.is_observation_stale()
+        {
+            remote.mark_observation_stale();
+            self.identify(connection, now);
+        }
     }
 
     fn ticket(&mut self) -> Ticket {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::waiters::Woken;
 
-/// Maximum number of inbound streams that wait for the application. Further ones are reset with
+/// Maximum number of inbound streams that wait for the application. Further ones are deferred, or reset with
 /// [`codes::stream::RESOURCE_LIMIT`]. Stops a peer that opens streams faster than they are accepted.
 const INBOUND_BACKLOG: usize = 256;
 
@@ -178,8 +178,10 @@ impl Inner {
                     }
                 }
                 _ if self.inbound.len() >= INBOUND_BACKLOG => {
-                    stream.reset(codes::stream::RESOURCE_LIMIT);
-                    stream.release();
+                    if !stream.defer() {
+                        stream.reset(codes::stream::RESOURCE_LIMIT);
+                        stream.release();
+                    }
                 }
                 // The application makes its handshake on the connection itself, and accepts these streams there.
                 Some(protocol) if self.node.is_some() && handshake.as_ref() != Some(protocol) => {

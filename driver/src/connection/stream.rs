@@ -46,6 +46,8 @@ pub struct Stream {
     shared: Arc<Shared>,
     id: StreamId,
     priority: Priority,
+    /// Whether the connection has taken the stream back. Another handle may have it by now.
+    is_deferred: bool,
     keeps_open: Handle,
     /// Receives the stream when this handle is dropped during a [`Loan`].
     lender: Weak<OnceLock<Stream>>,
@@ -57,6 +59,7 @@ impl Stream {
             shared: handle.shared().clone(),
             id,
             priority: Priority::default(),
+            is_deferred: false,
             keeps_open: handle,
             lender: Weak::new(),
         }
@@ -200,6 +203,22 @@ impl Stream {
     /// Whether the peer's half is still open. Data received earlier may be unread even if not.
     pub(crate) fn is_receiving(&self) -> bool {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_receiving()))
+    }
+
+    /// Makes an unused inbound QUIC stream wait, to be accepted again later. After true, only drop this handle.
+    pub(crate) fn defer(&mut self) -> bool {
+        self.is_deferred = self.shared.update_and_wake(|inner| {
+            let Ok(core) = inner.core() else { return false };
+            core.stream(self.id).defer()
+        });
+        self.is_deferred
+    }
+
+    /// Gives up an inbound stream for which there is no room.
+    pub(crate) fn defer_or_reset(mut self) {
+        if !self.defer() {
+            self.reset(core::codes::stream::RESOURCE_LIMIT);
+        }
     }
 
     pub(crate) fn cut_off(&self, code: u32) {
@@ -366,6 +385,9 @@ impl AsyncWrite for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
+        if self.is_deferred {
+            return;
+        }
         if let Some(lender) = self.lender.upgrade() {
             self.shared.update(|inner| inner.forget_stream(self.id));
             lender.get_or_init(|| Self::new(self.keeps_open.clone(), self.id));

@@ -133,6 +133,10 @@ impl EndpointInner {
         }
     }
 
+    pub(crate) fn has_udp_socket_for(&self, remote: SocketAddr) -> bool {
+        self.ports.as_ref().is_some_and(|ports| ports.find(remote).is_some())
+    }
+
     /// Opens this end's NAT for a QUIC dial from `remote`.
     pub(crate) fn punch_udp(&self, remote: SocketAddr) {
         if let Some(ports) = &self.ports

@@ -281,6 +281,15 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn defer(&mut self, id: StreamId) -> bool {
+        let Ok((stream, _)) = self.stream(id) else { return false };
+        let is_deferred = stream.defer();
+        if is_deferred {
+            self.remove(id);
+        }
+        is_deferred
+    }
+
     fn release(&mut self, id: StreamId, reset: Option<u32>) {
         if let (Some(mut stream), Some(code)) = (self.remove(id), reset) {
             stream.reset(code);

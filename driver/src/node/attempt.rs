@@ -7,6 +7,7 @@ use std::{
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use septa_core::{
@@ -22,6 +23,9 @@ use crate::{
     runtime::{Runtime, Socket},
     system_error::{classify_resolver, describe_resolver},
 };
+
+/// How long after a node is built its own QUIC dials wait for a listener. A program can listen only after the build.
+const LISTENER_GRACE: Duration = Duration::from_millis(50);
 
 /// The signal with which the core aborts an attempt.
 #[derive(Default)]
@@ -111,6 +115,9 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await.map(Into::into)
         }
         (_, Some((transport, Target::Addr(addr)))) if node.endpoint.has(transport) => {
+            if transport == Transport::Quic {
+                await_listener(node, id, addr).await;
+            }
             node.endpoint.connect(transport, addr, matches!(route, Route::Punch(_))).await
         }
         _ => return node.dial_failed(id, DialFailure::Unsupported),
@@ -119,6 +126,17 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
     match connected {
         Ok(socket) => node.dialed(id, socket),
         Err(error) => node.dial_failed(id, connect_failure(&error)),
+    }
+}
+
+/// Delays an early dial that would bind a UDP socket of its own, because peers should observe the listener's port.
+async fn await_listener(node: &NodeShared, id: AttemptId, remote: SocketAddr) {
+    let left = node.built_at.saturating_add(LISTENER_GRACE).saturating_duration_since(node.now());
+    if !left.is_zero()
+        && !node.endpoint.has_udp_socket_for(remote)
+        && node.with_lock(|state| state.core.is_for_kept_peer(id))
+    {
+        node.endpoint.runtime.sleep(left).await;
     }
 }
 

@@ -132,29 +132,24 @@ impl Incoming {
         self.lock().of.keys().cloned().collect()
     }
 
-    /// Queues a stream, or resets it if its protocol is no longer served or too many streams wait.
+    /// Queues a stream, unless its protocol is no longer served or too many streams wait.
     pub(crate) fn offer(&self, protocol: &ProtocolId, connection: ConnectionId, peer: PeerId, mut stream: Stream) {
-        let refused = {
-            let mut backlogs = self.lock();
-            let is_held = backlogs.held.contains(&connection);
-            match backlogs.of.get_mut(protocol).filter(|backlog| self.has_room(backlog, connection)) {
-                Some(backlog) => {
-                    backlog.waiting.push_back(InboundStream { peer, connection, stream });
-                    Ok(backlog.waker.take_if(|_| !is_held))
-                }
-                None => Err(stream),
-            }
+        let mut backlogs = self.lock();
+        let is_held = backlogs.held.contains(&connection);
+        let Some(backlog) = backlogs.of.get_mut(protocol) else {
+            drop(backlogs);
+            return stream.reset(codes::stream::RESOURCE_LIMIT);
         };
-        match refused {
-            Ok(waker) => {
-                if let Some(waker) = waker {
-                    waker.wake();
-                }
-            }
-            Err(refused) => {
-                stream = refused;
-                stream.reset(codes::stream::RESOURCE_LIMIT);
-            }
+        if !self.has_room(backlog, connection) {
+            drop(backlogs);
+            return stream.defer_or_reset();
+        }
+
+        backlog.waiting.push_back(InboundStream { peer, connection, stream });
+        let waker = backlog.waker.take_if(|_| !is_held);
+        drop(backlogs);
+        if let Some(waker) = waker {
+            waker.wake();
         }
     }
 

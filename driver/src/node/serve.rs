@@ -60,7 +60,7 @@ impl Node {
     /// ```
     ///
     /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
-    /// are reset. For other limits, or to stop serving, use [`accept`](Self::accept).
+    /// are reset, or wait if they use QUIC. For other limits, or to stop serving, use [`accept`](Self::accept).
     ///
     /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that wait for the peer
     /// to send.
@@ -79,10 +79,10 @@ impl Node {
         let running = Arc::default();
 
         self.spawn("server", async move {
-            while let Some(InboundStream { peer, mut stream, .. }) = incoming.next().await {
+            while let Some(InboundStream { peer, stream, .. }) = incoming.next().await {
                 match Permit::acquire(&running, peer) {
                     Some(permit) => server.node.spawn("handler", server.clone().handle(permit, stream)),
-                    None => stream.reset(codes::stream::RESOURCE_LIMIT),
+                    None => stream.defer_or_reset(),
                 }
             }
         });

@@ -40,6 +40,7 @@ pub(crate) struct NodeShared {
     pub(super) endpoint: Arc<EndpointInner>,
     pub(super) incoming: Incoming,
     pub(super) retries: Retries,
+    pub(super) built_at: Instant,
     state: Mutex<State>,
     mail: Mutex<Mail>,
 }
@@ -123,7 +124,15 @@ impl NodeShared {
             is_cut: false,
         };
         let state = Mutex::new(state);
-        Self { endpoint, incoming: Incoming::new(limits), retries: Retries::default(), state, mail: Mutex::default() }
+        let built_at = endpoint.runtime.now();
+        Self {
+            endpoint,
+            built_at,
+            incoming: Incoming::new(limits),
+            retries: Retries::default(),
+            state,
+            mail: Mutex::default(),
+        }
     }
 
     pub(super) fn now(&self) -> Instant {

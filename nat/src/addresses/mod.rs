@@ -247,6 +247,19 @@ impl Addresses {
         self.listeners.iter().any(|listener| listener.port() == port)
     }
 
+    /// The QUIC listener from which a connection at `local` would be dialed now, unless it has that port.
+    pub(crate) fn unused_listener(&self, local: Socket) -> Option<Socket> {
+        if local.transport != Transport::Quic || self.listens_on(local.port()) {
+            return None;
+        }
+        let fits = |own: &Socket| own.ip() == local.ip() || own.ip().is_unspecified() || local.ip().is_unspecified();
+        self.listeners
+            .iter()
+            .copied()
+            .filter(|own| own.transport == Transport::Quic && own.is_ipv4() == local.is_ipv4())
+            .find(fits)
+    }
+
     /// Whether further sockets can connect from a local port.
     fn is_shared(&self, port: (Transport, u16)) -> bool {
         port == (Transport::Tcp, self.spare_port) || self.listens_on(port)

@@ -261,6 +261,10 @@ impl Upgrade {
     }
 
     fn end_try(&mut self, cx: &mut Context, own: &Addresses) {
+        if let Some(relay) = cx.peers.get_mut(&self.circuit.relay) {
+            relay.has_spoiled_punch = relay.claims.as_ref().is_some_and(|claims| claims.is_observation_stale);
+        }
+
         // Behind a symmetric NAT, only a port that is open anyway can be reached, and timing does not matter for that.
         let is_last = self.tries >= MAX_TRIES || (self.role == Role::Listener && own.is_symmetric());
         self.enter(cx, State::Idle, if self.role == Role::Listener { TIMEOUT } else { self.window });

@@ -250,6 +250,7 @@ impl Protocol for Nat {
         own.handle_timeout(cx);
         self.observation_due.take_if(|due| *due <= cx.now);
         self.reservations.handle_timeout(cx);
+        self.reservations.redial_misobserved(cx, own, &self.circuits);
         self.circuits.handle_timeout(cx);
         self.tests.advance(cx, own);
         self.punches.handle_timeout(cx, own);

@@ -124,6 +124,8 @@ impl Nat {
     pub fn set_listen_addrs(&mut self, now: Instant, addrs: &[Multiaddr]) {
         self.advance(now);
         self.addresses.set_listeners(addrs.iter().filter_map(Socket::of));
+        // At once, so that no caller is given the address of a reservation that is about to end.
+        self.reservations.redial_misobserved(&mut self.cx, &self.addresses, &self.circuits);
     }
 
     /// Asks the relay of `addr` for a circuit, with the values of the attempt's `Route::Circuit`.

@@ -12,16 +12,18 @@ use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
-    Instant, Multiaddr, PeerId,
+    Instant, Multiaddr, PeerId, Role,
     machine::Wish,
     node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope},
 };
 
 use super::{ANSWER_TIMEOUT, ARRIVAL_TIMEOUT, wire::Hop};
 use crate::{
+    addresses::Addresses,
     context::Context,
     event::RelayError,
     public::is_public,
+    socket::Socket,
     streams::{Key, Kind},
 };
 
@@ -74,6 +76,8 @@ pub(super) struct Relay {
     pub(super) error: Option<RelayError>,
     /// Whether the application knows the relay as failing.
     pub(super) is_reported: bool,
+    /// The listener for which it was last dialed again. Stops a loop if dials cannot use that one.
+    redialed_for: Option<Socket>,
 }
 
 impl Relay {
@@ -92,6 +96,7 @@ impl Relay {
             refusals: 0,
             error: None,
             is_reported: false,
+            redialed_for: None,
         }
     }
 
@@ -160,6 +165,26 @@ impl Relay {
             self.addrs.rotate_left(1);
             self.fail(cx, unreachable(outcome));
         }
+    }
+
+    /// Replaces a connection on which the relay does not report the public port of the QUIC listener.
+    ///
+    /// It was dialed before the node listened, or a router has restarted. Open circuits are not cut for that.
+    pub(super) fn redial_if_misobserved(&mut self, cx: &mut Context, own: &Addresses) {
+        let Some(link) = cx.direct(&self.id).filter(|link| link.role == Role::Dialer) else { return };
+        let listener =
+            link.local.and_then(|local| own.unused_listener(local)).filter(|it| Some(*it) != self.redialed_for);
+        if listener.is_none() && !link.has_spoiled_punch {
+            return;
+        }
+        if cx.peers.values().filter_map(|link| link.path.circuit()).any(|circuit| circuit.relay == self.id) {
+            return;
+        }
+
+        self.give_up(cx);
+        self.redialed_for = listener.or(self.redialed_for);
+        self.state = State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) };
+        cx.commands.push_back(Wish::Reconnect(self.id));
     }
 
     pub(super) fn give_up(&mut self, cx: &mut Context) {

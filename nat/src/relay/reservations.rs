@@ -11,10 +11,12 @@ use septa_core::{
 
 use super::{
     RESERVATIONS,
+    circuits::Circuits,
     known_relay::{REDIAL, Relay, Reservation, State, TERM},
     wire::{Answer, Hop, Status},
 };
 use crate::{
+    addresses::Addresses,
     config::relay_at,
     context::Context,
     event::{Event, RelayError},
@@ -164,6 +166,15 @@ impl Reservations {
         for relay in self.relays.iter_mut().filter(|relay| wanted.contains(&relay.id)) {
             if relay.due().is_some_and(|at| at <= cx.now) {
                 relay.step(cx);
+            }
+        }
+    }
+
+    /// Dials listed relays again whose observation is useless for punches, unless a circuit is being set up there.
+    pub(crate) fn redial_misobserved(&mut self, cx: &mut Context, own: &Addresses, circuits: &Circuits) {
+        for relay in self.relays.iter_mut().filter(|relay| relay.is_listed && relay.is_active()) {
+            if circuits.in_use().all(|busy| busy != relay.id) {
+                relay.redial_if_misobserved(cx, own);
             }
         }
     }

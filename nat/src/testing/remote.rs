@@ -68,7 +68,7 @@ impl Remote {
         Arrival::new(peer_id(self.peer), self.role, remote, [0; 32], self.remote_info()).with_path(local, self.path)
     }
 
-    pub(super) fn remote_info(&self) -> Option<RemoteInfo> {
+    pub(crate) fn remote_info(&self) -> Option<RemoteInfo> {
         let (info, mut remote) = (self.info.clone()?, RemoteInfo::default());
         let received =
             Received { info, claimed_key: ClaimedKey::Absent, peer_record: ClaimedRecord::Absent, dropped: 0 };

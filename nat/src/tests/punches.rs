@@ -5,12 +5,12 @@ use core::{net::SocketAddr, time::Duration};
 
 use septa_core::{
     Role,
-    machine::{DialogueId, Failure, Wish},
+    machine::{DialogueId, Failure, Protocol, Wish},
     node::{Punch, Scope},
     testing::swarm::peer_id,
 };
 
-use super::{TICK, VIOLATION, addr, multi, node, only, secs};
+use super::{TICK, VIOLATION, addr, client, multi, node, only, secs};
 use crate::{
     Config,
     dcutr::{DCUTR, wire::Message},
@@ -293,4 +293,25 @@ fn an_address_that_the_user_announces_is_not_dialed() {
     let mut node = behind_nat(Config { announce: vec![multi(public_addr(7))], ..Config::default() });
     node.connect(&Remote::accepted(FAR).relayed(Scope::Global));
     assert_eq!(try_with(&mut node, [7, 8].map(public_addr)), [public_addr(8)]);
+}
+
+#[test]
+fn a_relay_whose_stale_observation_has_spoiled_a_punch_is_dialed_again_once_its_circuit_has_ended() {
+    for is_stale in [false, true] {
+        let mut node = client(&[1]);
+        let relay = Remote::dialed(1).seeing(OUTSIDE);
+        node.join(&relay, None);
+        node.take_commands();
+        if is_stale {
+            let mut info = relay.remote_info().unwrap();
+            info.mark_observation_stale();
+            node.call(|nat, now| nat.handle_identified(now, &peer_id(1), &info));
+        }
+
+        node.connect(&Remote::accepted(FAR).serving(DCUTR).relayed(Scope::Global));
+        try_with(&mut node, [public_addr(FAR)]);
+        assert_eq!(node.take_commands(), []);
+        node.disconnect(FAR);
+        assert_eq!(node.take_commands(), Vec::from_iter(is_stale.then_some(Wish::Reconnect(peer_id(1)))));
+    }
 }

@@ -192,11 +192,6 @@ fn accept(net: &mut Net, streams: &mut [Model]) {
             assert!(!std::mem::replace(&mut model.halves[side].is_known, true));
             model.halves[side].is_held = true;
         }
-        // Any stream that is under way can be the one beyond the limit of this end, which is reset.
-        let coming = streams.iter().filter(|model| !model.halves[side].is_known).count();
-        if net.connection(side, 1 - side).is_some_and(|connection| connection.stats().streams + coming > MAX_STREAMS) {
-            streams.iter_mut().for_each(|model| model.is_aborted |= !model.halves[side].is_known);
-        }
     }
 }
 

@@ -62,9 +62,18 @@ pub fn peer(host: usize) -> PeerId {
 
 /// Creates a listening host. It runs no identify, so all streams are those of the test.
 pub fn host(number: usize, seed: u8, config: &Config, provider: &Arc<dyn Provider>) -> Host {
+    host_with(node::Config::default(), number, seed, config, provider)
+}
+
+pub(crate) fn host_with(
+    limits: node::Config,
+    number: usize,
+    seed: u8,
+    config: &Config,
+    provider: &Arc<dyn Provider>,
+) -> Host {
     let mut seed = Seed::from_bytes([seed; 32]).child(&number.to_string());
-    let node =
-        Node::new(node::Config::default(), peer(number), Instant::EPOCH, seed.child("node")).expect("it is valid");
+    let node = Node::new(limits, peer(number), Instant::EPOCH, seed.child("node")).expect("it is valid");
     let config = Config { protocols: [PROTOCOL].into_iter().collect(), ..config.clone() };
     let credentials = septa_core::testing::credentials_with(number as u8 + 1, provider.clone());
     let mut host = Host::bare(node, config, credentials, Instant::EPOCH);

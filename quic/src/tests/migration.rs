@@ -9,7 +9,11 @@ use septa_core::{
 };
 
 use super::*;
-use crate::{Quic, migration::MAX_HELD, testing::peer};
+use crate::{
+    Quic,
+    migration::MAX_HELD,
+    testing::{host_with, peer},
+};
 
 /// Runs for a second in which a NAT shows the first host at `public`. `watch` sees each step.
 fn run_behind(net: &mut Net, public: SocketAddr, mut watch: impl FnMut(&mut Net)) {
@@ -74,6 +78,28 @@ fn a_banned_ip_is_not_heard_and_does_not_end_the_connection() {
 }
 
 #[test]
+fn a_connection_moves_only_to_an_ip_with_room_and_frees_its_old_place() {
+    let mut net = Net::new(2, &Config::default(), &real());
+    let limits = node::Config { max_per_prefix: 1, ..node::Config::default() };
+    net.hosts[1] = host_with(limits, 1, 0, &Config::default(), &real());
+    let occupy = |net: &mut Net, remote| {
+        let [local, remote] = [socket(1), remote].map(septa_core::Multiaddr::from_socket_addr);
+        net.hosts[1].handle_accepted(net.now, node::Endpoints { local, remote }).is_ok()
+    };
+    connect(&mut net, 0, 1);
+    let id = stream(&mut net);
+    assert!(occupy(&mut net, socket(8)));
+
+    for (public, expected) in [(socket(8), socket(0)), (socket(9), socket(9))] {
+        net.connection(0, 1).unwrap().stream(id).write(b"x").unwrap();
+        run_behind(&mut net, public, |_| {});
+        assert_eq!(seen_at(&net), expected);
+    }
+    assert!(!occupy(&mut net, socket(9)));
+    assert!(occupy(&mut net, socket(0)));
+}
+
+#[test]
 fn a_ban_during_the_validation_closes_the_connection() {
     let (mut net, _) = sending();
     let mut is_banned = false;
@@ -134,7 +160,13 @@ impl Roaming {
         let seed = || Seed::from_bytes([1; 32]);
         let mut quic = Quic::new(Arc::new(septa_tls::testing::tls(1, real())), seed());
         let endpoint = quic.may_fragment(may_fragment).endpoint(([0, 0, 0, 0], 4001).into());
-        let setup = quic::Setup { key: 0, expected: ExpectedPeer::Any, seed: seed(), config: &Default::default() };
+        let setup = quic::Setup {
+            key: 0,
+            expected: ExpectedPeer::Any,
+            seed: seed(),
+            config: &Default::default(),
+            congestion: Default::default(),
+        };
         let connection = endpoint.dial(socket(1), None).start(Instant::EPOCH, setup).unwrap();
         Self { net: Net::new(2, &Config::default(), &real()), endpoint, connection, longest: 0 }
     }

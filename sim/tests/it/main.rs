@@ -14,6 +14,7 @@ mod on_a_host;
 mod partitions;
 mod paths;
 mod quic;
+mod quic_changes;
 mod recording;
 mod simulation;
 mod suite;

@@ -1,6 +1,6 @@
 //! Expired deadlines of streams.
 
-use super::{Context, Entry, EntryState, Streams};
+use super::{Context, Entry, EntryState, Mux, Streams};
 use crate::{
     Instant,
     connection::{RefuseReason, codes},
@@ -10,6 +10,7 @@ use crate::{
 impl Streams {
     /// Refuses streams whose negotiation took too long, and sends answers that were held back long enough.
     pub(in crate::connection) fn expire_negotiations(&mut self, now: Instant, cx: &mut Context<'_>) {
+        self.retry_deferred(now, cx.events);
         while let Some(id) = self.deadlines.pop_due(now) {
             if self.internal(id).is_some() {
                 self.reset_internal(id, codes::stream::NO_ERROR);
@@ -28,6 +29,15 @@ impl Streams {
     ///
     /// The time for the answer counts from when the peer has the message. Only other data can delay it for that long.
     fn later_deadline(&mut self, id: StreamId, now: Instant, cx: &Context<'_>) -> Option<Instant> {
+        // A QUIC stream also opens all with a lower id, whose first bytes can be queued after the data of others.
+        if let Mux::Quic(session) = &self.session
+            && session.may_be_delayed(id, cx.negotiation_timeout)
+        {
+            let entry = self.entries.get_mut(&id)?;
+            entry.deadline = cx.negotiation_deadline();
+            return Some(entry.deadline);
+        }
+
         let has_sent = self.session.stream_stats(id).is_some_and(|stats| stats.bytes_sent > 0);
         let entry = self.entries.get_mut(&id).filter(|entry| entry.is_proposal() || has_sent)?;
         let was_blocked = entry.is_proposal()

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     Instant, PeerId, Role,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Dialogue, DialogueId, Failure, Handover, Wish},
+    machine::{Dialogue, DialogueId, Failure, Handover, Limits, Wish},
     node::UndeliveredCause,
     stream_id::StreamId,
     time::earlier,
@@ -38,6 +38,13 @@ pub(super) struct Dialogues {
     ready: UniqueQueue<DialogueId>,
     /// Dialogues that wait for the application to take events.
     stalled: UniqueQueue<DialogueId>,
+}
+
+/// The place for a new inbound dialogue.
+enum Room {
+    Free,
+    HeldBy(DialogueId),
+    Full,
 }
 
 impl<M: Dialogue> Form<M> for Dialogues {
@@ -149,14 +156,23 @@ impl Dialogues {
         if cx.shared.closed_at.is_some() && !machine.is_best_effort() {
             return cx.transport.release(stream, Some(NO_ERROR));
         }
+
+        // Before the rate, so that a stream counts only once however long it waits.
+        let room = self.room_for(&cx.shared.limits, &peer);
+        if matches!(room, Room::Full) && cx.transport.defer(stream) {
+            return;
+        }
         let not_before = match cx.admit(machine, peer) {
             Verdict::Admit => None,
             Verdict::Delay(until) => Some(until),
             Verdict::Refuse(excess) => return cx.transport.release(stream, Some(excess.code())),
         };
-        if !self.make_room(cx, machine, &peer) {
-            return cx.transport.release(stream, Some(RESOURCE_LIMIT));
+        match room {
+            Room::Free => {}
+            Room::HeldBy(oldest) => self.abort(cx, machine, oldest, RESOURCE_LIMIT, Err(Failure::Reset)),
+            Room::Full => return cx.transport.release(stream, Some(RESOURCE_LIMIT)),
         }
+
         cx.transport.set_priority(stream, machine.priority());
         let mut conversation = Conversation::new(peer, Role::Listener);
         conversation.not_before = not_before;
@@ -167,18 +183,16 @@ impl Dialogues {
     }
 
     /// Whether `peer` can begin another dialogue, if necessary at the expense of the peer with the most.
-    fn make_room<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: &PeerId) -> bool {
+    fn room_for(&self, limits: &Limits, peer: &PeerId) -> Room {
         let wanted = self.inbound.get(peer).map_or(0, BTreeSet::len).saturating_add(1);
-        if wanted > cx.shared.limits.max_inbound_per_peer {
-            return false;
+        if wanted > limits.max_inbound_per_peer {
+            return Room::Full;
         }
-        if self.running.len().saturating_sub(self.outbound) < cx.shared.limits.max_inbound {
-            return true;
+        if self.running.len().saturating_sub(self.outbound) < limits.max_inbound {
+            return Room::Free;
         }
         let most = self.inbound.values().max_by_key(|held| held.len()).filter(|held| held.len() > wanted);
-        let Some(oldest) = most.and_then(BTreeSet::first).copied() else { return false };
-        self.abort(cx, machine, oldest, RESOURCE_LIMIT, Err(Failure::Reset));
-        true
+        most.and_then(BTreeSet::first).copied().map_or(Room::Full, Room::HeldBy)
     }
 
     /// Gives a dialogue its turn, and opens its stream first if necessary.

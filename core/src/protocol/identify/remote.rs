@@ -16,6 +16,7 @@ pub struct RemoteInfo {
     tickets: u64,
     latest: Ticket,
     revision: u64,
+    is_observation_stale: bool,
 }
 
 /// A sequence number that orders streams by when they opened.
@@ -78,7 +79,21 @@ impl RemoteInfo {
         self.revision
     }
 
+    /// Whether this end of a QUIC connection seems to have moved since the peer last changed the observed address.
+    #[doc(hidden)]
+    pub fn is_observation_stale(&self) -> bool {
+        self.is_observation_stale
+    }
+
+    /// Notes such a move.
+    #[doc(hidden)]
+    pub fn mark_observation_stale(&mut self) {
+        self.is_observation_stale = true;
+        self.revision = self.revision.saturating_add(1);
+    }
+
     fn replace(&mut self, ticket: Ticket, joined: Claims) {
+        self.is_observation_stale &= joined.info.observed_addr == self.claims.info.observed_addr;
         self.latest = self.latest.max(ticket);
         // The first message counts even if it is empty.
         if self.revision == 0 || joined != self.claims {

@@ -142,6 +142,14 @@ impl<S: Clone, P> Scheduler<S, P> {
         (Offer::Parked, lost.into())
     }
 
+    /// Whether a peer has neither a free slot nor room for a parked stream.
+    pub(crate) fn is_full(&self, id: &PeerId) -> bool {
+        let Some(peer) = self.peers.get(id).filter(|_| self.mode == Mode::Exchange && !self.is_closed) else {
+            return false;
+        };
+        peer.slots >= self.config.max_answering && peer.parked.len() >= self.limits.max_waiting_streams
+    }
+
     /// Returns a parked stream that can be admitted now.
     pub fn next_unparked(&mut self) -> Option<(Permit, P)> {
         self.unparked.pop_front()
