@@ -2,7 +2,7 @@
 
 mod mailbox;
 
-pub(crate) use mailbox::{ConnectionMessage, NodeMessage, Query, Report};
+pub(crate) use mailbox::{ConnectionMessage, NodeMessage, Query, Report, Silence};
 pub use mailbox::{Mailbox, SLOTS, Slotted, ToConnection, ToNode};
 
 use alloc::boxed::Box;
@@ -63,13 +63,15 @@ pub struct Link {
     pub(crate) id: Option<ConnectionId>,
     /// Whether idle streams keep the connection open after another has replaced it.
     pub(crate) keeps_streams: bool,
+    /// Whether the node must learn of its silence even without streams, because peers arrive through it.
+    pub(crate) is_pinned: bool,
     pub(crate) websocket: Option<Box<Setup>>,
 }
 
 impl Link {
     /// Creates the link of a dialer. Name the peer, or opt out with [`ExpectedPeer::Any`].
     pub fn dialer(expected: ExpectedPeer, seed: Seed) -> Self {
-        Self { role: Role::Dialer, expected, seed, id: None, keeps_streams: false, websocket: None }
+        Self { role: Role::Dialer, expected, seed, id: None, keeps_streams: false, is_pinned: false, websocket: None }
     }
 
     /// Creates the link of a listener, which learns the peer's identity from the handshake.
@@ -80,6 +82,7 @@ impl Link {
             seed,
             id: None,
             keeps_streams: false,
+            is_pinned: false,
             websocket: None,
         }
     }

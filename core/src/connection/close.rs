@@ -204,6 +204,7 @@ impl Connection {
             && let Some(session) = streams.session.yamux_mut()
         {
             session.handle_unblocked(self.now);
+            self.watch_unblocked();
         }
         self.blocked_at = self.last_blocked();
         self.timers.stop(Timer::WriteStall);
@@ -330,6 +331,7 @@ impl Connection {
         self.timers.stop(Timer::Handshake);
         self.timers.stop(Timer::Retire);
         self.timers.stop(Timer::Drain);
+        self.timers.stop(Timer::Watchdog);
         self.timers.set(Timer::Linger, self.now.saturating_add(self.config.drain_timeout));
     }
 

@@ -28,6 +28,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transmit;
+mod watchdog;
 mod websocket;
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
@@ -77,6 +78,7 @@ use reporting::Reporting;
 use security::{Local, Prepared, Secured};
 use stats::Counters;
 use streams::{Context, Streams};
+use watchdog::Watchdog;
 
 /// `/noise`, the security protocol that every connection offers (noise-libp2p).
 pub const NOISE: ProtocolId = noise::PROTOCOL;
@@ -162,9 +164,11 @@ enum Timer {
     Drain,
     /// From the last byte out until the peer's end of stream.
     Linger,
+    /// Until the next check for silence.
+    Watchdog,
 }
 
-const TIMERS: usize = 6;
+const TIMERS: usize = 7;
 
 impl TimerKey for Timer {
     fn index(self) -> usize {
@@ -195,13 +199,14 @@ impl Connection {
         credentials: Arc<Credentials>,
         now: Instant,
     ) -> (Self, ExpectedPeer, Seed) {
-        let Link { role, expected, seed, id, keeps_streams, .. } = link;
+        let Link { role, expected, seed, id, keeps_streams, is_pinned, .. } = link;
         if keeps_streams {
             Arc::make_mut(&mut config).retire_timeout = Duration::MAX;
         }
         let mut timers = TimerTable::default();
         timers.set(Timer::Upgrade, now.saturating_add(config.upgrade_timeout));
         let handshake = config.handshake_timeout().map(|_| Box::new(ApplicationHandshake::new(&config)));
+        let watchdog = Watchdog::new(config.yamux.keep_alive.is_some(), is_pinned);
         let connection = Self {
             role,
             served: handshake.as_ref().map_or_else(|| config.protocols.clone(), |handshake| handshake.served()),
@@ -221,7 +226,7 @@ impl Connection {
             blocked_at: None,
             discarded: 0,
             counters: Counters::default(),
-            reporting: id.map(|_| Box::default()),
+            reporting: id.map(|_| Box::new(Reporting::new(watchdog))),
         };
         (connection, expected, seed)
     }
@@ -255,6 +260,9 @@ impl Connection {
         }
         if self.timers.expire(Timer::Drain, now) {
             self.drain_timed_out();
+        }
+        if self.timers.expire(Timer::Watchdog, now) {
+            self.watchdog_timed_out();
         }
         if self.timers.expire(Timer::Linger, now) {
             return self.closed(CloseReason::Local);

@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::{
-    Instant,
+    Instant, Role,
     node::UndeliveredCause,
     quic,
     yamux::{
@@ -71,6 +71,8 @@ impl Mux {
         wants_transmit(self: &Self) -> bool;
         is_flushed(self: &Self) -> bool;
         probe(self: &mut Self) -> bool;
+        traffic(self: &Self) -> u32;
+        awaits_response(self: &Self, role: Role) -> bool;
         rtt(self: &Self) -> Option<Duration>;
         last_pong(self: &Self) -> u32;
         memory_used(self: &Self) -> usize;
@@ -116,6 +118,14 @@ impl Mux {
         match self {
             Self::Yamux(session) => session.stats().frames_received,
             Self::Quic(session) => session.status.frames_received,
+        }
+    }
+
+    /// Sends the next keep-alive ping now.
+    pub(super) fn ping_early(&mut self) {
+        match self {
+            Self::Yamux(session) => session.ping_early(),
+            Self::Quic(session) => _ = session.probe(),
         }
     }
 

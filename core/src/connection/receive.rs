@@ -334,6 +334,7 @@ impl Connection {
 
     /// Turns what the session reports into events, negotiations and, after a GoAway or violation, the end.
     pub(super) fn after_input(&mut self) {
+        self.watch();
         let ending = match self.open_parts() {
             Some((streams, mut cx)) => streams.handle_session_events(&mut cx),
             None => None,

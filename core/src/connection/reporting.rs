@@ -1,13 +1,16 @@
 //! Messages between a connection and its node.
 
 use alloc::boxed::Box;
+use core::mem;
 
-use super::{Connection, phase::Phase};
+use super::{Connection, phase::Phase, watchdog::Watchdog};
 use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
     node::UndeliveredCause,
 };
+
+const ABANDONED: &str = "the path fell silent, and a new connection has replaced it";
 
 /// The last state that the connection has reported to its node. It only advances.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -25,12 +28,19 @@ pub(super) struct Reporting {
     reported: Reported,
     /// An unanswered query of the node.
     query: Option<Query>,
-    /// Frames received before the query; `None` if the peer cannot be pinged.
-    frames_before: Option<u64>,
+    /// The count of input before the query; `None` if the peer cannot be pinged.
+    input_before: Option<u64>,
     /// The last probe that was answered.
     probe: u32,
     /// See [`Report::loss`].
     loss: Option<(u16, UndeliveredCause)>,
+    pub(super) watchdog: Watchdog,
+}
+
+impl Reporting {
+    pub(super) fn new(watchdog: Watchdog) -> Self {
+        Self { watchdog, ..Self::default() }
+    }
 }
 
 impl Connection {
@@ -59,6 +69,7 @@ impl Connection {
             ConnectionMessage::Retire { code } => self.retire(now, code),
             ConnectionMessage::Close { code } => self.close(now, code),
             ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
+            ConnectionMessage::Abandon => self.handle_failure(now, ABANDONED),
             ConnectionMessage::Retired => {}
         }
     }
@@ -94,7 +105,8 @@ impl Connection {
             }
             Reported::Secured | Reported::Opened | Reported::Ready => {
                 let has_loss = self.count_loss();
-                if self.answer_query().is_none() && !has_loss {
+                let has_changed = mem::take(&mut self.reporting.as_mut()?.watchdog.has_changed);
+                if self.answer_query().is_none() && !has_loss && !has_changed {
                     return None;
                 }
                 (reported, NodeMessage::Report(Box::new(self.report())))
@@ -112,7 +124,7 @@ impl Connection {
         }
         // The usual case, which event loops ask about for every message.
         if let (Reported::Ready, None, Phase::Open(streams)) = (&reporting.reported, &reporting.query, &self.phase) {
-            return streams.session.has_loss();
+            return streams.session.has_loss() || reporting.watchdog.has_changed;
         }
         match reporting.reported {
             Reported::Closed => false,
@@ -121,7 +133,9 @@ impl Connection {
             Reported::Secured if matches!(self.phase, Phase::Open(_)) => true,
             Reported::Secured | Reported::Opened if self.is_ready() => true,
             Reported::Secured | Reported::Opened | Reported::Ready => {
-                self.has_answer() || self.streams().is_some_and(|streams| streams.session.has_loss())
+                self.has_answer()
+                    || reporting.watchdog.has_changed
+                    || self.streams().is_some_and(|streams| streams.session.has_loss())
             }
         }
     }
@@ -135,7 +149,7 @@ impl Connection {
     }
 
     fn query(&mut self, query: Query) {
-        let frames_before = self.frames_received();
+        let input_before = self.input_count();
         let can_probe = match &mut self.phase {
             Phase::Open(streams) => streams.session.probe(),
             _ => false,
@@ -143,7 +157,7 @@ impl Connection {
         let Some(reporting) = &mut self.reporting else { return };
         reporting.query = Some(query);
         // Without pings, silence proves nothing, so the peer counts as alive.
-        reporting.frames_before = can_probe.then_some(frames_before);
+        reporting.input_before = can_probe.then_some(input_before);
     }
 
     /// Completes the query if it can be answered now.
@@ -161,11 +175,7 @@ impl Connection {
         let Some(reporting) = self.reporting.as_ref().filter(|reporting| reporting.query.is_some()) else {
             return false;
         };
-        reporting.frames_before.is_none_or(|before| self.frames_received() > before)
-    }
-
-    fn frames_received(&self) -> u64 {
-        self.streams().map_or(0, |streams| streams.session.frames_received())
+        reporting.input_before.is_none_or(|before| self.input_count() > before)
     }
 
     fn report(&self) -> Report {
@@ -177,6 +187,7 @@ impl Connection {
             probe,
             is_twin,
             loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
+            silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             usage: self.is_closed().then(|| Box::new(self.usage())),
         }
     }

@@ -65,6 +65,7 @@ impl Connection {
                 streams.session.yamux().is_none_or(yamux::Session::may_frame_control)
                     || streams.draining.is_some()
                     || streams.retiring.is_some()
+                    || self.is_watchdog_asleep()
             }
             _ => true,
         }
@@ -165,6 +166,11 @@ impl Connection {
             return None;
         }
 
+        // The first data starts a timer.
+        if self.is_watchdog_asleep() {
+            return None;
+        }
+
         let mut rest = data;
         let mut used = 0_usize;
         while let Some(room) = out.get_mut(used..).filter(|room| used == 0 || room.len() >= MIN_RECORD_ROOM)
@@ -255,6 +261,7 @@ impl Connection {
 
     pub(super) fn count_sent(&mut self, len: usize) {
         self.counters.bytes_sent = self.counters.bytes_sent.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
+        self.watch();
     }
 
     fn transmit_plaintext(&mut self, body: &mut [u8]) -> usize {

@@ -106,14 +106,25 @@ pub(crate) enum NodeMessage {
 pub(crate) struct Report {
     pub(crate) stats: Stats,
     pub(crate) rtt: Option<Duration>,
-    /// The last probe after which the peer sent a frame.
+    /// The last probe after which the peer was heard.
     pub(crate) probe: u32,
     /// Whether the peer is another node with this end's identity.
     pub(crate) is_twin: bool,
     /// The serial number and the cause of the last possible loss of written data.
     pub(crate) loss: Option<(u16, UndeliveredCause)>,
+    /// Set while the peer does not answer.
+    pub(crate) silence: Option<Silence>,
     /// Only in the last report.
     pub(crate) usage: Option<Box<crate::connection::Usage>>,
+}
+
+/// What is known about a connection on which the peer does not answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Silence {
+    /// The path is dead, or the peer has paused.
+    Unexplained,
+    /// The ping may wait behind sent data, and the peer is not known to give signs of life meanwhile.
+    Backlogged,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.
@@ -143,6 +154,8 @@ pub(crate) enum ConnectionMessage {
     CloseBy {
         deadline: Instant,
     },
+    /// Close at once, because the path is dead.
+    Abandon,
     /// The node has forgotten the connection.
     Retired,
 }
@@ -150,7 +163,7 @@ pub(crate) enum ConnectionMessage {
 /// A question to a connection, which answers with a [`Report`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Query {
-    /// Checks that the peer is alive. A report with this number follows once the peer has sent a frame.
+    /// Checks that the peer is alive. A report with this number follows once the peer is heard.
     Probe(u32),
 }
 
@@ -189,6 +202,7 @@ impl Slotted for ToConnection {
             ConnectionMessage::Retire { .. }
             | ConnectionMessage::Close { .. }
             | ConnectionMessage::CloseBy { .. }
+            | ConnectionMessage::Abandon
             | ConnectionMessage::Retired => 3,
         }
     }

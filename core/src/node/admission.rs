@@ -125,9 +125,11 @@ impl Node {
             return self.settle_peer(expected);
         }
         // If the earlier connection fails before it opens, this one is needed after all.
-        if self.earlier_dial(entry).is_some_and(|earlier| earlier.phase == Phase::Admitted) {
+        if self.earlier_dial(entry).is_some_and(|earlier| earlier.phase == Phase::Admitted)
+            || self.hold_replacement(peer, id)
+        {
             self.connections.entry(id).and_modify(|entry| entry.is_deferred = true);
-            return;
+            return self.settle_peer(peer);
         }
         let verdict = self.admit_peer(id, peer);
         let Some(entry) = self.connections.get_mut(&id) else { return };
@@ -209,11 +211,16 @@ impl Node {
         let peer = self.peers.get(&new.peer.filter(|_| new.role == Role::Dialer)?)?;
         let kind = |entry: &Entry| (entry.role, entry.is_relayed, entry.is_restricted);
         let mut others = peer.connections.iter().filter_map(|id| self.connection(id));
-        others.find(|other| other.is_admitted && !other.is_leaving() && kind(other) == kind(new))
+        others.find(|other| {
+            other.is_admitted && !other.is_leaving() && other.silence().is_none() && kind(other) == kind(new)
+        })
     }
 
     /// Decides again on the connections whose admission has waited for an [earlier dial](Self::earlier_dial).
     pub(super) fn resume_deferred(&mut self, peer: PeerId) {
+        if self.peers.get(&peer).and_then(|peer| peer.failover.as_ref()).is_some_and(|it| it.is_holding()) {
+            return;
+        }
         let ids = self.peers.get(&peer).into_iter().flat_map(|peer| &peer.connections).copied();
         let take = |id: &_| self.connections.get_mut(id).is_some_and(|entry| core::mem::take(&mut entry.is_deferred));
         let deferred: Vec<ConnectionId> = ids.filter(take).collect();

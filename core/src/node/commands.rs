@@ -193,7 +193,12 @@ impl Node {
         self.advance(now);
         self.check(id)?;
         let is_dialing = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
-        let needs_dial = !is_dialing && self.presence(&id) != Presence::Present;
+        let is_present = self.presence(&id) == Presence::Present;
+        // The dial of a failover cannot be joined, since it can end without an event.
+        if is_dialing && is_present {
+            return Err(DialError::AlreadyConnected);
+        }
+        let needs_dial = !is_dialing && !is_present;
         if needs_dial && self.book.dial_addrs(&id).all(|addr| self.is_banned_addr(addr)) {
             return Err(DialError::NoAddresses);
         }

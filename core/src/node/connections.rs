@@ -39,7 +39,7 @@ pub(super) struct Entry {
     pub(super) is_evicted: bool,
     /// Whether it counts for [`Config::max_per_peer`](super::Config::max_per_peer), until it has closed.
     pub(super) is_admitted: bool,
-    /// Whether its admission waits until another dialed connection has opened or closed.
+    /// Whether its admission waits until another dialed connection has opened or closed, or for a failover.
     pub(super) is_deferred: bool,
     /// Whether the machine has [lost](Node::handle_interfaces) its local address.
     pub(super) has_lost_address: bool,
@@ -235,6 +235,7 @@ impl Node {
 
         let _ = self.step(peer, Input::Opened);
         self.start_queued_dials();
+        self.replace_silent(peer);
         self.resume_deferred(peer);
         self.suspect_older(peer, id);
         self.settle_duplicates(peer);
@@ -257,6 +258,7 @@ impl Node {
         self.store_report(id, report);
         if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
             self.settle_duplicates(peer);
+            self.settle_failover(peer);
             self.settle_peer(peer);
         }
     }
@@ -318,6 +320,8 @@ impl Node {
         }
 
         let Some(peer) = entry.peer else { return };
+        let needs_dial = self.silent_closed(peer, id, &reason) || entry.has_lost_address;
+
         // Score the peer before closing its other connections, whose close code depends on a ban. Errors before
         // authentication do not count, because a third party could have caused them.
         let misbehaviour = Misbehaviour::of(&reason).filter(|_| entry.phase != Phase::Upgrading);
@@ -338,12 +342,13 @@ impl Node {
             self.lost(peer, &entry, loss);
         }
 
-        if entry.has_lost_address && entry.is_present() {
+        if needs_dial && entry.is_present() {
             // Fails if another connection is left, or no address of the peer is known.
             let _ = self.connect(self.now, peer);
         }
         self.resume_deferred(peer);
         self.settle_duplicates(peer);
+        self.settle_failover(peer);
         self.settle_peer(peer);
     }
 

@@ -3,6 +3,7 @@
 //! This file decides when a dial has failed. [`retry`](super::retry) decides whether another one follows.
 
 use alloc::{collections::VecDeque, vec::Vec};
+use core::time::Duration;
 
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
 use crate::{ConnectionId, Instant, Multiaddr, PeerId, trace::Span};
@@ -92,6 +93,8 @@ pub(crate) struct Dial {
     pub(crate) started: Instant,
     /// Lasts until the first connection opens.
     pub(crate) span: Span,
+    /// Set for the dial of a [failover](super::failover): how long an attempt can keep further addresses waiting.
+    pub(crate) turn: Option<Duration>,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
     taken: usize,
@@ -115,6 +118,8 @@ pub(crate) struct Attempt {
     pub(crate) step: DialStep,
     /// When the attempt times out.
     pub(crate) deadline: Instant,
+    /// Whether that is a [short timeout](Dial::short_timeout).
+    pub(crate) is_hurried: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -134,7 +139,15 @@ impl Dial {
         let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr });
         let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
         let taken = waiting.len();
-        Self { id, started: now, span: Span::default(), race: Race::new(now, waiting), taken, failed: Vec::new() }
+        Self {
+            id,
+            started: now,
+            span: Span::default(),
+            turn: None,
+            race: Race::new(now, waiting),
+            taken,
+            failed: Vec::new(),
+        }
     }
 
     /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
@@ -166,6 +179,13 @@ impl Dial {
     /// Takes the next address, if there is one and it can start now.
     pub(crate) fn take_next(&mut self, now: Instant) -> Option<Candidate> {
         self.race.take_next(now)
+    }
+
+    /// The time for an attempt that begins now, if the queued addresses need its slot, which is one of `slots`.
+    pub(crate) fn short_timeout(&self, slots: usize) -> Option<Duration> {
+        let lasting = self.race.attempts.iter().filter(|attempt| !attempt.is_hurried).count();
+        let waiting = self.race.waiting.len();
+        self.turn.filter(|_| waiting > 0 && waiting.saturating_add(lasting) >= slots)
     }
 
     /// Whether the next address leads through a relay.

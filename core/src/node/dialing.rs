@@ -9,11 +9,12 @@ use super::{
     connections::Entry,
     dial::{Attempt, Candidate, Dial, DialStep, Target},
     stats,
+    transition::Presence,
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
     connection::{DenyReason, codes},
-    multiaddr::Protocol,
+    multiaddr::{Protocol, Transport},
 };
 
 impl Node {
@@ -83,7 +84,10 @@ impl Node {
 
         // From here on, the connection has its own deadline and reports its end.
         attempt.step = DialStep::Upgrading(connection);
-        attempt.deadline = Instant::NEVER;
+        // QUIC has had no response yet.
+        if !attempt.is_hurried || attempt.candidate.addr.transport() != Some(Transport::Quic) {
+            attempt.deadline = Instant::NEVER;
+        }
 
         let origin = attempt.candidate.origin.clone();
         let websocket = self.dialed_websocket(origin, &mut endpoints);
@@ -95,7 +99,8 @@ impl Node {
         }
 
         let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
-        Some(Link { websocket, ..link })
+        let is_pinned = expected.is_some_and(|peer| self.is_pinned(&peer));
+        Some(Link { websocket, is_pinned, ..link })
     }
 
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.
@@ -117,7 +122,9 @@ impl Node {
         let addrs = circuits_last(self.book.dial_addrs(&id), self.config.max_dials_per_peer);
         let mut dial = Dial::new(dial, self.now, addrs);
         dial.span = crate::span!("dial", "client", peer = id);
+        let is_present = self.presence(&id) == Presence::Present;
         if let Some(peer) = self.peers.get_mut(&id) {
+            dial.turn = peer.failover.as_ref().filter(|_| is_present).map(|failover| failover.turn());
             peer.dial = Some(Box::new(dial));
         }
         self.advance_dial(Target::Peer(id));
@@ -179,7 +186,16 @@ impl Node {
     pub(super) fn expire_dial(&mut self, id: Target) {
         let now = self.now;
         while let Some(attempt) = self.dial_of(&id).and_then(|dial| dial.overdue(now)) {
-            self.actions.push_back(Action::AbortDial { id: attempt });
+            let Some(overdue) = self.dial_of(&id).and_then(|dial| dial.attempt_mut(attempt)) else { break };
+            overdue.deadline = Instant::NEVER;
+            if let DialStep::Upgrading(connection) = overdue.step {
+                let entry = self.connections.get_mut(&connection);
+                let Some(entry) = entry.filter(|entry| !entry.is_deferred && !entry.is_admitted) else { continue };
+                entry.attempt = None;
+                self.close_connection(connection, codes::connection::NO_ERROR);
+            } else {
+                self.actions.push_back(Action::AbortDial { id: attempt });
+            }
             self.attempt_failed(id, attempt, DialFailure::TimedOut);
         }
         self.advance_dial(id);
@@ -263,10 +279,12 @@ impl Node {
 
         // A circuit takes two connections, and is worth less than a direct one.
         let doubled_if = |is_circuit: bool, time: Duration| time.saturating_mul(if is_circuit { 2 } else { 1 });
-        let deadline = now.saturating_add(doubled_if(candidate.addr.is_circuit(), config.dial_timeout));
         if let Some(dial) = self.dial_of(&id) {
+            let is_circuit = candidate.addr.is_circuit();
+            let short = dial.short_timeout(config.max_dials_per_peer).filter(|_| !is_circuit);
+            let deadline = now.saturating_add(short.unwrap_or(doubled_if(is_circuit, config.dial_timeout)));
             let next = now.saturating_add(doubled_if(dial.is_circuit_next(), config.dial_stagger));
-            dial.begin(Attempt { id: attempt, candidate, step, deadline }, next);
+            dial.begin(Attempt { id: attempt, candidate, step, deadline, is_hurried: short.is_some() }, next);
         }
 
         self.attempts.insert(attempt, id);

@@ -27,6 +27,7 @@ mod dialing;
 mod duplicates;
 mod event_kind;
 mod eviction;
+mod failover;
 mod families;
 mod inspection;
 mod intent;
@@ -183,6 +184,11 @@ pub struct Endpoints {
 ///
 /// A direct connection replaces a relayed one without a decision: each end retires the circuit once the direct
 /// connection is ready and has answered a ping.
+///
+/// # A path that dies
+///
+/// If a connection in use is silent for 3 s, the node dials every address of its peer beside it. If the peer answers
+/// there but not on the old connection, the new one opens and the old one fails. Otherwise the old one stays.
 #[derive(Debug)]
 #[doc(alias("ConnManager", "connection manager"))]
 pub struct Node {

@@ -2,7 +2,9 @@
 
 use alloc::{boxed::Box, vec::Vec};
 
-use super::{Intent, PeerState, dial::Dial, duplicates::Settling, silence::Suspect, transition::DialState};
+use super::{
+    Intent, PeerState, dial::Dial, duplicates::Settling, failover::Failover, silence::Suspect, transition::DialState,
+};
 use crate::{ConnectionId, Instant};
 
 /// A peer that is persistent, connected, being dialed, or in backoff or cooldown. Other peers are only in the book.
@@ -28,9 +30,10 @@ pub(crate) struct Peer {
     /// Oldest first. At most [`Config::max_per_peer`](super::Config::max_per_peer), plus outbound connections that are
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
-    /// Boxed like `suspect`, because both are rare.
+    /// Boxed like `suspect` and `failover`, because all are rare.
     pub(crate) settling: Option<Box<Settling>>,
     pub(crate) suspect: Option<Box<Suspect>>,
+    pub(crate) failover: Option<Box<Failover>>,
     /// The state last reported to the application.
     pub(crate) announced: PeerState,
     /// The peer's key in `Node::timers`.
@@ -56,6 +59,7 @@ impl Peer {
             connections: Vec::new(),
             settling: None,
             suspect: None,
+            failover: None,
             announced: PeerState::Disconnected,
             armed: None,
             cooling: None,
@@ -70,7 +74,8 @@ impl Peer {
         let dial = self.dial.as_ref().and_then(|dial| dial.poll_timeout(room(dial)));
         let settling = self.settling.as_ref().map(|settling| settling.deadline);
         let suspect = self.suspect.as_ref().map(|suspect| suspect.deadline);
-        [self.until, dial, settling, suspect].into_iter().flatten().min()
+        let failover = self.failover.as_ref().map(|failover| failover.deadline);
+        [self.until, dial, settling, suspect, failover].into_iter().flatten().min()
     }
 
     /// Returns the end of the cooldown, if the peer is tracked for nothing else.

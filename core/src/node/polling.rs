@@ -117,6 +117,7 @@ impl Node {
         self.expire_dial(Target::Peer(id));
         self.expire_settling(id);
         self.expire_suspect(id);
+        self.expire_failover(id);
     }
 
     pub(crate) fn tell(&mut self, event: Event) {

@@ -36,6 +36,12 @@ impl Node {
         self.leave_queue(Target::Peer(id));
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let Some(dial) = peer.dial.take() else { return };
+        // The peer of a failover is still connected.
+        if dial.turn.is_some() && peer.failover.is_some() {
+            let _ = self.step(id, Input::DialFailed);
+            return;
+        }
+
         peer.failures = peer.failures.saturating_add(1);
         let _ = self.step(id, Input::DialFailed);
         self.give_up_if_exhausted(id);

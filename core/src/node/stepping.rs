@@ -3,14 +3,18 @@
 use super::{
     Intent, LimitName, Node,
     peer::Peer,
-    transition::{self, Cell, Effect, Input, Refusal, State},
+    transition::{self, Cell, Effect, Input, Presence, Refusal, State},
 };
 use crate::{Instant, PeerId};
 
 impl Node {
     /// Looks up an input in the transition table and applies the result.
     pub(super) fn step(&mut self, id: PeerId, input: Input) -> Result<(), Refusal> {
-        let presence = self.presence(&id);
+        self.step_as(id, self.presence(&id), input)
+    }
+
+    /// Works like [`step`](Self::step), as if the peer had this presence.
+    pub(super) fn step_as(&mut self, id: PeerId, presence: Presence, input: Input) -> Result<(), Refusal> {
         let Some(peer) = self.peers.get_mut(&id) else { return Ok(()) };
         let state = State { dial_state: peer.dial_state, presence, retries: peer.retries(&self.config) };
         match transition::step(state, input) {

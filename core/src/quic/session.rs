@@ -16,7 +16,7 @@ use super::{
     window::Window,
 };
 use crate::{
-    Instant,
+    Instant, Role,
     buf::{SendQueue, SpareBlocks},
     connection::{CloseReason, codes},
     node::UndeliveredCause,
@@ -52,6 +52,8 @@ pub(crate) struct Session {
     /// The streams that have output and may have credit, by [`Stream::place`].
     pub(super) ready: BTreeSet<(u8, u64, StreamId)>,
     pub(super) turns: u64,
+    /// How often a stream had input. Wraps around.
+    inputs: u32,
     pub(super) account: Account,
     pub(super) window: Window,
     /// Always empty. The library takes blocks for good, so keeping others would only cost memory.
@@ -90,6 +92,7 @@ impl Session {
             events: VecDeque::new(),
             ready: BTreeSet::new(),
             turns: 0,
+            inputs: 0,
             account: Account::new(config.memory.clone()),
             window: Window::new(config.max_window.min(STREAM_WINDOW) as usize, config.max_tuned_extra(), now),
             spares: SpareBlocks::new(0),
@@ -160,6 +163,7 @@ impl Session {
                 Event::Incoming => {}
                 Event::MayOpen => self.unblock_open(),
                 Event::Readable(id) => {
+                    self.inputs = self.inputs.wrapping_add(1);
                     if let Some(id) = from_wire(id) {
                         self.handle_readable(id);
                     }
@@ -347,6 +351,20 @@ impl Session {
         self.quic.ping();
         self.may_transmit = true;
         self.config.keep_alive.is_some()
+    }
+
+    /// A number that changes when streams carry data.
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(crate) fn traffic(&self) -> u32 {
+        self.inputs.wrapping_add(self.turns as u32)
+    }
+
+    /// Whether the response is outstanding on a stream that the end with `role` has opened and finished.
+    pub(crate) fn awaits_response(&self, role: Role) -> bool {
+        let is_half_closed = |stream: &Stream| stream.output != Output::Open && stream.input == Input::Open;
+        self.streams
+            .iter()
+            .any(|(id, stream)| is_half_closed(stream) && id.is_dialer_initiated() == (role == Role::Dialer))
     }
 
     pub(crate) fn rtt(&self) -> Option<Duration> {

@@ -10,9 +10,9 @@ use super::{
     flow::ReceiveWindow,
     keep_alive::{PingId, Pinger},
     lifecycle::place,
-    stream::RecvHalf,
+    stream::{RecvHalf, SendHalf},
 };
-use crate::Instant;
+use crate::{Instant, Role};
 
 /// How often data that may still be in flight is checked again.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ const PERIOD: Duration = Duration::from_secs(60);
 /// How many further periods it can stay in flight while there is progress. Stops a remote that feigns it.
 const MAX_PERIODS: u8 = 29;
 /// Less traffic than this, in bytes, delays nothing for long: a line of 1 kB/s carries it within the usual timeouts.
-const BACKLOG: u32 = 8 * 1024;
+pub(crate) const BACKLOG: u32 = 8 * 1024;
 
 /// The slowest line on which a silent remote gets the time to receive sent data, in bytes per second.
 const MIN_RATE: u32 = 500;
@@ -74,14 +74,28 @@ impl Session {
     pub(super) fn heard(&mut self) {
         self.pinger.heard(self.now, self.config.keep_alive);
         if self.pinger.take_sign_of_life(self.now) {
-            self.grant_early(|_| true);
-            self.is_sign_of_life_due = self.takes_signs_of_life && self.control.is_empty();
+            self.send_sign_of_life();
         }
+    }
+
+    /// Shows the remote that this end reads.
+    pub(crate) fn send_sign_of_life(&mut self) {
+        self.grant_early(|_| true);
+        self.is_sign_of_life_due = self.takes_signs_of_life && self.control.is_empty();
+    }
+
+    /// Whether a pong is outstanding, or the response on a stream that the end with `role` has opened and finished.
+    pub(crate) fn awaits_response(&self, role: Role) -> bool {
+        self.pinger.is_pending()
+            || self.streams.iter().any(|(id, stream)| {
+                let is_half_closed = (stream.send_half, stream.recv_half) == (SendHalf::Finished, RecvHalf::Open);
+                is_half_closed && id.is_dialer_initiated() == (role == Role::Dialer)
+            })
     }
 
     /// Body bytes sent and received.
     #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
-    pub(super) fn traffic(&self) -> u32 {
+    pub(crate) fn traffic(&self) -> u32 {
         self.stats.bytes_sent.wrapping_add(self.stats.bytes_received) as u32
     }
 

@@ -28,8 +28,10 @@ enum State {
     First {
         latest: Instant,
     },
-    /// The next ping is to be framed.
-    Due,
+    /// The next ping is to be framed. Its timeout does not begin before `scheduled`.
+    Due {
+        scheduled: Instant,
+    },
     /// A ping was sent; the remote must send something by `until`.
     Sent {
         at: Instant,
@@ -37,6 +39,10 @@ enum State {
         /// Periods of [`SIGN_OF_LIFE_SECS`] from `at` to the last input. Wraps around.
         periods: u8,
     },
+}
+
+impl State {
+    const DUE: Self = Self::Due { scheduled: Instant::EPOCH };
 }
 
 /// Sends one ping with the first frames and one each interval, never two at once: peers abort on bursts.
@@ -75,47 +81,55 @@ impl Pinger {
     }
 
     pub(super) fn is_due(&self) -> bool {
-        matches!(self.state, State::Due)
+        matches!(self.state, State::Due { .. })
     }
 
     /// Whether a ping leaves together with other frames, if there are any.
     pub(super) fn can_piggyback(&self) -> bool {
-        matches!(self.state, State::Due | State::First { .. })
+        matches!(self.state, State::Due { .. } | State::First { .. })
     }
 
     /// Makes the first ping due without waiting for other frames.
     pub(super) fn ping_now(&mut self) {
         if let State::First { .. } = self.state {
-            self.state = State::Due;
+            self.state = State::DUE;
         }
     }
 
     /// Makes a ping due unless one is in flight. Returns false if keep-alive is off.
     pub(super) fn probe(&mut self) -> bool {
         if let State::First { .. } | State::Waiting { .. } = self.state {
-            self.state = State::Due;
+            self.state = State::DUE;
         }
         !matches!(self.state, State::Off)
+    }
+
+    /// Makes the next ping due ahead of its time.
+    pub(super) fn advance(&mut self) {
+        if let State::First { latest: scheduled } | State::Waiting { next: scheduled } = self.state {
+            self.state = State::Due { scheduled };
+        }
     }
 
     /// Makes a ping due unless one is in flight, even if keep-alive is off.
     pub(super) fn force(&mut self) {
         if !self.is_pending() {
-            self.state = State::Due;
+            self.state = State::DUE;
         }
     }
 
     /// Whether a ping is due or in flight.
     pub(super) fn is_pending(&self) -> bool {
-        matches!(self.state, State::Due | State::Sent { .. })
+        matches!(self.state, State::Due { .. } | State::Sent { .. })
     }
 
     /// Returns the value of the ping that is framed now. `keep_alive` is the value passed to [`new`](Self::new).
     pub(super) fn sent(&mut self, now: Instant, keep_alive: Option<KeepAlive>, traffic: u32) -> u32 {
         self.traffic_at_ping = traffic;
         self.value = self.value.wrapping_add(1);
+        let start = if let State::Due { scheduled } = self.state { scheduled.max(now) } else { now };
         self.state =
-            State::Sent { at: now, until: now.saturating_add(keep_alive.unwrap_or_default().timeout), periods: 0 };
+            State::Sent { at: now, until: start.saturating_add(keep_alive.unwrap_or_default().timeout), periods: 0 };
         self.value
     }
 
@@ -140,7 +154,7 @@ impl Pinger {
     #[inline]
     pub(super) fn heard(&mut self, now: Instant, keep_alive: Option<KeepAlive>) {
         if let State::Sent { until, .. } = &mut self.state {
-            *until = now.saturating_add(keep_alive.unwrap_or_default().timeout);
+            *until = now.saturating_add(keep_alive.unwrap_or_default().timeout).max(*until);
         }
     }
 
@@ -174,7 +188,7 @@ impl Pinger {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
-            State::Off | State::Due => None,
+            State::Off | State::Due { .. } => None,
             State::Waiting { next } | State::First { latest: next } => Some(next),
             State::Sent { until, .. } => Some(until),
         }
@@ -184,7 +198,7 @@ impl Pinger {
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<bool, KeepAliveTimeout> {
         match self.state {
             State::Waiting { next } | State::First { latest: next } if next <= now => {
-                self.state = State::Due;
+                self.state = State::DUE;
                 Ok(true)
             }
             State::Sent { until, .. } if until <= now => Err(KeepAliveTimeout),

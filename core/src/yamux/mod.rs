@@ -28,7 +28,7 @@ mod tests;
 mod transmit;
 
 pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
-pub(crate) use delivery::{Delivery, DeliveryStatus};
+pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};
 pub use flood::FLOOD_INTERVAL;
 pub use header::HEADER_LEN;

@@ -217,11 +217,21 @@ impl Session {
         }
         self.end_lingering();
         if self.pinger.handle_timeout(self.now)? {
-            // A writer that waits for a slow reader learns that it still reads.
-            self.grant_early(|window| window.credit() == 0);
-            self.free_idle_memory();
+            self.end_interval();
         }
         Ok(())
+    }
+
+    /// Sends the next keep-alive ping now. The remote has as long to answer as if it had left on time.
+    pub(crate) fn ping_early(&mut self) {
+        self.pinger.advance();
+        self.end_interval();
+    }
+
+    fn end_interval(&mut self) {
+        // A writer that waits for a slow reader learns that it still reads.
+        self.grant_early(|window| window.credit() == 0);
+        self.free_idle_memory();
     }
 
     /// Returns the next event, if any.

@@ -1,0 +1,171 @@
+//! Notices within seconds that a connection in use has fallen silent, so that its node can look for another path.
+//!
+//! Silence closes nothing here. The end that only receives is watched too, because often only that end can dial.
+
+use core::{mem, time::Duration};
+
+use super::{Connection, Timer, mux::Mux, phase::Phase};
+use crate::{link::Silence, yamux::BACKLOG};
+
+/// Time between two checks. Silence is counted in checks, so that a pause of this process does not count.
+const TICK: Duration = Duration::from_secs(1);
+/// Checks without input before the peer is pinged. One more makes the connection silent.
+const QUIET_TICKS: u8 = 2;
+/// The longest time between two keep-alive packets of QUIC.
+const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum State {
+    /// Without keep-alive, silence proves nothing.
+    #[default]
+    Off,
+    /// No data waits. The timer expires only if a keep-alive ping is not answered.
+    Idle,
+    /// Streams have carried data since the peer last answered a ping.
+    Active,
+    Silent(Silence),
+}
+
+/// The counters are truncated, since only their changes matter.
+#[derive(Debug, Default)]
+pub(super) struct Watchdog {
+    state: State,
+    /// Whether it is watched even without streams.
+    is_pinned: bool,
+    /// Whether the node has yet to learn that the silence has begun or ended.
+    pub(super) has_changed: bool,
+    /// Whether a ping has followed the last traffic.
+    has_pinged: bool,
+    quiet_ticks: u8,
+    checked: Counts,
+    /// Bytes that had been sent when it was last idle.
+    sent_when_idle: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    input: u32,
+    sent: u32,
+    /// Stream data in either direction.
+    traffic: u32,
+}
+
+impl Watchdog {
+    pub(super) fn new(has_keep_alive: bool, is_pinned: bool) -> Self {
+        Self { state: if has_keep_alive { State::Idle } else { State::Off }, is_pinned, ..Self::default() }
+    }
+
+    pub(super) fn silence(&self) -> Option<Silence> {
+        if let State::Silent(silence) = self.state { Some(silence) } else { None }
+    }
+
+    fn activate(&mut self) {
+        self.has_changed |= self.silence().is_some();
+        self.state = State::Active;
+        self.quiet_ticks = 0;
+    }
+}
+
+impl Connection {
+    /// Whether input or output can start the watchdog's timer.
+    #[inline]
+    pub(super) fn is_watchdog_asleep(&self) -> bool {
+        self.reporting.as_ref().is_some_and(|it| matches!(it.watchdog.state, State::Idle | State::Silent(_)))
+    }
+
+    /// Follows all input and output.
+    #[inline]
+    pub(super) fn watch(&mut self) {
+        if self.is_watchdog_asleep() {
+            self.wake_watchdog();
+        }
+    }
+
+    /// Counts a full transport that has made room as a sign of life.
+    pub(super) fn watch_unblocked(&mut self) {
+        if let Some(reporting) = &mut self.reporting {
+            // The next check then finds a change.
+            reporting.watchdog.checked.input = reporting.watchdog.checked.input.wrapping_sub(1);
+        }
+        self.watch();
+    }
+
+    #[cold]
+    fn wake_watchdog(&mut self) {
+        let counts = self.counts();
+        let (Phase::Open(streams), Some(reporting)) = (&self.phase, &mut self.reporting) else { return };
+        let watchdog = &mut reporting.watchdog;
+        let session = &streams.session;
+
+        match watchdog.state {
+            State::Silent(_) if counts.input == watchdog.checked.input => {}
+            // On a slow line, the sender needs signs of life before its first record is complete.
+            State::Idle if counts.traffic == watchdog.checked.traffic && !self.records.is_inside_record() => {
+                watchdog.checked = counts;
+                watchdog.sent_when_idle = counts.sent;
+                if session.stream_count() == 0 && !watchdog.is_pinned {
+                    return self.timers.stop(Timer::Watchdog);
+                }
+
+                let interval = self.config.yamux.keep_alive.unwrap_or_default().interval;
+                let interval = if session.yamux().is_some() { interval } else { interval.min(QUIC_KEEP_ALIVE) };
+                let overdue = session.last_received().saturating_add(interval).saturating_add(TICK);
+                self.timers.set(Timer::Watchdog, overdue.max(self.now.saturating_add(TICK)));
+            }
+            _ => {
+                watchdog.activate();
+                self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
+            }
+        }
+    }
+
+    pub(super) fn watchdog_timed_out(&mut self) {
+        let counts = self.counts();
+        let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
+        let watchdog = &mut reporting.watchdog;
+        let session = &mut streams.session;
+        let before = mem::replace(&mut watchdog.checked, counts);
+        watchdog.state = State::Active;
+        watchdog.has_pinged &= counts.traffic == before.traffic;
+
+        if counts.input != before.input {
+            watchdog.quiet_ticks = 0;
+            let is_inside_record = self.records.is_inside_record();
+            let is_confirmed = watchdog.has_pinged && !session.awaits_response(self.role);
+            if !is_inside_record && (is_confirmed || session.stream_count() == 0) {
+                watchdog.state = State::Idle;
+                return self.wake_watchdog();
+            }
+
+            // The sender's ping waits behind its data, so it would take a slow line for a dead one.
+            let is_bulk = is_inside_record || (counts.traffic != before.traffic && session.may_have_backlog());
+            if let Some(session) = session.yamux_mut().filter(|_| is_bulk && counts.sent == before.sent) {
+                session.send_sign_of_life();
+            }
+        } else if watchdog.quiet_ticks < QUIET_TICKS {
+            watchdog.quiet_ticks = watchdog.quiet_ticks.saturating_add(1);
+            if watchdog.quiet_ticks == QUIET_TICKS {
+                watchdog.has_pinged = true;
+                session.ping_early();
+            }
+        } else {
+            let has_backlog = counts.sent.wrapping_sub(watchdog.sent_when_idle) >= BACKLOG
+                && session.yamux().is_some_and(|session| !session.takes_signs_of_life && session.may_have_backlog());
+            watchdog.state = State::Silent(if has_backlog { Silence::Backlogged } else { Silence::Unexplained });
+            watchdog.has_changed = true;
+            return;
+        }
+        self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
+    }
+
+    /// A number that grows with each sign of life. Part of a record is one, but a datagram that can be forged is not.
+    pub(super) fn input_count(&self) -> u64 {
+        self.quic_ref().map_or(self.counters.bytes_received, |session| session.status.frames_received)
+    }
+
+    #[allow(clippy::cast_possible_truncation, reason = "they wrap around")]
+    fn counts(&self) -> Counts {
+        let traffic = self.streams().map(|streams| &streams.session).map_or(0, Mux::traffic);
+        Counts { input: self.input_count() as u32, sent: self.counters.bytes_sent as u32, traffic }
+    }
+}

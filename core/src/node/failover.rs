@@ -1,0 +1,245 @@
+//! Replaces a connection that has fallen silent, if any address of its peer works.
+//!
+//! 1. The peer is dialed beside the silent connection, until that one is heard again or times out.
+//! 2. A connection that has authenticated the peer holds back the end of its handshake. If the old one is heard now,
+//!    the peer had only paused, and never sees a duplicate.
+//! 3. The new connection opens, and the old one retires. The peer probes the old one, too.
+//! 4. If the old one is still silent, it is abandoned, so that the protocols on it start again on the new one.
+
+use alloc::{boxed::Box, vec::Vec};
+use core::time::Duration;
+
+use super::{
+    Node,
+    connections::{Entry, Phase},
+    dial::Target,
+    transition::{DialState, Input, Presence},
+};
+use crate::{
+    ConnectionId, Instant, PeerId, Role,
+    connection::{CloseReason, codes},
+    link::{ConnectionMessage, Silence, ToConnection},
+};
+
+/// The [turn](Failover::turn) of the first dial.
+const DIAL_TURN: Duration = Duration::from_secs(1);
+/// The turn grows with each dial, by at most this factor.
+const MAX_TURNS: u32 = 4;
+/// Maximum number of peers that are dialed at once because their inbound connections are silent. Stops strangers that
+/// announce dead addresses from taking all dial slots.
+pub(super) const MAX_INBOUND_FAILOVERS: usize = 8;
+
+/// The shortest time for which a new connection is held.
+const MIN_HOLD: Duration = Duration::from_millis(500);
+/// The hold if the old address still works. After a short outage, the old connection only awaits its retransmission.
+const SAME_ADDR_HOLD: Duration = Duration::from_millis(2500);
+/// The hold after a longer outage, since retransmissions back off. Leaves time within the default `upgrade_timeout`.
+const MAX_HOLD: Duration = Duration::from_secs(6);
+/// Time for the peer's probe to arrive on the old connection.
+const PROBE_TIME: Duration = Duration::from_secs(1);
+
+/// The replacement of one silent connection.
+#[derive(Debug)]
+pub(crate) struct Failover {
+    /// When the next step is due.
+    pub(super) deadline: Instant,
+    old: ConnectionId,
+    since: Instant,
+    stage: Stage,
+    /// Number of dials so far, at most [`MAX_TURNS`].
+    dials: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    Dialing,
+    Holding,
+    Admitting,
+    Replaced,
+}
+
+impl Failover {
+    /// The time between two dials, and for which an attempt can keep further addresses waiting.
+    pub(super) fn turn(&self) -> Duration {
+        DIAL_TURN.saturating_mul(self.dials.max(1))
+    }
+
+    pub(super) fn is_holding(&self) -> bool {
+        self.stage == Stage::Holding
+    }
+}
+
+impl Entry {
+    pub(super) fn silence(&self) -> Option<Silence> {
+        self.report.as_ref()?.silence
+    }
+}
+
+impl Node {
+    /// Begins or ends a failover, after a peer's connections or their silence have changed.
+    pub(super) fn settle_failover(&mut self, id: PeerId) {
+        let is_silent = |entry: &Entry| entry.silence().is_some() && entry.counts_as_open();
+        if let Some(old) = self.failover(&id).map(|failover| failover.old) {
+            if self.connection(&old).is_some_and(is_silent) {
+                return;
+            }
+            self.end_failover(id);
+        }
+
+        if let [old] = *self.present(&id)
+            && self.connection(&old).is_some_and(is_silent)
+            && let Some(peer) = self.peers.get_mut(&id)
+        {
+            crate::log!(DEBUG, "connection is silent", peer = id);
+            let now = self.now;
+            peer.failover =
+                Some(Box::new(Failover { deadline: now, old, since: now, stage: Stage::Dialing, dials: 0 }));
+            self.expire_failover(id);
+        }
+    }
+
+    /// Takes the next step if it is due.
+    pub(super) fn expire_failover(&mut self, id: PeerId) {
+        let now = self.now;
+        let Some(failover) = self.failover(&id).filter(|failover| failover.deadline <= now) else { return };
+        let old = failover.old;
+        failover.deadline = now.saturating_add(failover.turn());
+
+        match failover.stage {
+            Stage::Dialing | Stage::Admitting => self.dial_beside(id, old),
+            Stage::Holding => {
+                failover.stage = Stage::Admitting;
+                self.resume_deferred(id);
+            }
+            Stage::Replaced => {
+                self.end_failover(id);
+                self.abandon(old);
+                self.settle_failover(id);
+            }
+        }
+    }
+
+    /// Begins a dial, unless one is running.
+    fn dial_beside(&mut self, id: PeerId, old: ConnectionId) {
+        let Some(entry) = self.connection(&old).filter(|entry| entry.is_present()) else { return };
+        if self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing) {
+            return;
+        }
+
+        let has_room = entry.role == Role::Dialer || self.inbound_failovers() < MAX_INBOUND_FAILOVERS;
+        if has_room
+            && self.book.is_redialable(&id)
+            && self.book.dial_addrs(&id).next().is_some()
+            && let Some(failover) = self.failover(&id)
+        {
+            failover.dials = failover.dials.saturating_add(1).min(MAX_TURNS);
+            let _ = self.step_as(id, Presence::Leaving, Input::Connect);
+        }
+    }
+
+    /// Number of peers with a silent inbound connection that hold a dial slot or wait for one.
+    fn inbound_failovers(&self) -> usize {
+        let mut found = Vec::new();
+        for target in self.attempts.values().chain(self.dial_queue.values()) {
+            if let Target::Peer(id) = target
+                && let Some(failover) = self.peers.get(id).and_then(|peer| peer.failover.as_ref())
+                && self.connection(&failover.old).is_some_and(|entry| entry.role == Role::Listener)
+                && !found.contains(&failover.old)
+            {
+                found.push(failover.old);
+            }
+        }
+        found.len()
+    }
+
+    /// Holds a connection of the failover's dial that has authenticated its peer. False if it need not wait.
+    pub(super) fn hold_replacement(&mut self, id: PeerId, new: ConnectionId) -> bool {
+        let now = self.now;
+        let failover = self.peers.get_mut(&id).and_then(|peer| peer.failover.as_mut());
+        let Some(failover) = failover.filter(|it| matches!(it.stage, Stage::Dialing | Stage::Holding)) else {
+            return false;
+        };
+        let (Some(old), Some(new)) = (self.connections.get(&failover.old), self.connections.get(&new)) else {
+            return false;
+        };
+        if new.attempt.is_none() || new.peer.is_none() {
+            return false;
+        }
+
+        // An inbound connection comes from another port than the one that is dialed.
+        let path = |entry: &Entry| (entry.endpoints.remote.transport(), super::leading_ip(&entry.endpoints.remote));
+        let hold = if old.is_relayed || new.is_relayed || path(old) != path(new) {
+            now.saturating_duration_since(new.created).clamp(MIN_HOLD, MAX_HOLD)
+        } else if now.saturating_duration_since(failover.since) < SAME_ADDR_HOLD {
+            SAME_ADDR_HOLD
+        } else {
+            MAX_HOLD
+        };
+
+        let until = now.saturating_add(hold);
+        failover.deadline = if failover.stage == Stage::Holding { failover.deadline.max(until) } else { until };
+        failover.stage = Stage::Holding;
+        true
+    }
+
+    /// Retires the silent connection of a peer to which another one has opened.
+    pub(super) fn replace_silent(&mut self, id: PeerId) {
+        let deadline = self.now.saturating_add(PROBE_TIME);
+        let Some(failover) = self.failover(&id).filter(|failover| failover.stage != Stage::Replaced) else { return };
+        let old = failover.old;
+        failover.stage = Stage::Replaced;
+        failover.deadline = deadline;
+
+        self.close_unadmitted(id);
+        self.retire_connection(old, codes::connection::SUPPLANTED);
+    }
+
+    /// Handles the end of a connection, before it counts as lost. Returns true if its peer must be dialed at once.
+    pub(super) fn silent_closed(&mut self, id: PeerId, closed: ConnectionId, reason: &CloseReason) -> bool {
+        let Some(failover) = self.failover(&id).filter(|failover| failover.old == closed) else { return false };
+        if failover.stage == Stage::Dialing {
+            self.end_failover(id);
+        } else if let Some(peer) = self.peers.get_mut(&id) {
+            // The dial has reached the peer, and continues as an ordinary one.
+            peer.failover = None;
+        }
+
+        // A circuit ends in this way when a connection to its relay is replaced, and can then be dialed again.
+        matches!(reason, CloseReason::Failed { .. } | CloseReason::Io) && self.book.is_redialable(&id)
+    }
+
+    fn end_failover(&mut self, id: PeerId) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        peer.failover = None;
+        if peer.dial.as_ref().is_some_and(|dial| dial.turn.is_some()) {
+            // As after a success, a handshake that the peer may have completed continues.
+            let _ = self.step(id, Input::Opened);
+            self.close_unadmitted(id);
+        }
+    }
+
+    /// Closes the connections of an ended dial that the peer cannot have opened.
+    fn close_unadmitted(&mut self, id: PeerId) {
+        for other in self.peers.get(&id).map(|peer| peer.connections.clone()).unwrap_or_default() {
+            if self.connection(&other).is_some_and(|entry| entry.phase == Phase::Upgrading) {
+                self.close_connection(other, codes::connection::NO_ERROR);
+            }
+        }
+    }
+
+    /// Closes a connection at once, unless a slow line explains its silence.
+    fn abandon(&mut self, id: ConnectionId) {
+        if self.connection(&id).and_then(Entry::silence) != Some(Silence::Unexplained) {
+            return;
+        }
+        self.close_connection(id, codes::connection::SUPPLANTED);
+        if let Some(entry) = self.connections.get_mut(&id) {
+            entry.outbox.put(ToConnection(ConnectionMessage::Abandon));
+            self.pending_outboxes.insert(id);
+        }
+    }
+
+    fn failover(&mut self, id: &PeerId) -> Option<&mut Failover> {
+        self.peers.get_mut(id)?.failover.as_deref_mut()
+    }
+}
