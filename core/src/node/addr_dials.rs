@@ -4,6 +4,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{
     AttemptId, DialFailure, DialId, Event, FailedAttempt, Node, Provenance, Scope,
+    circuits::circuits_last,
     dial::{Dial, Target},
     stats,
 };
@@ -50,6 +51,8 @@ impl Node {
     /// accepted, and no further IP is tried once it is reached. Without one, an impostor cannot be recognised. IPs of a
     /// narrower scope than `scope` are not dialed; [`Scope::Machine`] allows all. Equal calls share one dial.
     ///
+    /// For a [pinned](Self::pin) peer, such as a relay, its other known addresses follow `addr`.
+    ///
     /// Limits, bans and the allow-list apply as for [`connect`](Self::connect). A peer that is reached enters the book
     /// with its IP, dormant if it is new. If it is already connected, the handshake stops once the peer has proved its
     /// identity, which confirms the address and leaves the existing connection alone.
@@ -89,7 +92,13 @@ impl Node {
         }
         stats::increase(&mut self.counters.dials_begun);
         let id = DialId(self.new_id());
-        let mut dial = Dial::new(id, self.now, [bare]);
+        let mut addrs = Vec::from([bare.clone()]);
+        if let Some(relay) = addr.peer_id().filter(|peer| self.is_pinned(peer) && !bare.is_circuit()) {
+            let mut known = self.book.dial_addrs(&relay).filter(|known| **known != bare && !known.is_circuit());
+            addrs.extend(circuits_last(&mut known, self.config.max_dials_per_peer.saturating_sub(1)));
+        }
+
+        let mut dial = Dial::new(id, self.now, addrs);
         dial.span = crate::span!("dial", "client", addr = addr);
         let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, reached: Vec::new() };
         self.addr_dials.get_or_insert_default().0.insert(id, new);

@@ -272,7 +272,7 @@ struct Relayed {
 
 /// Moves WebSockets and then circuits after the other addresses, but the first of each into the last of the `at_once`
 /// slots of a dial. Otherwise silent addresses would keep them waiting until they time out.
-pub(super) fn circuits_last<'a>(addrs: impl Iterator<Item = &'a Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
+pub(super) fn circuits_last(addrs: &mut dyn Iterator<Item = &Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
     let (circuits, direct): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
     let (websockets, direct): (Vec<_>, Vec<_>) =
         direct.into_iter().partition(|addr| addr.transport().is_some_and(Transport::is_websocket));

@@ -119,7 +119,7 @@ impl Node {
     pub(super) fn begin_dial(&mut self, id: PeerId) {
         stats::increase(&mut self.counters.dials_begun);
         let dial = DialId(self.new_id());
-        let addrs = circuits_last(self.book.dial_addrs(&id), self.config.max_dials_per_peer);
+        let addrs = circuits_last(&mut self.book.dial_addrs(&id), self.config.max_dials_per_peer);
         let mut dial = Dial::new(dial, self.now, addrs);
         dial.span = crate::span!("dial", "client", peer = id);
         let is_present = self.presence(&id) == Presence::Present;

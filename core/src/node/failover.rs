@@ -128,7 +128,6 @@ impl Node {
 
         let has_room = entry.role == Role::Dialer || self.inbound_failovers() < MAX_INBOUND_FAILOVERS;
         if has_room
-            && self.book.is_redialable(&id)
             && self.book.dial_addrs(&id).next().is_some()
             && let Some(failover) = self.failover(&id)
         {
@@ -205,7 +204,7 @@ impl Node {
         }
 
         // A circuit ends in this way when a connection to its relay is replaced, and can then be dialed again.
-        matches!(reason, CloseReason::Failed { .. } | CloseReason::Io) && self.book.is_redialable(&id)
+        matches!(reason, CloseReason::Failed { .. } | CloseReason::Io)
     }
 
     fn end_failover(&mut self, id: PeerId) {

@@ -220,6 +220,11 @@ impl Net {
         self.arrive(Duration::ZERO, Delivery::Reset(end));
     }
 
+    /// Drops all that is written to the existing sockets from now on, without an error.
+    pub fn silence_sockets(&mut self) {
+        self.others.clear();
+    }
+
     fn happens(&mut self, one_in: u64) -> bool {
         one_in > 0 && self.random.next_u64().is_multiple_of(one_in)
     }

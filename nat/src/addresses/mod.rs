@@ -124,7 +124,7 @@ impl Addresses {
     }
 
     /// The addresses of the listeners on each interface.
-    fn own(&self) -> BTreeSet<Socket> {
+    pub(crate) fn own(&self) -> BTreeSet<Socket> {
         let mut own = BTreeSet::new();
         for listener in &self.listeners {
             let ips = self

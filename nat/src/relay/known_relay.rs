@@ -14,7 +14,7 @@ use core::time::Duration;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
     machine::Wish,
-    node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope},
+    node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope, leading_ip},
 };
 
 use super::{ANSWER_TIMEOUT, ARRIVAL_TIMEOUT, wire::Hop};
@@ -37,8 +37,6 @@ pub(super) const REDIAL: Backoff =
 const REASK: Backoff = Backoff { initial: Duration::from_secs(1), max: TERM.0, reset_after: TERM.0 };
 /// Maximum number of addresses that are announced for one reservation. Stops a relay from filling identify messages.
 const MAX_CIRCUIT_ADDRS: usize = 3;
-/// The head start of the first address over one of another transport, as in the node's own dials.
-const STAGGER: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
@@ -57,11 +55,8 @@ pub(super) struct Reservation {
 #[derive(Debug)]
 pub(super) struct Relay {
     pub(super) id: PeerId,
-    /// Not empty. The first is in use; a failed dial rotates them.
+    /// Not empty. The first is dialed first; a failed dial rotates them.
     pub(super) addrs: Vec<Multiaddr>,
-    /// While it is dialed: the addresses whose dials run, and one of another transport with the time of its turn.
-    running: Vec<Multiaddr>,
-    rival: Option<(Instant, Multiaddr)>,
     pub(super) is_listed: bool,
     pub(super) state: State,
     /// Whether the relay has been reached, and the wait is for its arrival.
@@ -85,8 +80,6 @@ impl Relay {
         Self {
             id,
             addrs: [addr].into(),
-            running: Vec::new(),
-            rival: None,
             is_listed,
             state: State::Waiting { until: Instant::EPOCH },
             is_arriving: false,
@@ -109,59 +102,39 @@ impl Relay {
         self.reservation.is_some() || !matches!(self.state, State::Waiting { .. })
     }
 
-    fn begin(&mut self, cx: &mut Context) {
+    pub(super) fn begin(&mut self, cx: &mut Context) {
         let has_not_arrived = core::mem::take(&mut self.is_arriving);
         if cx.direct(&self.id).is_some() {
             self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
         } else if has_not_arrived {
             self.fail(cx, RelayError::Lost);
-        } else {
-            let first = self.addrs.first().cloned();
-            let rival =
-                self.addrs.iter().find(|addr| addr.transport() != first.as_ref().and_then(Multiaddr::transport));
-            self.state = State::Dialing;
-            self.rival = rival.map(|addr| (cx.after(STAGGER), addr.clone()));
-            self.running.clear();
-            if let Some(addr) = first {
-                self.dial(cx, addr);
+        } else if let Some((first, others)) = self.addrs.split_first() {
+            // The relay is pinned, so the node falls back to every address that it knows.
+            for addr in others {
+                cx.commands.push_back(Wish::Learn { peer: self.id, addr: addr.clone(), source: None });
             }
+            cx.commands.push_back(Wish::Dial { addr: first.clone(), scope: Scope::Machine });
+            self.state = State::Dialing;
         }
-    }
-
-    fn dial(&mut self, cx: &mut Context, addr: Multiaddr) {
-        self.running.push(addr.clone());
-        cx.commands.extend([Wish::Dial { addr, scope: Scope::Machine }]);
     }
 
     /// When the next step is due.
     pub(super) fn due(&self) -> Option<Instant> {
         match self.state {
             State::Waiting { until } => Some(until),
-            State::Dialing => self.rival.as_ref().map(|(at, _)| *at),
-            State::Asking(_) => None,
-        }
-    }
-
-    pub(super) fn step(&mut self, cx: &mut Context) {
-        match self.rival.take().filter(|_| self.state == State::Dialing) {
-            Some((_, addr)) => self.dial(cx, addr),
-            None => self.begin(cx),
+            State::Dialing | State::Asking(_) => None,
         }
     }
 
     pub(super) fn is_dialing(&self, addr: &Multiaddr) -> bool {
-        self.state == State::Dialing && self.running.contains(addr)
+        self.state == State::Dialing && self.addrs.first() == Some(addr)
     }
 
     pub(super) fn handle_dialed(&mut self, cx: &mut Context, outcome: &Dialed) {
-        self.running.retain(|addr| *addr != outcome.addr);
         if !outcome.reached.is_empty() {
-            self.addrs.sort_by_key(|addr| *addr != outcome.addr);
             self.state = State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) };
             self.is_arriving = true;
-        } else if self.rival.is_some() {
-            self.step(cx);
-        } else if self.running.is_empty() {
+        } else {
             self.addrs.rotate_left(1);
             self.fail(cx, unreachable(outcome));
         }
@@ -206,16 +179,24 @@ impl Relay {
         self.error = Some(error);
     }
 
-    /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
+    /// The circuits to announce: through the given addresses, and through the public ones that the relay has named.
     pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
         let is_private = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| !is_public(addr.ip()));
         let for_pages = |addr: &&Multiaddr| addr.location().is_some_and(|it| it.transport.is_websocket());
         let websocket = named.iter().filter(for_pages).filter(|it| !is_private(it)).max_by_key(|it| it.transport());
-        let mut named: Vec<_> = named.iter().filter(|addr| addr.socket().is_some() && !is_private(addr)).collect();
+        let first = self.addrs.first();
+        let first_ip = first.and_then(leading_ip);
+        let is_usable =
+            |addr: &&Multiaddr| addr.socket().is_some() && (!is_private(addr) || leading_ip(addr) == first_ip);
+        let mut others: Vec<Multiaddr> = self.addrs.iter().skip(1).cloned().collect();
+        others.extend(named.iter().filter(is_usable).filter_map(|addr| addr.with_peer(self.id).ok()));
         // Not every peer has QUIC.
-        named.sort_by_key(|addr| addr.transport());
-        let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
-        for addr in named.iter().filter_map(|addr| addr.with_peer(self.id).ok()) {
+        others.sort_by_key(Multiaddr::transport);
+
+        // A peer's network can block either transport.
+        let fallback = others.iter().find(|addr| addr.transport() != first.and_then(Multiaddr::transport));
+        let mut addrs: Vec<Multiaddr> = first.into_iter().chain(fallback).cloned().collect();
+        for addr in others {
             if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {
                 addrs.push(addr);
             }

@@ -165,7 +165,7 @@ impl Reservations {
         let wanted: Vec<PeerId> = self.wanted().map(|relay| relay.id).collect();
         for relay in self.relays.iter_mut().filter(|relay| wanted.contains(&relay.id)) {
             if relay.due().is_some_and(|at| at <= cx.now) {
-                relay.step(cx);
+                relay.begin(cx);
             }
         }
     }

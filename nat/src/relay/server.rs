@@ -169,8 +169,12 @@ impl Server {
 
         // rust-libp2p refuses a reservation without an address.
         let (mut addrs, _) = own.public();
-        if addrs.is_empty() {
-            addrs.extend(link.and_then(|link| link.local).map(|local| local.to_multiaddr()));
+        if addrs.is_empty()
+            && let Some(local) = link.and_then(|link| link.local)
+        {
+            let others = own.own().into_iter().filter(|it| it.ip() == local.ip() && it.transport != local.transport);
+            addrs.push(local.to_multiaddr());
+            addrs.extend(others.map(|other| other.to_multiaddr()));
         }
 
         let addrs = addrs.iter().filter_map(|addr| addr.with_peer(cx.local).ok()).take(wire::MAX_ADDRS).collect();

@@ -47,14 +47,15 @@ fn grant_with(node: &mut Harness, request: DialogueId, expire: u64, addrs: Vec<M
 }
 
 #[test]
-fn another_transport_of_a_relay_is_dialed_250_ms_later() {
-    let quic = Transport::Quic.at(public_addr(1)).with_peer(peer_id(1)).unwrap();
-    let mut node = node(Config { relays: Some(vec![quic.clone(), relay_addr(1)]), ..Config::default() });
-    let dials = |node: &Harness| node.commands.iter().filter(|wish| matches!(wish, Wish::Dial { .. })).count();
-    node.pass(Duration::from_millis(249));
-    assert!(dials(&node) == 1 && node.commands.contains(&Wish::Dial { addr: quic, scope: Scope::Machine }));
-    node.pass(Duration::from_millis(1));
-    assert!(dials(&node) == 2 && node.commands.contains(&dial(1)));
+fn both_transports_of_a_relay_are_announced_however_many_addresses_it_has() {
+    let (mut node, request) = asking();
+    let quic = Transport::Quic.at(public_addr(1));
+    let mut named = Vec::from([5, 6, 7].map(public_addr).map(multi));
+    named.push(quic.clone());
+
+    grant_with(&mut node, request, 0, named);
+    let over_quic = quic.with_peer(peer_id(1)).unwrap().to_circuit().unwrap();
+    assert_eq!(node.announced.public[..2], [circuit_addr(1), over_quic]);
 }
 
 #[test]
@@ -85,8 +86,9 @@ fn two_relays_are_used_and_the_next_one_replaces_one_that_fails() {
 fn the_addresses_of_one_relay_are_dialed_in_turn() {
     let other = multi(addr("8.8.8.8:1")).with_peer(peer_id(1)).unwrap();
     let mut node = node(Config { relays: Some(vec![relay_addr(1), other.clone()]), ..Config::default() });
-    for addr in [relay_addr(1), other, relay_addr(1)] {
-        assert_eq!(node.take_commands(), [Wish::Dial { addr: addr.clone(), scope: Scope::Machine }]);
+    for (addr, fallback) in [(relay_addr(1), other.clone()), (other, relay_addr(1))] {
+        let learn = Wish::Learn { peer: peer_id(1), addr: fallback, source: None };
+        assert_eq!(node.take_commands(), [learn, Wish::Dial { addr: addr.clone(), scope: Scope::Machine }]);
         node.end_dial(addr, false);
         node.pass(secs(4));
     }

@@ -6,6 +6,7 @@ mod bare;
 mod chaos;
 mod delivery;
 mod delivery_wire;
+mod failover;
 mod machines;
 mod messages;
 mod plain;

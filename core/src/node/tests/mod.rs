@@ -11,6 +11,7 @@ mod dialing;
 mod driver;
 mod duplicates;
 mod eviction;
+mod failover;
 mod inspection;
 mod interfaces;
 mod limits;

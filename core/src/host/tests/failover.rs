@@ -1,0 +1,59 @@
+//! A path that dies without a word is replaced, and a healthy one is left alone.
+
+use alloc::vec;
+
+use super::delivery::{SECOND, dialed, open, reports};
+use crate::{
+    channel::{ChannelOptions, Received},
+    connection::{self, CloseReason},
+    host::Event,
+    node::{self, Intent},
+    testing::hosts::{addr, peer},
+};
+
+#[test]
+fn a_message_arrives_within_10_seconds_whichever_end_sends_it() {
+    // The listener knows no address of the dialer, unless the connection has been idle.
+    for (from, to, is_idle) in [(0, 1, false), (0, 1, true), (1, 0, false), (1, 0, true)] {
+        let mut net = dialed(1, &connection::Config::default());
+        let sender = open(&mut net, from, ChannelOptions::default());
+        let receiver = open(&mut net, to, ChannelOptions::default());
+        net.hosts[from][sender].try_send(peer(to), vec![1]).unwrap();
+        assert!(net.run(SECOND, |net| net.hosts[to][receiver].recv().is_some()));
+        if is_idle {
+            net.hosts[1].node_mut().add_peer(net.now, peer(0), &[addr(0)], Intent::Dormant).unwrap();
+            net.wait(20 * SECOND);
+        }
+
+        net.silence_sockets();
+        net.hosts[from][sender].try_send(peer(to), vec![2; 50_000]).unwrap();
+        let has_arrived =
+            net.run(10 * SECOND, |net| matches!(net.hosts[to][receiver].recv(), Some(Received::Message { .. })));
+        assert!(has_arrived, "from {from}, idle: {is_idle}");
+
+        net.wait(10 * SECOND);
+        let is_told =
+            |it: &Event| matches!(it, Event::Node(node::Event::Closed { reason: CloseReason::Failed { .. }, .. }));
+        assert!(net.events[from].iter().any(is_told));
+        assert_eq!(net.sockets.len(), 2);
+        assert_eq!(reports(&mut net), []);
+    }
+}
+
+#[test]
+fn an_idle_stream_costs_only_the_keep_alive() {
+    let mut net = dialed(1, &connection::Config::default());
+    let sender = open(&mut net, 0, ChannelOptions::default());
+    let receiver = open(&mut net, 1, ChannelOptions::default());
+    net.hosts[0][sender].try_send(peer(1), vec![1]).unwrap();
+    assert!(net.run(SECOND, |net| net.hosts[1][receiver].recv().is_some()));
+    net.wait(40 * SECOND);
+
+    // Each end sends four pings. Each leaves, arrives, is answered and is checked.
+    let mut wake_ups = 0;
+    net.run(60 * SECOND, |_| {
+        wake_ups += 1;
+        false
+    });
+    assert!(wake_ups <= 1 + 2 * 4 * 4, "{wake_ups}");
+}
