@@ -51,14 +51,6 @@ pub(crate) async fn all_addresses(node: &Node) -> Vec<Multiaddr> {
     all
 }
 
-/// Returns the addresses for people to type. QUIC is left out beside TCP, which every firewall and version passes.
-pub(crate) async fn own_addresses(node: &Node) -> Vec<Multiaddr> {
-    let mut all = all_addresses(node).await;
-    let has_tcp = all.iter().any(|address| address.socket_addr().is_some());
-    all.retain(|address| !has_tcp || address.transport() != Some(Transport::Quic));
-    all
-}
-
 /// The IP of an address of any transport.
 pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     address.socket().map(|(_, at)| at.ip())

@@ -73,6 +73,10 @@ impl Transport for Host {
         self.connection(connection)?.last_received()
     }
 
+    fn bytes_sent(&mut self, connection: ConnectionId) -> Option<u64> {
+        Some(self.connection(connection)?.stats().bytes_sent)
+    }
+
     fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
         Some(self.connection(connection)?.protocol_stats())
     }

@@ -15,7 +15,8 @@ pub struct Limits {
     pub max_answer_len: usize,
     /// Whether the responses of an [`Exchange`](super::Exchange) are bulk data. Each request then grants credit for
     /// `max_answer_len`, which saves a round trip above 256 KiB, and responses are read into reused buffers. A
-    /// response counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
+    /// response counts as [sent](super::Exchange::handle_sent) only once it has left its stream. A timeout starts
+    /// again, at most 29 times, while 4 KiB of responses have moved in it. Default: false.
     #[doc(alias = "bulk_responses")]
     pub bulk_answers: bool,
     /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer

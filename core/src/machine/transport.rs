@@ -51,6 +51,12 @@ pub trait Transport {
         None
     }
 
+    /// The bytes that a connection has handed to its transport.
+    #[doc(hidden)]
+    fn bytes_sent(&mut self, _connection: ConnectionId) -> Option<u64> {
+        None
+    }
+
     /// Calls [`Wish::apply`].
     #[doc(alias = "run_command")]
     fn grant(&mut self, now: Instant, command: &Wish);

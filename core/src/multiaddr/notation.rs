@@ -190,10 +190,27 @@ fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multia
 
 /// Returns the address of QUIC with the same host, port and peer.
 pub fn over_quic(address: &Multiaddr) -> Option<Multiaddr> {
+    over(Transport::Quic, address)
+}
+
+/// Returns the same address with QUIC in place of TCP, or the reverse. For a circuit, that is the way to its relay.
+pub fn over_other_transport(address: &Multiaddr) -> Option<Multiaddr> {
+    let other = match address.transport()? {
+        Transport::Tcp => Transport::Quic,
+        Transport::Quic => Transport::Tcp,
+        _ => return None,
+    };
+    match address.relay_addr() {
+        Some(relay) => over(other, &relay)?.to_circuit()?.with_peer(address.peer_id()?).ok(),
+        None => over(other, address),
+    }
+}
+
+fn over(transport: Transport, address: &Multiaddr) -> Option<Multiaddr> {
     let mut location = address.location()?;
-    location.transport = Transport::Quic;
-    let quic = location.to_multiaddr().ok()?;
-    address.peer_id().map_or(Some(quic.clone()), |peer| quic.with_peer(peer).ok())
+    location.transport = transport;
+    let changed = location.to_multiaddr().ok()?;
+    address.peer_id().map_or(Some(changed.clone()), |peer| changed.with_peer(peer).ok())
 }
 
 fn ip(host: &str) -> Option<IpAddr> {

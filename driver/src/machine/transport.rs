@@ -134,6 +134,10 @@ impl Transport for NodeTransport {
         self.connections.get(&id)?.connection.last_received()
     }
 
+    fn bytes_sent(&mut self, id: ConnectionId) -> Option<u64> {
+        Some(self.connections.get(&id)?.connection.stats().bytes_sent)
+    }
+
     fn protocol_stats(&mut self, id: ConnectionId) -> Option<Vec<septa_core::connection::ProtocolStats>> {
         self.connections
             .get(&id)?

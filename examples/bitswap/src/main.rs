@@ -17,7 +17,7 @@ use std::{
 use cid::Cid;
 use prost::Message as _;
 use septa::{Channel, ChannelOptions, Node, ProtocolId, Received};
-use tokio::time::timeout;
+use tokio::time::{Instant, interval_at};
 
 use crate::{block::Block, message::Message};
 
@@ -26,6 +26,8 @@ const BITSWAP: ProtocolId = ProtocolId::from_static("/ipfs/bitswap/1.2.0");
 /// The specification's limit.
 const MAX_MESSAGE_LEN: usize = 4 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The bytes within one timeout which show that a block is arriving. Keep-alive takes less.
+const MIN_PROGRESS: u64 = 8192;
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -56,14 +58,10 @@ async fn run() -> septa::Result<()> {
 
 async fn get(node: &Node, channel: &Channel, address: &str, cid: &str) -> septa::Result<()> {
     let cid = cid.parse().map_err(|error| format!("{cid} is not a CID: {error}"))?;
-    let fetched = timeout(TIMEOUT, fetch(node, channel, address, &cid)).await;
+    let fetched = fetch(node, channel, address, &cid).await;
     node.shutdown(Duration::from_secs(1)).await;
 
-    let data = match fetched {
-        Ok(result) => result?,
-        Err(_) => return Err(format!("the peer did not respond within {TIMEOUT:?}").into()),
-    };
-    io::stdout().write_all(&data)?;
+    io::stdout().write_all(&fetched?)?;
     io::stdout().flush()?;
     Ok(())
 }
@@ -73,6 +71,8 @@ async fn fetch(node: &Node, channel: &Channel, address: &str, cid: &Cid) -> sept
     let connection = node.connect_to(&address.parse()?).await?;
     channel.send(connection.peer_id(), want.encode_to_vec()).await?;
 
+    let mut checks = interval_at(Instant::now() + TIMEOUT, TIMEOUT);
+    let mut checked = connection.stats().bytes_received;
     loop {
         tokio::select! {
             biased;
@@ -83,6 +83,13 @@ async fn fetch(node: &Node, channel: &Channel, address: &str, cid: &Cid) -> sept
                 }
             }
             reason = connection.closed() => return Err(format!("the connection was lost: {reason}").into()),
+            _ = checks.tick() => {
+                let received = connection.stats().bytes_received;
+                if received < checked + MIN_PROGRESS {
+                    return Err(format!("the peer did not respond within {TIMEOUT:?}").into());
+                }
+                checked = received;
+            }
         }
     }
 }

@@ -29,8 +29,8 @@ pub struct Config {
     /// Maximum number of requests from one peer that wait for their turn. Further ones are refused as busy. Stops
     /// floods of requests. Default: 64.
     pub max_waiting_per_peer: usize,
-    /// Time allowed for one response. A fetch that gains nothing for twice as long fails. Lowering it cuts off slow
-    /// links. Default: 60 s.
+    /// Time allowed for one response, which starts again while bytes flow. A fetch that gains nothing for twice as long
+    /// fails. Lowering it cuts off peers that pause. Default: 60 s.
     #[doc(alias = "response_timeout")]
     pub answer_timeout: Duration,
 }

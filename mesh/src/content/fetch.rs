@@ -63,6 +63,8 @@ pub(super) struct Fetch {
     done_at_tick: u64,
     /// Ticks without a new piece.
     pub(super) starved: u32,
+    /// Ticks without a new piece and without a response that is slowly arriving.
+    pub(super) stalled: u32,
     /// Ticks without a new piece and without a peer that offers one.
     deserted: u32,
     pub(super) span: Span,
@@ -85,6 +87,7 @@ impl Fetch {
             next_tick: now.saturating_add(TICK),
             done_at_tick: 0,
             starved: 0,
+            stalled: 0,
             deserted: 0,
         }
     }
@@ -182,11 +185,12 @@ impl Fetch {
         let is_provider = |source: &Source| source.open > 0 || choose(&self.claims, now, source, 0).is_some();
         let is_deserted = is_starved && !self.sources.active.iter().any(is_provider);
         self.starved = if is_starved { self.starved.saturating_add(1) } else { 0 };
+        self.stalled = if is_starved { self.stalled.saturating_add(1) } else { 0 };
         self.deserted = if is_deserted { self.deserted.saturating_add(1) } else { 0 };
         if is_deserted && TICK.saturating_mul(self.deserted) >= self.request.patience {
             return Err(self.cause);
         }
-        if TICK.saturating_mul(self.starved) > config.answer_timeout.saturating_mul(2).max(self.request.patience) {
+        if TICK.saturating_mul(self.stalled) > config.answer_timeout.saturating_mul(2).max(self.request.patience) {
             return Err(if is_deserted { self.cause } else { FetchError::Stalled });
         }
         self.sources.thin_out(is_starved);

@@ -132,6 +132,16 @@ impl Transfers {
             match fetch.handle_timeout(now, &self.config) {
                 Ok(false) => {}
                 Ok(true) => {
+                    // A request outlives its timeout only while bytes arrive.
+                    let is_arriving = |open: &Open| {
+                        open.query.content == *id
+                            && open.layout.is_some()
+                            && now > open.since.saturating_add(open.timeout)
+                    };
+                    if self.open.values().any(|(_, open)| is_arriving(open)) {
+                        fetch.stalled = 0;
+                    }
+
                     // A neighbour may have got the content since it was asked.
                     if !fetch.sources.has_candidates() {
                         let ranked = self.neighbours.ranked(&mut self.rng);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    multiaddr::{Transport, notation::over_quic},
+    multiaddr::{Transport, notation::over_other_transport},
     node::{self, DialFailure, Dialed, Race, Scope},
 };
 
@@ -24,6 +24,8 @@ const HASHING_TICK: Duration = Duration::from_millis(25);
 /// Time between two requests to a lost sender, each of which dials it.
 const REDIAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time before the other transport is tried for a circuit, which takes longer, or for QUIC, which the user has chosen.
+const HEAD_START: Duration = Duration::from_secs(1);
 /// Time for telling the sender why this end gives up.
 const FAREWELL: Duration = Duration::from_secs(1);
 /// A fetch waits this much longer than the receiver, which knows better why the sender is silent.
@@ -83,7 +85,7 @@ septa_core::error_hints!(SenderError {
 pub struct Receiver {
     config: Config,
     address: Address,
-    /// The given address over QUIC, if that is tried too.
+    /// The given address over the other transport, if that is tried too.
     fallback: Option<Multiaddr>,
     /// Holds the fallback until it is due. `None` once a dial has reached a peer.
     race: Option<Race<Multiaddr, ()>>,
@@ -106,6 +108,9 @@ pub struct Receiver {
     is_cut: bool,
     /// Time since the sender's last sign of life. Counted in ticks, so that a pause of this process does not count.
     silence: Duration,
+    /// When bytes of any protocol last came from the sender, and whether to ask the node for that again.
+    last_heard: Option<Instant>,
+    is_check_due: bool,
     next_tick: Instant,
     /// When a receiver that has given up stops trying to tell the sender.
     farewell_until: Option<Instant>,
@@ -144,6 +149,8 @@ impl Receiver {
             is_cut: false,
             silence: Duration::ZERO,
             next_tick: now.saturating_add(TICK),
+            last_heard: None,
+            is_check_due: false,
             farewell_until: None,
             outcome: None,
         }
@@ -155,18 +162,19 @@ impl Receiver {
         Self { reads_manifests: true, ..self }
     }
 
-    /// Also dials a TCP address over QUIC, which `septa send` has on the same port.
+    /// Also dials a TCP address over QUIC, and the reverse. `septa send` and `septa relay` have both on one port.
     ///
-    /// The two race as the addresses of a peer do, with the default [`dial_stagger`](node::Config::dial_stagger). The
-    /// report of a failure does not wait for QUIC, which cannot tell a closed port from a slow one.
+    /// The two race as the addresses of a peer do. The report of a failure does not wait for the second, because QUIC
+    /// cannot tell a closed port from a slow one.
     #[must_use]
     pub fn with_quic(mut self, now: Instant) -> Self {
         if let Address::Given(address) = &self.address
-            && address.transport() == Some(Transport::Tcp)
-            && let Some(fallback) = over_quic(address)
+            && let Some(fallback) = over_other_transport(address)
         {
+            let is_plain = address.transport() == Some(Transport::Tcp) && !address.is_circuit();
+            let head_start = if is_plain { node::Config::default().dial_stagger } else { HEAD_START };
             let mut race = Race::new(now, [fallback.clone()].into());
-            race.begin((), now.saturating_add(node::Config::default().dial_stagger));
+            race.begin((), now.saturating_add(head_start));
             self.race = Some(race);
             self.fallback = Some(fallback);
         }
@@ -309,6 +317,8 @@ impl Exchange for Receiver {
                 return Err(Violation);
             }
             Err(Failure::Unsupported) if self.offer.is_some() => self.outcome = Some(Err(SenderError::Withdrawn)),
+            // On a slow line, responses wait behind the content.
+            Err(Failure::TimedOut) if self.silence.saturating_mul(2) < RESPONSE_TIMEOUT => {}
             Err(_) if self.offer.is_some() => self.is_cut = true,
             Err(Failure::Unsupported | Failure::Closed | Failure::Violation) => {
                 self.candidates.remove(&peer);
@@ -378,7 +388,21 @@ impl Protocol for Receiver {
         }
     }
 
+    fn handle_last_heard(&mut self, _: Instant, _: &PeerId, at: Option<Instant>) {
+        let Some(at) = at else { return };
+        if self.last_heard.replace(at).is_some_and(|before| before < at) {
+            self.silence = Duration::ZERO;
+            self.is_cut = false;
+        }
+    }
+
     fn poll_wish(&mut self) -> Option<Wish> {
+        if mem::take(&mut self.is_check_due)
+            && let Some((sender, _)) = &self.offer
+        {
+            return Some(Wish::LastHeard(*sender));
+        }
+
         let addr = if let Address::Given(addr) = &self.address {
             let addr = addr.clone();
             self.address = Address::Dialing;
@@ -413,6 +437,7 @@ impl Protocol for Receiver {
         } else if self.next_tick <= now {
             self.silence = self.silence.saturating_add(self.interval());
             self.next_tick = now.saturating_add(self.interval());
+            self.is_check_due = true;
             self.outcome = self.overdue().map(Err);
             self.due.clone_from(&self.candidates);
         }

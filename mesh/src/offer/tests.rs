@@ -296,3 +296,30 @@ fn a_receiver_that_gives_up_waits_a_second_for_a_silent_sender() {
     receiver.handle_timeout(at(3000));
     assert_eq!(receiver.outcome(), Some(&Ok(())));
 }
+
+#[test]
+fn any_byte_of_the_sender_is_a_sign_of_life() {
+    let receiver = &mut receiver(None);
+    run(receiver, 1, Ok(offer("a", READY)));
+    for second in 1..100 {
+        assert_eq!(run(receiver, 1, Err(Failure::TimedOut)), None);
+        assert!(!receiver.is_cut());
+        assert_eq!(receiver.poll_wish(), Some(Wish::LastHeard(peer_id(1))));
+        receiver.handle_last_heard(at(second * 1000), &peer_id(1), Some(at(second * 1000)));
+    }
+    assert_eq!(run(receiver, 32, Err(Failure::TimedOut)), Some(Err(SenderError::Lost)));
+}
+
+#[test]
+fn a_relay_is_tried_over_both_transports() {
+    let circuit = |way| -> Multiaddr {
+        alloc::format!("/ip4/10.0.0.1/{way}/p2p/{}/p2p-circuit/p2p/{}", peer_id(0), peer_id(1)).parse().unwrap()
+    };
+    for (given, other) in [("tcp/1", "udp/1/quic-v1"), ("udp/1/quic-v1", "tcp/1")] {
+        let mut receiver = Receiver::new(START, Config::default(), Some(circuit(given))).with_quic(START);
+        receiver.handle_timeout(at(1000));
+        for way in [given, other] {
+            assert!(matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == circuit(way)));
+        }
+    }
+}

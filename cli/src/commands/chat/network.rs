@@ -18,7 +18,7 @@ use septa_driver::{
 use super::person::Person;
 use crate::{
     args::{CHAT_TOPIC, ChatArgs},
-    own_sockets::{ip_of, own_addresses},
+    own_sockets::{all_addresses, ip_of},
     shell,
 };
 
@@ -126,7 +126,7 @@ impl Network {
     /// Returns the addresses at which the chat can be reached now, those through relays first.
     async fn addresses(&self) -> Vec<Multiaddr> {
         let relayed = self.node.relay_addrs().now_or_never().and_then(Result::ok).unwrap_or_default();
-        let (own, ips) = (own_addresses(&self.node).await, self.ips().await);
+        let (own, ips) = (all_addresses(&self.node).await, self.ips().await);
         // A listener outlasts its address.
         let is_current = |ip: IpAddr| ip.is_loopback() || ips.as_ref().is_none_or(|ips| ips.contains(&ip));
         let own = own.into_iter().filter(|address| ip_of(address).is_some_and(is_current));

@@ -2,6 +2,7 @@
 
 use std::{cmp::Ordering, mem, sync::Arc};
 
+use septa_core::{Multiaddr, multiaddr::notation::over_other_transport};
 use septa_driver::{
     content::Info,
     offer::{Code, Notice, Sending, Stage},
@@ -24,7 +25,7 @@ use crate::{
     context::Context,
     failure::Failure,
     output::{Output, warn},
-    own_sockets::own_addresses,
+    own_sockets::all_addresses,
     signals,
 };
 
@@ -48,15 +49,7 @@ pub(crate) async fn run(
     let sending = if network.no_mdns { sending } else { sending.with_mdns() };
 
     let name = sending.offer().name;
-    // One address through a relay works from everywhere.
-    let addresses: Vec<_> = match relayed.first() {
-        Some(address) => vec![address.to_string()],
-        None => own_addresses(&node)
-            .await
-            .iter()
-            .map(|it| it.socket_addr().map_or(it.to_string(), |at| at.to_string()))
-            .collect(),
-    };
+    let addresses = lines(if relayed.is_empty() { all_addresses(&node).await } else { relayed.clone() });
     let mut text = format!("To receive {name}, type on the other machine:\n\n");
     if !network.no_mdns && relayed.is_empty() {
         text += &format!("  septa recv {code}\n\nIf that finds no sender:\n\n");
@@ -89,6 +82,22 @@ pub(crate) async fn run(
     let json = json!({ "ok": true, "event": "sent", "name": name, "id": id, "bytes": info.size, "files": info.files });
     context.output.result(format_args!("Sent {name} ({}).", amount(info)), json);
     Ok(())
+}
+
+/// Chooses the addresses to print. `recv` tries each over both transports.
+fn lines(addresses: Vec<Multiaddr>) -> Vec<String> {
+    let mut tried = Vec::new();
+    let mut lines = Vec::new();
+    for address in &addresses {
+        // One circuit for each transport works from everywhere.
+        let covers = |it: &Multiaddr| it == address || (it.is_circuit() && it.transport() == address.transport());
+        if !tried.iter().any(covers) {
+            lines.push(address.socket_addr().map_or(address.to_string(), |at| at.to_string()));
+            tried.push(address.clone());
+            tried.extend(over_other_transport(address).filter(|other| addresses.contains(other)));
+        }
+    }
+    lines
 }
 
 async fn send(sending: &Sending, sources: Vec<Source>, excludes: Arc<Excludes>) -> Result<Info, Failure> {

@@ -11,7 +11,7 @@ use super::{
     Job, Service, crates,
     reaching::{followers, while_followed},
 };
-use crate::{failure::Failure, output::warn, own_sockets::own_addresses};
+use crate::{failure::Failure, output::warn, own_sockets::all_addresses};
 
 /// Maximum number of addresses remembered for a registry; the oldest is dropped. Bounds the dials of each command.
 const MAX_ADDRESSES: usize = 8;
@@ -60,7 +60,7 @@ impl Service {
 
     /// Returns the remembered addresses of a registry, followed by those of this node.
     pub(super) async fn all_addresses(&self, key: PeerId) -> Vec<Multiaddr> {
-        let own = own_addresses(&self.node).await;
+        let own = all_addresses(&self.node).await;
         let given = self.given_addresses(key).await.into_iter().filter(|address| !own.contains(address));
         given.chain(own.clone()).take(MAX_ADDRESSES).collect()
     }

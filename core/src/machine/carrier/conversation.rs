@@ -13,9 +13,10 @@ use super::{
     delivery::Hold,
     form::Context,
     inbound::Inbound,
+    progress::Progress,
 };
 use crate::{
-    Instant, PeerId, Role,
+    Instant, PeerId, ProtocolId, Role,
     channel::message::{MessageReader, grow},
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
     stream_id::StreamId,
@@ -59,6 +60,8 @@ pub(super) struct Conversation {
     unsent: VecDeque<Bytes>,
     /// Set while `unsent` is a response that must be delivered or reported.
     pub(super) hold: Hold,
+    /// Set if responses are bulk data.
+    pub(super) progress: Option<Progress>,
 }
 
 /// Why a turn has ended, if not for the stream or the machine.
@@ -89,6 +92,7 @@ impl Conversation {
             is_flushing: false,
             unsent,
             hold: Hold::default(),
+            progress: None,
         }
     }
 
@@ -106,6 +110,21 @@ impl Conversation {
 
     pub(super) fn stream(&self) -> Option<StreamId> {
         self.inbound.as_ref().map(|inbound| inbound.stream)
+    }
+
+    /// Returns a later deadline if the response, or those that it waits behind, are still moving.
+    pub(super) fn later_deadline<E>(&mut self, cx: &mut Context<'_, E>, protocols: &[ProtocolId]) -> Option<Instant> {
+        let stream = self.stream();
+        let progress = self.progress.as_mut()?;
+        let moved = match (stream, self.role) {
+            (Some(stream), Role::Dialer) => {
+                let all = cx.transport.protocol_stats(stream.connection).unwrap_or_default();
+                all.iter().find(|stats| protocols.contains(&stats.protocol)).map(|stats| stats.bytes_received)
+            }
+            (Some(stream), Role::Listener) if self.has_request => cx.transport.bytes_sent(stream.connection),
+            _ => None,
+        };
+        progress.check(cx.now, moved)
     }
 
     /// Holds the stream while a response waits for it. The asking end needs none: its request fails.

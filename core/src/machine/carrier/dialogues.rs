@@ -4,13 +4,14 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::{mem, task::Poll};
+use core::{mem, task::Poll, time::Duration};
 
 use super::{
     admission::Verdict,
     conversation::{Conversation, Framing, Turn},
     delivery::report_loss,
     form::{Context, Form, Input, OPEN_RETRY},
+    progress::Progress,
     schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
@@ -89,7 +90,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
             && let Some(opening) = machine.poll_open(cx.now, DialogueId(self.next_id))
         {
             self.outbound = self.outbound.saturating_add(1);
-            self.insert(Conversation::new(opening.to, Role::Dialer), cx.after(opening.timeout));
+            self.insert(cx, Conversation::new(opening.to, Role::Dialer), opening.timeout);
             if !cx.shared.connected.contains_key(&opening.to) {
                 cx.shared.dials.push(opening.to);
             }
@@ -119,7 +120,11 @@ impl<M: Dialogue> Form<M> for Dialogues {
             self.advance(cx, machine, id);
         }
         while let Some(id) = self.deadlines.pop_due(cx.now) {
-            self.abort(cx, machine, id, NO_ERROR, Err(Failure::TimedOut));
+            let Some(conversation) = self.running.get_mut(&id) else { continue };
+            match conversation.later_deadline(cx, machine.protocols()) {
+                Some(later) => self.deadlines.set(id, later),
+                None => self.abort(cx, machine, id, NO_ERROR, Err(Failure::TimedOut)),
+            }
         }
     }
 
@@ -141,7 +146,14 @@ impl Dialogues {
         self.by_peer.range((peer, DialogueId(0))..=(peer, DialogueId(u64::MAX))).map(|(_, id)| *id).collect()
     }
 
-    fn insert(&mut self, conversation: Conversation, deadline: Instant) -> DialogueId {
+    fn insert<E>(&mut self, cx: &Context<'_, E>, mut conversation: Conversation, timeout: Duration) -> DialogueId {
+        let mut deadline = cx.after(timeout);
+        if cx.shared.limits.bulk_answers {
+            let (progress, first_check) = Progress::new(cx.now, timeout);
+            conversation.progress = Some(progress);
+            deadline = first_check;
+        }
+
         let id = DialogueId(self.next_id);
         self.next_id = self.next_id.wrapping_add(1);
         self.by_peer.insert((conversation.peer, id));
@@ -177,7 +189,7 @@ impl Dialogues {
         let mut conversation = Conversation::new(peer, Role::Listener);
         conversation.not_before = not_before;
         conversation.attach(stream, cx.shared.limits.max_message_len, self.framing);
-        let id = self.insert(conversation, cx.after(cx.shared.limits.inbound_timeout));
+        let id = self.insert(cx, conversation, cx.shared.limits.inbound_timeout);
         self.by_stream.insert(stream, id);
         self.inbound.entry(peer).or_default().insert(id);
     }

@@ -11,6 +11,7 @@ mod kept;
 mod lane;
 mod lanes;
 mod peers;
+mod progress;
 mod schedule;
 mod unmanaged;
 

@@ -57,10 +57,14 @@ impl Row {
     }
 
     fn with_bandwidth(count: u8, bandwidth: Option<u64>) -> Self {
+        Self::with_link(count, LinkOptions { bandwidth, ..LinkOptions::default() })
+    }
+
+    fn with_link(count: u8, link: LinkOptions) -> Self {
         let simulation = Simulation::new(1);
         simulation.forbid_panics();
         simulation.set_provider(Arc::new(FastCrypto));
-        simulation.set_link(LinkOptions { bandwidth, ..LinkOptions::default() });
+        simulation.set_link(link);
         // In memory where possible, because these tests wait for the disk thousands of times.
         let root = match is_full_run() {
             true => TempDir::new(),

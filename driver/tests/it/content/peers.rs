@@ -5,6 +5,7 @@ use septa_driver::{
     dht::{Config, Dht, Mode},
     mesh::{Group, Key},
 };
+use septa_sim::plan::{Fault, PathFault, Timed};
 
 use super::*;
 
@@ -78,4 +79,32 @@ fn fetches_beyond_the_limit_wait_and_sizes_are_bounded() {
     large.set_len((64 << 20) + 1).unwrap();
     let id = row.run(alice.add(row.at("large"))).unwrap();
     assert_fails!(row.run(bob.fetch(id).bytes()), ContentError::Fetch(FetchError::TooLarge { max: 0x400_0000, .. }));
+}
+
+#[test]
+fn a_fetch_outlasts_its_timeouts_while_bytes_flow() {
+    // A piece takes more than two minutes.
+    let link = LinkOptions { bandwidth: Some(2000), write_cut: septa_sim::Cut::Fixed(1400), ..LinkOptions::default() };
+    let row = Row::with_link(2, link);
+    let [alice, bob] = [0, 1].map(|node| row.without_store(node));
+    let connection = row.nodes[1].connection(&row.nodes[0].peer_id()).unwrap();
+
+    let id = row.run(alice.add_bytes(pattern(3 * PIECE_SIZE))).unwrap();
+    assert_eq!(row.run(bob.fetch(id).bytes()).unwrap().len(), 3 * PIECE_SIZE);
+    assert_eq!(connection.closed().now_or_never(), None);
+    assert!(connection.stats().bytes_received < 3 * PIECE + PIECE / 4, "a piece was sent again");
+}
+
+#[test]
+fn a_fetch_continues_within_10_seconds_after_its_path_has_died() {
+    let row = Row::slow(2);
+    let [alice, bob] = [0, 1].map(|node| row.without_store(node));
+    let id = row.run(alice.add_bytes(pattern(14 * PIECE_SIZE))).unwrap();
+    let mut fetch = Box::pin(bob.fetch(id).bytes());
+    assert!(row.run_for(SECOND, &mut fetch).is_none());
+
+    let fault = Fault::Path { host: 2.try_into().unwrap(), how: PathFault::RouterRestart };
+    row.simulation.play(&[Timed { at: Duration::ZERO, length: SECOND, fault }]).unwrap();
+    assert!(row.run_for(2 * SECOND, &mut fetch).is_none());
+    row.run_for(8 * SECOND, fetch).unwrap().unwrap();
 }
