@@ -135,7 +135,9 @@ mod tests {
             let stream = Async::<TcpStream>::connect(addr).await.unwrap();
             let watched = stream.get_ref().try_clone().unwrap();
             assert!(!watched.nodelay().unwrap());
-            let socket = socket(stream, addr).unwrap();
+            let mut socket = socket(stream, addr).unwrap();
+            let limited = socket.writer.set_unsent_limit(4096);
+            assert_eq!(limited.is_ok(), cfg!(any(target_os = "linux", target_os = "android")));
             assert!(watched.nodelay().unwrap());
             assert_eq!((socket.local, socket.remote), (watched.local_addr().unwrap(), addr));
         });

@@ -16,7 +16,10 @@ use septa_core::crypto::AwsLc as DefaultProvider;
 use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, connection::Congestion, crypto::Provider};
 use septa_driver::{
-    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, set_congestion, share_port, unix_time, write_last},
+    adapter::{
+        OsSeeds, UnsentLimit, bind_udp, connect_from, interfaces, listen, set_congestion, share_port, unix_time,
+        write_last,
+    },
     runtime::{
         Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
     },
@@ -174,7 +177,8 @@ fn socket(stream: TcpStream, remote: SocketAddr) -> io::Result<Socket> {
     stream.set_nodelay(true)?;
     let local = stream.local_addr()?;
     let (reader, writer) = stream.into_split();
-    Ok(Socket { reader: Box::new(TokioReader(reader)), writer: Box::new(TokioWriter(Some(writer))), local, remote })
+    let writer = TokioWriter { half: Some(writer), unsent_limit: UnsentLimit::default() };
+    Ok(Socket { reader: Box::new(TokioReader(reader)), writer: Box::new(writer), local, remote })
 }
 
 struct TokioReader(OwnedReadHalf);
@@ -192,17 +196,25 @@ impl SocketReader for TokioReader {
     }
 }
 
-/// `None` only while it is being dropped.
-struct TokioWriter(Option<OwnedWriteHalf>);
+struct TokioWriter {
+    /// `None` only while it is being dropped.
+    half: Option<OwnedWriteHalf>,
+    unsent_limit: UnsentLimit,
+}
 
 impl TokioWriter {
     fn half(&mut self) -> io::Result<Pin<&mut OwnedWriteHalf>> {
-        self.0.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
+        self.half.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
 
 impl SocketWriter for TokioWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        if let Some(half) = &self.half
+            && let Some(written) = self.unsent_limit.write(|| SockRef::from(half.as_ref()), data)
+        {
+            return Poll::Ready(written);
+        }
         self.half()?.poll_write(cx, data)
     }
 
@@ -212,6 +224,11 @@ impl SocketWriter for TokioWriter {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.poll_write(cx, data),
             written => Poll::Ready(written),
         }
+    }
+
+    fn set_unsent_limit(&mut self, limit: u32) -> io::Result<()> {
+        let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        self.unsent_limit.set(&SockRef::from(half.as_ref()), limit)
     }
 
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -226,7 +243,7 @@ impl SocketWriter for TokioWriter {
 impl Drop for TokioWriter {
     /// The half's own drop would shut down the output again, even if the connection should be cut off.
     fn drop(&mut self) {
-        if let Some(half) = self.0.take() {
+        if let Some(half) = self.half.take() {
             half.forget();
         }
     }

@@ -18,12 +18,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MAX_READY = 64 };
+enum { MAX_READY = 64, MIN_BULK = 1024 };
 
 struct sock {
     int fd;
     uint64_t id;
-    bool connecting, full, eof;
+    bool connecting, full, eof, limited;
 };
 
 static septa_host *host;
@@ -173,8 +173,20 @@ static void accept_sockets(void) {
     if (errno != EAGAIN) warn("accept");
 }
 
+/* Keeps bulk data in the host, where small messages can pass it. Returns the flags with which to send it. */
+static int limit_unsent(struct sock *sock) {
+    int limit = septa_unsent_limit(host, sock->id);
+    if (limit > 0) {
+        setsockopt(sock->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &limit, sizeof limit);
+        sock->limited = true;
+    }
+    /* Otherwise Linux appends up to 64 KiB to its last buffer, whatever the limit. */
+    return sock->limited ? MSG_EOR : 0;
+}
+
 static void send_buffer(struct sock *sock, size_t len) {
-    ssize_t result = send(sock->fd, buffer, len, MSG_NOSIGNAL);
+    int flags = len >= MIN_BULK ? limit_unsent(sock) : 0;
+    ssize_t result = send(sock->fd, buffer, len, flags | MSG_NOSIGNAL);
     /* A broken socket discards the bytes. Reading reports its end, after the input that it still holds. */
     size_t taken = len;
     if (result >= 0) taken = (size_t)result;

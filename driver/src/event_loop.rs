@@ -153,7 +153,12 @@ impl EventLoop {
                 Output::Transmit(transmit) => {
                     let data = &self.buffer[..transmit.len];
                     let sent = match self.sockets.get_mut(&transmit.id) {
-                        Some(open) => open.write(cx, data),
+                        Some(open) => {
+                            host.update_unsent_limit(transmit.id, |limit| {
+                                open.socket.writer.set_unsent_limit(limit).is_ok()
+                            });
+                            open.write(cx, data)
+                        }
                         None => 0,
                     };
                     host.handle_sent(now, transmit.id, &data[sent..]);

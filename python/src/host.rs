@@ -191,6 +191,13 @@ impl Host {
         self.timed(|host, now| host.failed(now, socket, &error))
     }
 
+    /// Return a new value for a socket's TCP_NOTSENT_LOWAT, or None. Optional, and only for Linux.
+    ///
+    /// Call it for each `Send` of at least 1024 bytes. Once the option is set, send those with MSG_EOR.
+    fn unsent_limit(&self, socket: u64) -> PyResult<Option<u32>> {
+        self.with(|host, _| host.unsent_limit(socket))
+    }
+
     /// Answer `Resolve` with IP addresses, or with none if the lookup has failed.
     fn resolved(&self, lookup: u64, ips: Vec<String>) -> PyResult<()> {
         let ips: Result<Vec<_>> = ips.iter().map(|ip| parse_ip(ip)).collect();

@@ -133,3 +133,20 @@ async fn the_feature_chooses_the_cryptography() {
     let expected = if cfg!(feature = "aws-lc-rs") { "AwsLc" } else { "RustCrypto" };
     assert_eq!(format!("{provider:?}"), expected);
 }
+
+/// The contract checks what the limit does.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn dialed_punched_and_accepted_sockets_take_an_unsent_limit() {
+    let runtime = TokioRuntime::current().unwrap();
+    let any_port = ([127, 0, 0, 1], 0).into();
+    let mut acceptor = runtime.listen(any_port).await.unwrap();
+    let addr = acceptor.local_addr().unwrap();
+
+    let dialed = runtime.connect(addr).await;
+    let punched = runtime.connect_from(any_port, addr).await;
+    let accepted = std::future::poll_fn(|cx| acceptor.poll_accept(cx)).await;
+    for socket in [dialed, punched, accepted] {
+        socket.unwrap().writer.set_unsent_limit(4096).unwrap();
+    }
+}

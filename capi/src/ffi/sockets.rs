@@ -59,6 +59,14 @@ pub unsafe extern "C" fn septa_local_port(host: *mut septa_host, socket: u64, in
     number(unsafe { enter(host, |host| Ok(c_int::from(*host.local_ports(socket)?.get(index).ok_or_else(ended)?))) })
 }
 
+/// See [`Host::unsent_limit`](crate::Host::unsent_limit).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_unsent_limit(host: *mut septa_host, socket: u64) -> c_int {
+    let to_int = |limit: u32| c_int::try_from(limit).unwrap_or(c_int::MAX);
+    // SAFETY: by the contract, unless null, `host` is live.
+    number(unsafe { enter(host, |host| Ok(host.unsent_limit(socket)?.map_or(0, to_int))) })
+}
+
 /// See [`Host::connected_from`](crate::Host::connected_from).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_connected_from(

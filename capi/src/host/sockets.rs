@@ -166,6 +166,20 @@ impl Host {
         Ok(())
     }
 
+    /// Returns a new value for the socket's `TCP_NOTSENT_LOWAT`, which the caller must set. Optional; see
+    /// [`Connection::update_unsent_limit`](septa_core::Connection::update_unsent_limit).
+    pub fn unsent_limit(&mut self, socket: u64) -> Result<Option<u32>> {
+        let running = self.running()?;
+        running.socket(socket)?;
+
+        let mut changed = None;
+        running.core.update_unsent_limit(ConnectionId::from_bits(socket), |limit| {
+            changed = Some(limit);
+            true
+        });
+        Ok(changed)
+    }
+
     /// Reports that a socket has room. Does nothing unless it has a rest.
     pub fn writable(&mut self, now: u64, socket: u64) -> Result<()> {
         let (running, _) = self.at(now)?;

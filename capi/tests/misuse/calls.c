@@ -66,6 +66,7 @@ enum function {
     METRICS,
     /* These accompany other calls, so that the inputs in fuzz/corpus keep their meaning. */
     SHUTDOWN_WITHIN,
+    UNSENT_LIMIT,
     FLUSH,
     TAKE_RETURNED,
     SET_AT_LEAST_ONCE,
@@ -90,6 +91,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [RESOLVED] = {.name = "septa_resolved", .handle = LOOKUP, .texts = {IPS}},
     [RECV] = {.name = "septa_recv", .handle = SOCKET, .buffer = BYTES_IN},
     [SENT] = {.name = "septa_sent", .handle = SOCKET, .buffer = BYTES_IN},
+    [UNSENT_LIMIT] = {.name = "septa_unsent_limit", .handle = SOCKET},
     [WRITABLE] = {.name = "septa_writable", .handle = SOCKET},
     [SET_SOCKET_USER] = {.name = "septa_set_socket_user", .handle = SOCKET},
     [CONNECT] = {.name = "septa_connect", .texts = {PEER}},
@@ -188,6 +190,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case ACCEPTED_AT:
         return septa_accepted_at(a->host, a->now, a->texts[0], 1, a->texts[1], (uint16_t)a->value, a->out);
     case CONNECTED_FROM: return septa_connected_from(a->host, a->now, a->number, a->texts[0], (uint16_t)a->value);
+    case UNSENT_LIMIT: return septa_unsent_limit(a->host, a->number);
     case LOCAL_PORT: return septa_local_port(a->host, a->number, a->value);
     case MULTICAST_RECV: return septa_multicast_recv(a->host, a->now, a->texts[0], a->texts[1], a->buffer, a->len);
     case RELAY_ADDRESSES: return septa_relay_addresses(a->host, a->buffer, a->len);
@@ -446,6 +449,7 @@ static void step(struct world *world) {
         enum function function = (enum function)choose(world, METRICS + 1);
         if (function == SHUTDOWN && choose(world, 16) != 0) return;
         call(world, side, function);
+        if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
         if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {
         poll_and_answer(world, side);

@@ -203,7 +203,7 @@ impl Connection {
             && let Phase::Open(streams) = &mut self.phase
             && let Some(session) = streams.session.yamux_mut()
         {
-            session.handle_unblocked(self.now);
+            session.handle_unblocked(self.now, self.blocked_at.unwrap_or(self.now));
             self.watch_unblocked();
         }
         self.blocked_at = self.last_blocked();

@@ -66,7 +66,7 @@ use crate::{
 #[doc(inline)]
 pub use crate::{
     noise::{Credentials, KeyLog},
-    yamux::{Config as YamuxConfig, KeepAlive, MemoryLimits, MemoryPool, Priority, StreamId},
+    yamux::{Config as YamuxConfig, KeepAlive, MIN_BULK_TRANSMIT, MemoryLimits, MemoryPool, Priority, StreamId},
 };
 use event::Events;
 use handshake::ApplicationHandshake;

@@ -3,7 +3,7 @@
 use core::mem;
 
 use super::{
-    CloseReason, Connection, MIN_TRANSMIT, StreamId, TransmitError,
+    CloseReason, Connection, MIN_BULK_TRANSMIT, MIN_TRANSMIT, StreamId, TransmitError,
     phase::Phase,
     records::{Framed, RecordOpener, RecordSealer, Records},
 };
@@ -62,7 +62,7 @@ impl Connection {
     pub fn transmit_needs_time(&self) -> bool {
         match &self.phase {
             Phase::Open(streams) => {
-                streams.session.yamux().is_none_or(yamux::Session::may_frame_control)
+                streams.session.yamux().is_none_or(yamux::Session::transmit_needs_time)
                     || streams.draining.is_some()
                     || streams.retiring.is_some()
                     || self.is_watchdog_asleep()
@@ -85,9 +85,51 @@ impl Connection {
         }
 
         self.advance(now);
+        let out = self.fit_to_line(out);
         let written = if self.websocket.is_none() { self.transmit_bytes(out) } else { self.transmit_websocket(out) };
-        self.count_sent(written);
+        self.handed_out(written);
         Ok(written)
+    }
+
+    /// Calls `set` if the socket's limit on unsent bytes should change. `set` returns whether the socket has taken it.
+    ///
+    /// Optional: call it after each transmission of at least [`MIN_BULK_TRANSMIT`] bytes. On Linux, set
+    /// `TCP_NOTSENT_LOWAT`, and from then on send those transmissions with `MSG_EOR`. Report a full socket with
+    /// [`handle_transmit_blocked`](Self::handle_transmit_blocked). The limit and the length of transmissions then follow
+    /// the line's rate, so that small messages pass bulk data.
+    ///
+    /// Without it, the connection limits its data in flight by pings. That fills a line with packet loss less well.
+    #[doc(alias = "TCP_NOTSENT_LOWAT")]
+    pub fn update_unsent_limit(&mut self, set: impl FnOnce(u32) -> bool) {
+        // The socket does not see the buffers of a proxy.
+        let is_proxied = self.websocket().is_some_and(|remote| remote.forwarded_for.is_some());
+        if let (Phase::Open(streams), false) = (&mut self.phase, is_proxied)
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.update_unsent_limit(set);
+        }
+    }
+
+    /// Shortens the buffer on a slow line, and with it the frames and records: nothing can pass sealed bytes.
+    #[inline]
+    fn fit_to_line<'o>(&self, out: &'o mut [u8]) -> &'o mut [u8] {
+        let Phase::Open(streams) = &self.phase else { return out };
+        match streams.session.yamux().and_then(yamux::Session::max_transmit) {
+            Some(max) if max < out.len() => out.get_mut(..max).unwrap_or_default(),
+            _ => out,
+        }
+    }
+
+    /// Accounts for a transmission over a byte stream.
+    #[inline]
+    fn handed_out(&mut self, len: usize) {
+        self.count_sent(len);
+        if len >= MIN_BULK_TRANSMIT
+            && let Phase::Open(streams) = &mut self.phase
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.handle_bulk_transmit();
+        }
     }
 
     /// Writes bytes of the upgrade, and sealed records.
@@ -148,8 +190,9 @@ impl Connection {
         let Records::Detached { .. } = self.records else { return Err(TransmitError::Attached) };
 
         self.advance(now);
+        let out = self.fit_to_line(out);
         let framed = self.frame(out, false);
-        self.count_sent(framed);
+        self.handed_out(framed);
         Ok(Framed(out.get_mut(..framed).unwrap_or_default()))
     }
 
@@ -171,6 +214,7 @@ impl Connection {
             return None;
         }
 
+        let out = self.fit_to_line(out);
         let mut rest = data;
         let mut used = 0_usize;
         while let Some(room) = out.get_mut(used..).filter(|room| used == 0 || room.len() >= MIN_RECORD_ROOM)
@@ -182,7 +226,7 @@ impl Connection {
             used = used.saturating_add(record);
         }
 
-        self.count_sent(used);
+        self.handed_out(used);
         let framed = out.get_mut(..used).filter(|framed| !framed.is_empty())?;
         Some((data.len().saturating_sub(rest.len()), Framed(framed)))
     }

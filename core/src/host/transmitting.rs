@@ -46,6 +46,14 @@ impl Host {
         entry.enqueue(&mut self.queue);
     }
 
+    /// Calls `set` if a socket's limit on unsent bytes should change. Optional, before writing a
+    /// [`Transmit`](super::Transmit); see [`Connection::update_unsent_limit`](crate::Connection::update_unsent_limit).
+    pub fn update_unsent_limit(&mut self, id: ConnectionId, set: impl FnOnce(u32) -> bool) {
+        if let Some(entry) = self.slots.get_mut(id) {
+            entry.connection.update_unsent_limit(set);
+        }
+    }
+
     /// Returns the output that a full socket has not taken yet. Empty if there is none.
     pub fn unsent(&self, id: ConnectionId) -> &[u8] {
         self.slots.get(id).and_then(|entry| entry.unsent.as_deref()).map_or(&[], |unsent| unsent)

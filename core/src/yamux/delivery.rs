@@ -64,9 +64,10 @@ impl Session {
     }
 
     /// Handles a full transport that has made room, which it does only if the other end reads.
-    pub(crate) fn handle_unblocked(&mut self, now: Instant) {
+    pub(crate) fn handle_unblocked(&mut self, now: Instant, blocked_at: Instant) {
         self.observe(now);
         self.pinger.heard(self.now, self.config.keep_alive);
+        self.record_blocked(now.saturating_duration_since(blocked_at));
     }
 
     /// Counts input as life, and shows the remote that this end reads if the line is slow.

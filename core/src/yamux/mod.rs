@@ -3,6 +3,7 @@
 //! [`Session`] can be used on its own, over any secure ordered transport.
 
 mod access;
+mod backlog;
 mod config;
 mod delivery;
 mod error;
@@ -27,6 +28,8 @@ mod stream;
 mod tests;
 mod transmit;
 
+#[doc(hidden)]
+pub use backlog::MIN_BULK_TRANSMIT;
 pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
 pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};

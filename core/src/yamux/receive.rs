@@ -215,6 +215,7 @@ impl Session {
             (true, false) if self.owed.pongs() >= self.config.max_pending_pongs => return Err(Violation::PingFlood),
             (true, false) => self.owed.push_pong(header.length),
             (false, true) if self.pinger.pong(header.length, self.now, self.config.keep_alive) => return Ok(()),
+            (false, true) if self.handle_probe_pong(header.length) => return Ok(()),
             (false, true) => self.stats.unexpected_pongs = self.stats.unexpected_pongs.saturating_add(1),
             _ => {}
         }

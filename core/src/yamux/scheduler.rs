@@ -5,7 +5,7 @@ use alloc::{boxed::Box, collections::BTreeMap, collections::VecDeque};
 use super::{
     StreamId,
     header::HEADER_LEN,
-    stream::{RingName, Stream},
+    stream::{Opening, RingName, Stream},
 };
 
 pub(super) type Streams = BTreeMap<StreamId, Box<Stream>>;
@@ -54,6 +54,14 @@ impl Ring {
         if stream.rings.set(self.name) {
             self.live = self.live.saturating_add(1);
             self.queue.push_front(id);
+        }
+    }
+
+    /// Inserts the stream after the first `index` entries, unless it is in the ring already.
+    fn insert_at(&mut self, index: usize, id: StreamId, stream: &mut Stream) {
+        if stream.rings.set(self.name) {
+            self.live = self.live.saturating_add(1);
+            self.queue.insert(index.min(self.queue.len()), id);
         }
     }
 
@@ -144,16 +152,39 @@ impl Priority {
 ///
 /// If the output fills during a turn, the rest is the deficit, with which the stream continues. A stream that runs out
 /// of data loses its deficit. Turns do not limit a stream that is the only ready one.
+///
+/// On a slow line, a round takes long. There, a *sparse* stream, which has only a short message, goes ahead of the round
+/// (as in FQ-CoDel, RFC 8290). Together they get at most one quantum for each regular turn, so they starve no stream.
 #[derive(Debug)]
 pub(super) struct Ready {
     ring: Ring,
     /// Number of streams of each priority in the ring.
     by_priority: [u32; Priority::DESCENDING.len()],
+    favors_sparse: bool,
+    /// Bytes that sparse streams can send before the next regular turn.
+    sparse_budget: u16,
+    /// At least this many entries at the front of the ring are sparse streams.
+    sparse_count: u8,
 }
 
 impl Ready {
     pub(super) fn new() -> Self {
-        Self { ring: Ring::new(RingName::Ready), by_priority: [0; Priority::DESCENDING.len()] }
+        Self {
+            ring: Ring::new(RingName::Ready),
+            by_priority: [0; Priority::DESCENDING.len()],
+            favors_sparse: false,
+            sparse_budget: SPARSE_BUDGET,
+            sparse_count: 0,
+        }
+    }
+
+    /// Whether the next stream is a sparse one.
+    pub(super) fn has_sparse(&self) -> bool {
+        self.sparse_count > 0
+    }
+
+    pub(super) fn favor_sparse_streams(&mut self) {
+        self.favors_sparse = true;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -165,12 +196,46 @@ impl Ready {
         if stream.rings.has(RingName::Ready) {
             return;
         }
-        if stream.deficit > 0 {
+        if self.favors_sparse {
+            self.insert_favoring_sparse(id, stream)
+        } else if stream.deficit > 0 {
             self.ring.put_back(id, stream)
         } else {
             self.ring.insert(id, stream)
         }
         self.count(stream.priority, 1);
+    }
+
+    #[inline(never)]
+    fn insert_favoring_sparse(&mut self, id: StreamId, stream: &mut Stream) {
+        if stream.deficit > 0 {
+            // A sparse stream that did not fit the output stays ahead of the others.
+            self.sparse_count = self.sparse_count.saturating_add((self.sparse_count > 0).into());
+            self.ring.put_back(id, stream);
+        } else if let Some(turn) = self.sparse_turn(stream) {
+            self.ring.insert_at(self.sparse_count.into(), id, stream);
+            self.sparse_count = self.sparse_count.saturating_add(1);
+            self.sparse_budget = self.sparse_budget.saturating_sub(turn);
+            stream.deficit = turn.into();
+        } else {
+            self.ring.insert(id, stream);
+        }
+    }
+
+    /// The bytes that the stream can send ahead of the round, if any.
+    fn sparse_turn(&self, stream: &Stream) -> Option<u16> {
+        let is_outranked = self.quantum(stream.priority) < QUANTUM;
+        if is_outranked {
+            return None;
+        }
+
+        // Half of the budget stays for shorter messages.
+        let max = self.sparse_budget / 2;
+        let whole = u16::try_from(stream.send.len()).unwrap_or(u16::MAX).saturating_add(MIN_SPARSE_TURN);
+        // The first bytes of any stream are its negotiation, which has a timeout.
+        let is_new = matches!(stream.opening, Opening::Unsent | Opening::AckDue);
+        let turn = if is_new && whole > max { MIN_SPARSE_TURN } else { whole };
+        (turn <= max).then_some(turn)
     }
 
     /// Removes a stream that has nothing to send.
@@ -179,15 +244,19 @@ impl Ready {
         if stream.rings.has(RingName::Ready) {
             self.count(stream.priority, -1);
             self.ring.withdraw(stream);
+            // It may have been one of them.
+            self.sparse_count = 0;
         }
     }
 
     /// Removes and returns the next stream, with the deficit for its turn.
     pub(super) fn pop<'s>(&mut self, streams: &'s mut Streams) -> Popped<'s> {
         let mut popped = self.ring.pop(streams);
+        self.sparse_count = self.sparse_count.saturating_sub(1);
         if let Popped::Stream(_, stream) = &mut popped {
             if stream.deficit == 0 {
                 stream.deficit = self.quantum(stream.priority);
+                self.sparse_budget = SPARSE_BUDGET;
             }
             self.count(stream.priority, -1);
         }
@@ -264,6 +333,11 @@ impl Stream {
         usize::try_from(self.deficit).unwrap_or(usize::MAX).saturating_sub(HEADER_LEN)
     }
 }
+
+/// Bytes that sparse streams can send from one regular turn to the next.
+const SPARSE_BUDGET: u16 = 16 * 1024;
+/// What a sparse turn has beyond the queued bytes: room for headers, and for the rest of a message written in parts.
+const MIN_SPARSE_TURN: u16 = 256;
 
 /// Bytes in one turn of a stream of the highest ready priority: one frame of 16 KiB.
 #[allow(clippy::arithmetic_side_effects, clippy::cast_possible_truncation)]

@@ -1,10 +1,11 @@
 //! The session: its state, getters, timers and events.
 
-use alloc::sync::Arc;
+use alloc::{boxed::Box, sync::Arc};
 use core::time::Duration;
 
 use super::{
     Config, KeepAliveTimeout, StreamId, StreamStats, Violation,
+    backlog::BacklogLimit,
     flood::FloodGuard,
     keep_alive::{PingId, Pinger},
     lingering::Lingering,
@@ -46,6 +47,8 @@ pub struct Session {
     pub(super) events: Ring,
     pub(super) control: Ring,
     pub(super) ready: Ready,
+    /// Boxed because most sessions never have one.
+    pub(super) backlog_limit: Option<Box<BacklogLimit>>,
     pub(super) owed: Owed,
     pub(super) parser: Parser,
     pub(super) pinger: Pinger,
@@ -175,6 +178,7 @@ impl Session {
             events: Ring::new(RingName::Events),
             control: Ring::new(RingName::Control),
             ready: Ready::new(),
+            backlog_limit: None,
             owed: Owed::default(),
             parser: Parser::default(),
             confirming_ping: PingId::default(),

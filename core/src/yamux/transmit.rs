@@ -44,7 +44,8 @@ impl Session {
     /// Whether all of a write of `len` bytes would be framed next, with nothing before or after it.
     pub(crate) fn would_frame_alone(&self, id: StreamId, len: usize) -> bool {
         let is_quiet = self.own_go_away == OwnGoAway::None && !self.may_frame_control() && self.ready.is_empty();
-        is_quiet && len <= self.config.send_quota && self.streams.get(&id).is_some_and(|stream| stream.can_send(len))
+        let fits = len <= self.config.send_quota && len < self.flight_room();
+        is_quiet && fits && self.streams.get(&id).is_some_and(|stream| stream.can_send(len))
     }
 
     /// Frames the front of `data` as if it had been written, and returns the number of bytes of `out` used.
@@ -73,11 +74,12 @@ impl Session {
     }
 
     fn has_frames(&self) -> bool {
-        self.is_sign_of_life_due || !(self.owed.is_empty() && self.control.is_empty() && self.ready.is_empty())
+        let has_data = !self.ready.is_empty() && (!self.is_flight_full() || self.ready.has_sparse());
+        has_data || self.is_sign_of_life_due || !(self.owed.is_empty() && self.control.is_empty())
     }
 
     /// Whether frames other than stream data may be due.
-    pub(crate) fn may_frame_control(&self) -> bool {
+    pub(super) fn may_frame_control(&self) -> bool {
         self.pinger.can_piggyback() || self.is_sign_of_life_due || !(self.owed.is_empty() && self.control.is_empty())
     }
 
@@ -174,6 +176,12 @@ impl Session {
 
     fn fill_data(&mut self, frames: &mut Frames<'_>) -> bool {
         loop {
+            let room = self.flight_room();
+            // Sparse streams do not wait for a pong. Their own budget bounds them.
+            if room == 0 && !self.ready.has_sparse() {
+                return self.fill_probe(frames);
+            }
+
             let (id, stream) = match self.ready.pop(&mut self.streams) {
                 Popped::Nothing => return true,
                 Popped::Stale => continue,
@@ -182,7 +190,8 @@ impl Session {
             let framed = if stream.has_sendable_data() {
                 // A stream that is alone does not take turns.
                 let turn = if self.ready.is_empty() { usize::MAX } else { stream.turn_room() };
-                let max = stream.send.len().min(turn).min(self.config.max_frame_body);
+                let allowed = if room == 0 { stream.turn_room() } else { turn.min(room) };
+                let max = stream.send.len().min(allowed).min(self.config.max_frame_body);
                 let body = frames.fill_body(id, stream, max, |queue, out| _ = queue.read(out, &mut self.spares));
                 if body > 0 {
                     stream.confirming_ping = self.pinger.upcoming();
@@ -206,6 +215,17 @@ impl Session {
                 self.end_if_flushed(id);
             }
         }
+    }
+
+    #[inline(never)]
+    fn fill_probe(&mut self, frames: &mut Frames<'_>) -> bool {
+        if !frames.has_room() {
+            return false;
+        }
+        if let Some(value) = self.next_probe() {
+            frames.push(Header::ping(value));
+        }
+        true
     }
 
     /// Ends a stream once everything but its reset is framed, if the application has stopped or released it.

@@ -16,6 +16,7 @@ mod timer;
 #[cfg(feature = "dns")]
 mod txt;
 mod udp;
+mod unsent;
 mod write_last;
 
 #[doc(hidden)]
@@ -37,6 +38,8 @@ pub use timer::SleepTimer;
 #[cfg(feature = "dns")]
 pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket, udp_socket_for};
+#[doc(hidden)]
+pub use unsent::UnsentLimit;
 pub use write_last::write_last;
 
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use futures_io::{AsyncRead, AsyncWrite};
 use septa_core::connection::Congestion;
 use socket2::SockRef;
 
+use super::UnsentLimit;
 use crate::{
     congestion::unsupported_by_runtime,
     runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter},
@@ -27,7 +28,7 @@ where
     for<'a> &'a S: AsyncRead + AsyncWrite + Unpin,
 {
     with_reader(
-        Writer { stream: Arc::new(stream), shut_down, set_congestion: |_, _| Err(unsupported_by_runtime()) },
+        Writer { stream: Arc::new(stream), shut_down, system_socket: None, unsent_limit: UnsentLimit::default() },
         addrs,
     )
 }
@@ -41,7 +42,8 @@ where
     let writer = Writer::<S> {
         stream: Arc::new(stream),
         shut_down: |stream| Into::<SockRef<'_>>::into(stream).shutdown(Shutdown::Write),
-        set_congestion: |stream, congestion| super::set_congestion(stream.into(), congestion),
+        system_socket: Some(|stream| stream.into()),
+        unsent_limit: UnsentLimit::default(),
     };
     with_reader(writer, addrs)
 }
@@ -68,7 +70,9 @@ where
 struct Writer<S> {
     stream: Arc<S>,
     shut_down: fn(&S) -> io::Result<()>,
-    set_congestion: fn(&S, Congestion) -> io::Result<()>,
+    /// Gives access to the options, if it is a socket of the operating system.
+    system_socket: Option<fn(&S) -> SockRef<'_>>,
+    unsent_limit: UnsentLimit,
 }
 
 impl<S: Send + Sync> SocketWriter for Writer<S>
@@ -76,6 +80,11 @@ where
     for<'a> &'a S: AsyncWrite + Unpin,
 {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        if let Some(socket) = self.system_socket
+            && let Some(written) = self.unsent_limit.write(|| socket(&self.stream), data)
+        {
+            return Poll::Ready(written);
+        }
         Pin::new(&mut &*self.stream).poll_write(cx, data)
     }
 
@@ -84,7 +93,13 @@ where
     }
 
     fn set_congestion(&mut self, congestion: Congestion) -> io::Result<()> {
-        (self.set_congestion)(&self.stream, congestion)
+        let socket = self.system_socket.ok_or_else(unsupported_by_runtime)?;
+        super::set_congestion(socket(&self.stream), congestion)
+    }
+
+    fn set_unsent_limit(&mut self, limit: u32) -> io::Result<()> {
+        let socket = self.system_socket.ok_or(io::ErrorKind::Unsupported)?;
+        self.unsent_limit.set(&socket(&self.stream), limit)
     }
 }
 

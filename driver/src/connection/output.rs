@@ -8,7 +8,7 @@ use std::{
 
 use septa_core::{
     Instant,
-    connection::{Framed, RecordOpener, RecordSealer},
+    connection::{Framed, MIN_BULK_TRANSMIT, RecordOpener, RecordSealer},
 };
 
 use super::{
@@ -275,6 +275,10 @@ impl Output {
         data: &[u8],
         is_last: bool,
     ) -> Poll<io::Result<()>> {
+        if data.len() >= MIN_BULK_TRANSMIT {
+            self.update_unsent_limit(shared);
+        }
+
         let mut rest = data;
         while !rest.is_empty()
             && let Some(writer) = &mut self.writer
@@ -294,6 +298,16 @@ impl Output {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    #[inline(never)]
+    fn update_unsent_limit(&mut self, shared: &Shared) {
+        let Some(writer) = &mut self.writer else { return };
+        shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.update_unsent_limit(|limit| writer.set_unsent_limit(limit).is_ok());
+            }
+        });
     }
 
     fn write_unsent(&mut self, shared: &Arc<Shared>, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

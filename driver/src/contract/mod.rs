@@ -129,6 +129,7 @@ macro_rules! contract {
                 names_resolve
                 sockets_carry_bytes_both_ways_and_end_by_halves
                 a_socket_that_nobody_reads_takes_no_more_until_somebody_does
+                a_socket_with_an_unsent_limit_takes_little_and_wakes_its_writer
                 nobody_listens_or_somebody_does_already
                 both_families_listen_on_one_port
                 dropped_waits_for_sockets_lose_nothing

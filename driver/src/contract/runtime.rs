@@ -8,7 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Wake, Waker},
+    task::{Context, Poll, Wake, Waker},
     time::Duration,
 };
 
@@ -206,6 +206,25 @@ pub async fn a_socket_that_nobody_reads_takes_no_more_until_somebody_does(ends: 
     };
     let (written, read) = join(writing, reading).await;
     assert!(written >= length && read <= written);
+}
+
+/// Where the limit is supported, a socket takes little more than the peer's receive buffer.
+pub async fn a_socket_with_an_unsent_limit_takes_little_and_wakes_its_writer(ends: &Ends) {
+    let (mut near, mut far) = pair(ends).await;
+    if near.writer.set_unsent_limit(4096).is_err() {
+        return;
+    }
+
+    let data = pattern(2800);
+    let mut written = 0;
+    while let Poll::Ready(count) = near.writer.poll_write(&mut Context::from_waker(Waker::noop()), &data) {
+        written += count.unwrap();
+        assert!(written < 1024 * 1024, "the limit has no effect");
+    }
+
+    let (sent, came) = join(write_all(&mut *near.writer, &data), read(&mut *far.reader, written + data.len())).await;
+    sent.unwrap();
+    assert!(came.unwrap().ends_with(&data));
 }
 
 /// Connecting to a closed port is refused, and listening on a port in use fails.

@@ -225,6 +225,13 @@ pub trait SocketWriter: Send {
         self.poll_write(cx, data)
     }
 
+    /// Makes writes wait while the socket holds `limit` bytes that it has not sent, as `TCP_NOTSENT_LOWAT` does.
+    ///
+    /// The default is [`Unsupported`](io::ErrorKind::Unsupported). The connection then limits its data in flight itself.
+    fn set_unsent_limit(&mut self, _limit: u32) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Shuts down the output; input can still arrive.
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
 

@@ -10,6 +10,7 @@ from typing import cast
 
 from . import events
 from ._native import Host
+from ._unsent import HAS_UNSENT_LIMIT, MIN_BULK, UnsentLimit
 from .errors import Error
 
 RECEIVE_BUFFER = 256 * 1024
@@ -106,13 +107,25 @@ class Socket(asyncio.BufferedProtocol):
         self._sockets, self._host, self._handle = sockets, sockets.host, handle
         self._transport: asyncio.Transport | None = None
         self._full = self._closed = False
+        self._unsent_limit: UnsentLimit | None = None
 
     def send(self, data: bytes) -> None:
         """Write `data`, and tell the host once the kernel has all of it."""
         if self._transport and not self._transport.is_closing():
+            if len(data) >= MIN_BULK and HAS_UNSENT_LIMIT:
+                data = self._send_bulk(self._transport, data)
             self._transport.write(data)
             if not self._full:
                 self._host.sent(self._handle)
+
+    def _send_bulk(self, transport: asyncio.Transport, data: bytes) -> bytes:
+        """Follow the host's limit on unsent data, and return what is left for the transport."""
+        if limit := self._host.unsent_limit(self._handle):
+            self._unsent_limit = self._unsent_limit or UnsentLimit(transport.get_extra_info("socket"))
+            self._unsent_limit.set(limit)
+        if self._unsent_limit and not transport.get_write_buffer_size():
+            return self._unsent_limit.send(data)
+        return data
 
     def shutdown(self) -> None:
         """End the output."""
@@ -125,6 +138,8 @@ class Socket(asyncio.BufferedProtocol):
     def close(self) -> None:
         """Drop the socket. The transport's `close` would wait for ever for a peer that does not read."""
         self._closed = True
+        if self._unsent_limit:
+            self._unsent_limit.close()
         if self._transport:
             self._transport.abort()
         elif self.dial:

@@ -5,6 +5,7 @@ mod faults;
 mod in_flight;
 mod line;
 mod tampering;
+mod unsent;
 
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,7 @@ mod tests;
 use std::{
     io,
     sync::Arc,
-    task::{Context, Poll, Waker},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -30,6 +31,7 @@ use ending::Ending;
 use faults::Faults;
 pub(crate) use faults::StallId;
 use in_flight::InFlight;
+use unsent::UnsentLimit;
 
 /// The state shared by all pipes that were created with the same options.
 pub(crate) struct Common {
@@ -73,6 +75,7 @@ pub(crate) struct Pipe {
     arrival: Option<AlarmId>,
     /// The task that waits for room.
     writer: Option<Waker>,
+    unsent_limit: Option<Box<UnsentLimit>>,
     other_writer: Option<Box<OtherWriter>>,
     /// The reader's end was closed.
     is_abandoned: bool,
@@ -111,6 +114,7 @@ impl Pipe {
             reader: None,
             arrival: None,
             writer: None,
+            unsent_limit: None,
             other_writer: None,
             is_abandoned: false,
             faults: None,
@@ -233,6 +237,7 @@ impl Pipe {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
+        ready!(self.poll_unsent(cx, now));
         let count = data.len().min(room).min(self.draw_write_limit());
         let arrives = self.occupy_line(now, count);
         let begin = self.carried;
@@ -281,6 +286,7 @@ impl Pipe {
 
     /// Closes the writer's end, which also stops receiving.
     pub(crate) fn close(&mut self, now: Instant) {
+        self.forget_unsent_limit();
         let was_open = !self.has_ended();
         self.finish(now);
         let told = self.ending().end.filter(|_| was_open);

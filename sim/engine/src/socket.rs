@@ -232,6 +232,11 @@ impl SocketWriter for SimWriter {
         }
     }
 
+    fn set_unsent_limit(&mut self, limit: u32) -> io::Result<()> {
+        self.0.output(|pipe| pipe.set_unsent_limit(limit));
+        Ok(())
+    }
+
     fn poll_shutdown(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let half = &self.0;
         let sink = self.0.sink();

@@ -321,6 +321,11 @@ int septa_recv(septa_host *host, uint64_t now, uint64_t socket, uint8_t *data, s
  * take, which is copied. If `len` is not 0, call septa_writable when the socket has room. */
 int septa_sent(septa_host *host, uint64_t now, uint64_t socket, const uint8_t *rest, size_t len);
 
+/* Returns a new value that you must set as the socket's TCP_NOTSENT_LOWAT, or 0. Optional, and only for Linux: call it
+ * for each SEPTA_SEND of at least 1024 bytes, and once the option is set, send those with MSG_EOR. Without it, the host
+ * keeps queues short by pings, which fills a line with packet loss less well. */
+int septa_unsent_limit(septa_host *host, uint64_t socket);
+
 /* Reports that a socket has room. If it has a rest, SEPTA_SEND follows. Otherwise this does nothing. */
 int septa_writable(septa_host *host, uint64_t now, uint64_t socket);
 

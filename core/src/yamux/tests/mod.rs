@@ -1,3 +1,4 @@
+mod backlog;
 mod cork;
 mod headers;
 mod keep_alive;

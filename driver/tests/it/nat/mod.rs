@@ -3,6 +3,7 @@
 mod by_hand;
 mod draining;
 mod handover;
+mod latency;
 mod limited;
 mod memory;
 mod on_hosts;

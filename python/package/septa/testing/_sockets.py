@@ -104,6 +104,9 @@ class Socket:
     def setsockopt(self, *_: object) -> None:
         pass
 
+    def dup(self) -> Self:
+        raise _error(errno.ENOTSUP)
+
     def setblocking(self, _: bool) -> None:
         pass
 

@@ -43,6 +43,12 @@ impl Pipe {
         self.last_arrival
     }
 
+    /// The current rate of the link in bytes per second, unless it has no limit.
+    pub(super) fn bandwidth(&self) -> Option<u64> {
+        let throttled = self.active_throttle().map(|throttle| throttle.bandwidth);
+        throttled.into_iter().chain(self.common.options.bandwidth).min()
+    }
+
     fn active_throttle(&self) -> Option<Throttle> {
         self.faults.as_ref()?.throttle
     }
