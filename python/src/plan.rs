@@ -5,14 +5,14 @@ use std::{cell::OnceCell, num::NonZeroU32, time::Duration};
 use pyo3::{exceptions::PyValueError, prelude::*};
 use septa_sim_engine::{
     Crypto, LinkOptions, Menu, Order,
-    plan::{self, Fault, FaultKind, Restart, Timed},
+    plan::{self, Fault, FaultKind, PathFault, Restart, Timed},
     shrink_plan,
 };
 
 use crate::clock::duration;
 
-/// The kinds that a test can ask for.
-const KINDS: [FaultKind; 8] = [
+/// The kinds of a test that names none.
+const DEFAULT_KINDS: [FaultKind; 8] = [
     FaultKind::Partition,
     FaultKind::Reset,
     FaultKind::Crash,
@@ -22,6 +22,11 @@ const KINDS: [FaultKind; 8] = [
     FaultKind::CalendarJump,
     FaultKind::LateTimers,
 ];
+
+/// Iterates over the kinds that a test can ask for. A simulated socket of Python has only one IP.
+fn playable_kinds() -> impl Iterator<Item = FaultKind> {
+    DEFAULT_KINDS.into_iter().chain(FaultKind::paths()).filter(|kind| *kind != FaultKind::ExtraIp)
+}
 
 /// The faults of a run. Times are in nanoseconds.
 #[pyclass(frozen, module = "septa._native")]
@@ -57,7 +62,13 @@ impl Plan {
     /// Return the names of the kinds of faults that `draw` takes.
     #[staticmethod]
     fn kinds() -> Vec<String> {
-        KINDS.iter().map(ToString::to_string).collect()
+        playable_kinds().map(|kind| kind.to_string()).collect()
+    }
+
+    /// Return the names of the kinds of a test that names none.
+    #[staticmethod]
+    fn default_kinds() -> Vec<String> {
+        DEFAULT_KINDS.iter().map(ToString::to_string).collect()
     }
 
     /// Return the plan of a seed. Network faults strike all `nodes`, and the others only the first `hosts` of them.
@@ -66,7 +77,7 @@ impl Plan {
         let keeping_identity = |kind| if kind == FaultKind::Crash { FaultKind::Reboot } else { kind };
         let mut menu = Menu::standard(nodes);
         menu.hosts.truncate(hosts);
-        menu.faults = KINDS.into_iter().filter(|it| kinds.contains(&it.to_string())).map(keeping_identity).collect();
+        menu.faults = playable_kinds().filter(|it| kinds.contains(&it.to_string())).map(keeping_identity).collect();
         menu.length = duration(seconds)?;
         menu.crypto = Some(Crypto::Real);
 
@@ -177,6 +188,8 @@ fn amount(fault: Fault) -> Option<i128> {
         Fault::CalendarJump { seconds, .. } => Some(seconds.into()),
         Fault::ClockDrift { ppm, .. } => Some(ppm.into()),
         Fault::LateTimers { by, .. } => by.as_nanos().try_into().ok(),
+        Fault::Path { how: PathFault::SlowLink(bandwidth), .. } => Some(bandwidth.into()),
+        Fault::Path { .. } => playable_kinds().any(|kind| kind == fault.kind()).then_some(0),
         Fault::Stall { .. }
         | Fault::Partition { .. }
         | Fault::Isolate { .. }

@@ -370,6 +370,33 @@ def asks_time(check: Callable[[int, int], bool]) -> Test:
     return Test().host("server", tells_time).client("client", client)
 
 
+def asks_own_ip(expected: str | None) -> Test:
+    """Send a datagram during the faults, and check the source that the server reports within a second."""
+
+    def udp_socket() -> _sockets.Udp:
+        udp: _sockets.Udp = vars(asyncio.base_events)["socket"].socket(socket.AF_INET, socket.SOCK_DGRAM)
+        udp.bind(("localhost", 7))
+        return udp
+
+    async def server(_: Context) -> None:
+        udp = udp_socket()
+        while True:
+            await asyncio.sleep(0.1)
+            if udp.is_readable():
+                _data, sender = udp.recvfrom(1)
+                udp.sendto(sender[0].encode(), sender)
+
+    async def client(cx: Context) -> None:
+        udp = udp_socket()
+        await cx.chaos_for(1)
+        udp.sendto(b"?", ("server", 7))
+        await asyncio.sleep(1)
+        reported = udp.recvfrom(100)[0].decode() if udp.is_readable() else None
+        assert reported == expected
+
+    return Test().host("server", server).client("client", client)
+
+
 def test_each_fault_has_its_effect(play: Play) -> None:
     with pytest.warns(
         SimulationWarning, match="(not reset|changes to) `test_simulation.STARTS`|no crash has lost"
@@ -387,11 +414,22 @@ def test_each_fault_has_its_effect(play: Play) -> None:
         "at 0s for 15s clock-drift 1 ppm=200000": lambda *seen: seen == (0, 2),
         "at 0s calendar-jump 1 seconds=-60": lambda *seen: seen == (0, -60),
         "at 0s for 15s late-timers 1 by=100s": lambda waited, _: waited > 0,
+        "at 0s for 15s block-tcp 1": lambda *seen: seen == (5, 0),
+        "at 0s for 15s block-udp 1": lambda *seen: seen == (0, 0),
+        "at 0s for 60s slow-link 1 bandwidth=1": lambda *seen: seen == (19, -18),
     }
     for plan, check in effects.items():
         play(asks_time(check), plan)
     with pytest.raises(AssertionError, match="ConnectionResetError"):
         play(asks_time(lambda *_: True), "heal 20s\nat 0s reset 1-2 after=3")
+    for fault in "router-restart 1", "for 1s new-ip 2":
+        with pytest.raises(AssertionError, match="readline"):
+            play(asks_time(lambda *_: True), f"heal 20s\nat 0s {fault}")
+
+    play(asks_own_ip("10.0.0.2"), "at 0s for 15s block-tcp 2")
+    play(asks_own_ip("10.20.0.2"), "at 0s for 15s new-ip 2")
+    for fault in "block-udp 2", "new-ip 1", "slow-link 2 bandwidth=1":
+        play(asks_own_ip(None), f"at 0s for 15s {fault}")
 
 
 async def fills_queues(_: Context) -> None:

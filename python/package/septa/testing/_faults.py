@@ -20,7 +20,8 @@ class Fault:
     hosts: list[int]
     # The directions that it partitions.
     cuts: list[tuple[int, int]]
-    # The bytes before a reset, the seconds of a jump, the ppm of a drift, or the nanoseconds by which timers are late.
+    # The bytes before a reset, the seconds of a jump, the ppm of a drift, the nanoseconds by which timers are late,
+    # or the bytes per second of a slow link.
     amount: int
     # The reads and writes of its host for which it waits.
     aim: int
@@ -69,6 +70,8 @@ class Player:
         self._journal.log("*", fault.text)
         if fault.kind == "reset":
             self._reset(fault)
+        elif fault.kind == "router-restart":
+            self._silence_connections(fault)
         elif fault.kind == "calendar-jump":
             self._journal.fired(fault.kind)
             self._target(fault).clock.jumped += fault.amount * SECOND
@@ -90,12 +93,27 @@ class Player:
                 if not fault.amount:
                     end.reset()
 
+    def _silence_connections(self, fault: Fault) -> None:
+        target = self._target(fault)
+        for end in self._sockets.connections():
+            if end.peer and (end.machine is target) != (end.peer.machine is target):
+                self._journal.fired(fault.kind)
+                end.go_silent()
+
     def _change(self, fault: Fault, count: int) -> None:
         """Apply a lasting fault with 1, and undo it with -1. Faults of one kind can overlap."""
         if fault.kind in ("partition", "stall"):
             self._sockets.network.add_cuts(fault.cuts, count)
         elif fault.kind == "uneven-links":
             self._sockets.network.uneven_faults += count
+        elif fault.kind in ("block-udp", "block-tcp"):
+            self._sockets.network.add_block(fault.kind, self._target(fault), count)
+        elif fault.kind == "slow-link":
+            self._sockets.network.throttles[self._target(fault), fault.amount] += count
+        elif fault.kind == "new-ip":
+            self._journal.fired(fault.kind)
+            self._sockets.network.new_ips[self._target(fault)] += count
+            self._silence_connections(fault)
         else:
             self._change_machine(self._target(fault), fault, count)
 

@@ -98,7 +98,7 @@ class Session:
 
     def _draw(self, seed: int) -> Plan:
         test = self._test
-        kinds = Plan.kinds() if test.faults is None else test.faults
+        kinds = Plan.default_kinds() if test.faults is None else test.faults
         length = test.chaos_length if kinds else 0
         return Plan.draw(self._name, seed, test.count(Role.HOST, Role.CLIENT), test.count(Role.HOST), kinds, length)
 

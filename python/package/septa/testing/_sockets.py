@@ -13,6 +13,7 @@ from typing import Self
 
 from ._hosts import Life, Machine, caller
 from ._network import Network, Pipe
+from ._scheduler import SECOND
 
 # The port of `Context.address`. It leads to the host's node, on whichever port that listens.
 NODE_PORT = 4001
@@ -21,6 +22,8 @@ EPHEMERAL_PORTS = range(32768, 61000)
 FIRST_DESCRIPTOR = 1 << 30
 # Bytes of one direction that are in flight or unread. Further writes wait.
 CAPACITY = 256 * 1024
+# Bytes of a TCP segment. A write arrives as a whole, so a longer one would make a slow link silent.
+SEGMENT = 1448
 # Unread datagrams of a socket. Further ones are lost.
 MAX_DATAGRAMS = 1024
 # Connections that a listener has not accepted. Further ones are refused.
@@ -139,7 +142,17 @@ class Socket:
 
     def _route(self, address: Address) -> tuple[Machine, Address]:
         receiver = self._network.find(self._life, address[0])
-        return receiver, (receiver.ips[self.family], address[1])
+        _, ip = self._network.resolve(self._life, address[0], self.family)
+        return receiver, (ip, address[1])
+
+    def _source(self, receiver: Machine) -> Address:
+        return self._network.visible_ip(self.machine, receiver, self.family), self._local[1]
+
+    def _destination(self, receiver: Machine, address: Address) -> Address | None:
+        """Return the address at which a packet arrives, or None if the receiver does not currently have that IP."""
+        if address[0] != self._network.visible_ip(receiver, self.machine, self.family):
+            return None
+        return receiver.ips[self.family], address[1]
 
     def _wake_loop(self) -> None:
         self._life.threads[0].wake()
@@ -186,8 +199,11 @@ class Tcp(Socket):
         if self._errno or not self.peer or not self.is_writable():
             raise _error(self._errno or errno.EAGAIN)
         data = bytes(data[: CAPACITY - self._unread_by_peer])
+        is_slow = self._network.sending_time(self.machine, self._pipe.receiver, len(data)) > 0
+        if is_slow:
+            data = data[:SEGMENT]
         self._unread_by_peer += len(data)
-        self._pipe.send(partial(self._deliver, data))
+        self._pipe.send(partial(self._deliver, data), len(data) if is_slow else 0)
         self._record(self._pipe.receiver, data)
         return len(data)
 
@@ -237,12 +253,22 @@ class Tcp(Socket):
             self._fail(errno.ECONNRESET)
             self.peer._fail(errno.ECONNRESET)
 
+    def go_silent(self) -> None:
+        """Lose everything that this end sends, as when a router has forgotten the connection."""
+        self._pipe.is_silent = True
+
     def _answer_dial(self, address: Address) -> None:
         if self._is_closed:
             return
         receiver = self._pipe.receiver
+        destination = self._destination(receiver, address)
+        if not destination:
+            # TCP repeats a request that is lost.
+            self.machine.scheduler.after(SECOND, partial(self._pipe.send, partial(self._answer_dial, address)))
+            return
+
         back = Pipe(self._network, receiver, self.machine)
-        listener = self._sockets.listener(receiver, address)
+        listener = self._sockets.listener(receiver, destination)
         if not isinstance(listener, Tcp) or len(listener._backlog) >= MAX_BACKLOG:
             if not listener and receiver is self.machine:
                 text = f"'{receiver.name}' dialed its own port {address[1]} in vain; no real service can be reached"
@@ -254,7 +280,7 @@ class Tcp(Socket):
         accepted.peer = self
         accepted._pipe = back
         accepted._local = listener._local
-        accepted._establish(self._local)
+        accepted._establish(self._source(receiver))
         listener._backlog.append(accepted)
         back.send(partial(self._establish, address))
 
@@ -312,8 +338,10 @@ class Udp(Socket):
     def sendto(self, data: bytes, address: Address) -> int:
         self.listen()
         receiver, address = self._route(address)
-        arrival = self._network.arrival(self.machine, receiver)
-        self.machine.scheduler.at(arrival, partial(self._deliver, bytes(data), receiver, address))
+        queued = self._network.queue_datagram(self.machine, receiver, len(data))
+        if queued is not None:
+            arrival = self._network.arrival(self.machine, receiver) + queued
+            self.machine.scheduler.at(arrival, partial(self._deliver, bytes(data), receiver, address))
         self._record(receiver, data)
         return len(data)
 
@@ -325,9 +353,10 @@ class Udp(Socket):
         return data[:size], sender
 
     def _deliver(self, data: bytes, receiver: Machine, address: Address) -> None:
-        if self._network.stops(self.machine, receiver):
+        destination = self._destination(receiver, address)
+        if not destination or self._network.stops(self.machine, receiver, "block-udp"):
             return
-        target = self._sockets.listeners.get((self.type, address))
+        target = self._sockets.listeners.get((self.type, destination))
         if isinstance(target, Udp) and len(target._input) < MAX_DATAGRAMS:
-            target._input.append((data, self._local))
+            target._input.append((data, self._source(receiver)))
             target._wake_loop()

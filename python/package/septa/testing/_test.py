@@ -17,7 +17,19 @@ from ._outcome import printable
 from ._session import Session, SimulationWarning
 
 FaultKind = Literal[
-    "partition", "reset", "crash", "pause", "clock-pause", "clock-drift", "calendar-jump", "late-timers"
+    "partition",
+    "reset",
+    "crash",
+    "pause",
+    "clock-pause",
+    "clock-drift",
+    "calendar-jump",
+    "late-timers",
+    "block-udp",
+    "block-tcp",
+    "new-ip",
+    "router-restart",
+    "slow-link",
 ]
 
 
@@ -57,7 +69,7 @@ class Test:
         return self._add(Role.OBSERVER, name, program)
 
     def faults(self, kinds: Iterable[FaultKind]) -> Self:
-        """Set the kinds of faults; `[]` turns them off. Default: all.
+        """Set the kinds of faults; `[]` turns them off. Default: those from "partition" to "late-timers".
 
         A check of 20 seeds or more fails if a kind that is named here never has an effect. A shorter check warns.
         """
