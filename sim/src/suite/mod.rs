@@ -8,6 +8,7 @@ mod delivery;
 mod direct;
 mod events;
 mod exchange;
+mod failover;
 mod flows;
 mod gossip;
 mod handshakes;
@@ -42,6 +43,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(relays::Relays));
     all.push(Box::new(relays::HostileRelays));
     all.push(Box::new(delivery::Delivery));
+    all.push(Box::new(failover::Failover));
     all
 }
 

@@ -78,6 +78,7 @@ check_each! {
     relays: "relays", 5;
     relays_hostile: "relays-hostile", 3;
     delivery: "delivery", 1000;
+    failover: "failover", 200;
 }
 
 /// Its seeds are cheap, and seven in a row draw every transport.

@@ -154,6 +154,7 @@ impl Test {
     /// Sets the kinds of faults; `[]` turns them off. Default: those of [`Menu::standard`].
     ///
     /// A check of 20 seeds or more fails if a kind that is named here never has an effect. A shorter check warns.
+    /// [`FaultKind::paths`] as a whole only warns, since some of its kinds need TCP and others UDP.
     /// `Crash` means the same as `Reboot`, since a host keeps its identity and its disk.
     pub fn faults(mut self, kinds: impl IntoIterator<Item = FaultKind>) -> Self {
         let keeping_disk = |kind| if kind == FaultKind::Crash { FaultKind::Reboot } else { kind };
@@ -355,7 +356,11 @@ impl Scenario for Test {
     }
 
     fn requires_effect(&self, kind: FaultKind, _menu: &Menu) -> bool {
-        self.faults.iter().flatten().any(|requested| *requested == kind)
+        let is_named = |kind| self.faults.iter().flatten().any(|named| *named == kind);
+        // Most programs use one transport, so they cannot feel every fault of paths.
+        let paths = FaultKind::paths();
+        let is_one_of_paths = paths.contains(&kind) && paths.into_iter().all(is_named);
+        is_named(kind) && !is_one_of_paths
     }
 
     fn transports(&self) -> &'static [Transport] {
