@@ -19,7 +19,7 @@ use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
     adapter::{self, AcceptByFuture, MonotonicClock, OsSeeds, SleepTimer},
-    runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket},
+    runtime::{Acceptor, BoxFuture, DefaultRoute, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
 
 /// Runs the driver on async-std's executor, which starts with the first task and ends with the process.
@@ -101,6 +101,10 @@ impl Runtime for AsyncStdRuntime {
 
     fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
         adapter::interfaces(self)
+    }
+
+    fn default_route(&self) -> BoxFuture<'static, io::Result<DefaultRoute>> {
+        adapter::default_route(self)
     }
 
     fn seed(&self) -> Seed {

@@ -17,11 +17,12 @@ use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, connection::Congestion, crypto::Provider};
 use septa_driver::{
     adapter::{
-        OsSeeds, UnsentLimit, bind_udp, connect_from, interfaces, listen, set_congestion, share_port, unix_time,
-        write_last,
+        OsSeeds, UnsentLimit, bind_udp, connect_from, default_route, interfaces, listen, set_congestion, share_port,
+        unix_time, write_last,
     },
     runtime::{
-        Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
+        Acceptor, BoxFuture, DefaultRoute, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind,
+        UdpSocket,
     },
 };
 use socket2::SockRef;
@@ -127,6 +128,10 @@ impl Runtime for TokioRuntime {
 
     fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
         interfaces(self)
+    }
+
+    fn default_route(&self) -> BoxFuture<'static, io::Result<DefaultRoute>> {
+        default_route(self)
     }
 
     fn seed(&self) -> Seed {

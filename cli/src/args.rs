@@ -39,7 +39,7 @@ pub(crate) use packages::{
     AdmitArgs, FollowArgs, GetArgs, HomeArgs, OwnerArgs, PACKAGES_FOLDER, PackageCommand, PublishArgs, YankArgs,
     version,
 };
-pub(crate) use relay::{RelayArgs, Relays};
+pub(crate) use relay::{PortMap, RelayArgs, Relays};
 pub(crate) use ssh::SshArgs;
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
@@ -277,8 +277,8 @@ pub(crate) enum KeyCommand {
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
 pub(crate) struct ListenArgs {
-    /// Address to listen on; can be repeated. Default: 127.0.0.1:0; with --relay 0.0.0.0:0; else none if --peer is
-    /// given.
+    /// Address to listen on; can be repeated. Default: 127.0.0.1:0; with --relay or --port-map 0.0.0.0:0; else none if
+    /// --peer is given.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     #[command(flatten)]
@@ -291,6 +291,8 @@ pub(crate) struct ListenArgs {
     pub(crate) peer: Vec<Multiaddr>,
     #[command(flatten)]
     pub(crate) relays: Relays,
+    #[command(flatten)]
+    pub(crate) port_map: PortMap,
     /// Store known peers in this file, so that later runs reconnect without --peer.
     #[arg(long, value_name = "FILE")]
     pub(crate) book: Option<PathBuf>,
@@ -338,6 +340,8 @@ pub(crate) struct ChatArgs {
     pub(crate) websocket: websocket::WebSocketArgs,
     #[command(flatten)]
     pub(crate) relays: Relays,
+    #[command(flatten)]
+    pub(crate) port_map: PortMap,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,

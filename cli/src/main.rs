@@ -23,6 +23,7 @@ mod otlp;
 mod output;
 mod own_sockets;
 mod packages;
+mod port_map;
 mod settings;
 mod shell;
 mod signals;

@@ -37,14 +37,18 @@ pub(crate) async fn listen_on_ipv6(node: &Node, port: u16) -> Option<Multiaddr> 
     }
 }
 
-/// Returns each address at which the node listens, by transport. Loopback is left out unless there is nothing else.
+/// Returns the addresses that the router forwards, and then each at which the node listens, by transport.
+///
+/// Loopback is left out unless there is nothing else.
 pub(crate) async fn all_addresses(node: &Node) -> Vec<Multiaddr> {
     let mut listeners = BTreeMap::<Transport, (Multiaddr, Vec<SocketAddr>)>::new();
     for address in node.listen_addrs() {
         let Some((transport, at)) = address.socket() else { continue };
         listeners.entry(transport).or_insert((address, Vec::new())).1.push(at);
     }
-    let mut all = Vec::new();
+
+    let mapped = node.mapped_addrs().await.unwrap_or_default();
+    let mut all: Vec<_> = mapped.iter().filter_map(Multiaddr::without_peer).collect();
     for (first, sockets) in listeners.values() {
         all.extend(served_sockets(&**node.runtime(), sockets).await.into_iter().filter_map(|at| first.with_socket(at)));
     }

@@ -14,13 +14,15 @@ use std::{
 use septa_core::{
     ConnectionId, Host, Instant, Multiaddr,
     connection::TRANSMIT_BUFFER,
-    host::{Action, Event, Output},
+    host::{Action, Event, Output, Running},
     node::{AttemptId, Endpoints},
 };
+use septa_nat::Nat;
 
 use crate::{
     congestion,
     endpoint::Target,
+    nat::HostPortMap,
     node::connect_failure,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
@@ -43,6 +45,7 @@ pub struct EventLoop {
     dials: BTreeMap<ConnectionId, BoxFuture<'static, io::Result<Socket>>>,
     sockets: BTreeMap<ConnectionId, Open>,
     udp: BTreeMap<SocketAddr, Box<dyn UdpSocket>>,
+    port_map: Option<Box<HostPortMap>>,
     timer: Box<dyn Timer>,
     buffer: Vec<u8>,
     /// Turns since the task last yielded.
@@ -71,6 +74,7 @@ impl EventLoop {
             dials: BTreeMap::new(),
             sockets: BTreeMap::new(),
             udp: BTreeMap::new(),
+            port_map: None,
             timer,
             buffer: vec![0; TRANSMIT_BUFFER],
             turns: 0,
@@ -109,6 +113,15 @@ impl EventLoop {
         self.udp.get(&addr).is_none_or(|socket| socket.may_fragment())
     }
 
+    /// Asks the router to [forward](septa_nat::port_map) the host's announced ports. `nat` announces the result.
+    ///
+    /// [`Event::ShutDown`] then waits up to 2 s for the router to remove them.
+    pub fn map_ports(&mut self, nat: Running<Nat>) {
+        if self.port_map.is_none() {
+            self.port_map = Some(Box::new(HostPortMap::new(&*self.runtime, nat)));
+        }
+    }
+
     /// Runs the host until it has an event. Cancel safe, so a timeout around it gives the application a timer.
     pub async fn next(&mut self, host: &mut Host) -> Event {
         poll_fn(|cx| self.poll_next(cx, host)).await
@@ -116,6 +129,14 @@ impl EventLoop {
 
     pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>, host: &mut Host) -> Poll<Event> {
         loop {
+            if let Some(port_map) = &mut self.port_map {
+                port_map.turn(cx, &*self.runtime, host);
+                if port_map.mapper.is_shut_down() {
+                    self.port_map = None;
+                    return Poll::Ready(Event::ShutDown);
+                }
+            }
+
             let now = self.runtime.now();
             if let Some(event) = self.poll_host(cx, host, now) {
                 return Poll::Ready(event);
@@ -128,7 +149,8 @@ impl EventLoop {
             }
 
             if !(self.poll_arrivals(cx, host, now) | self.poll_sockets(cx, host, now)) {
-                self.timer.reset(host.poll_timeout().into_iter().chain(self.accept_at).min());
+                let of_mapper = self.port_map.as_ref().and_then(|port_map| port_map.mapper.poll_timeout());
+                self.timer.reset(host.poll_timeout().into_iter().chain(self.accept_at).chain(of_mapper).min());
                 if self.timer.poll_expired(cx).is_pending() {
                     break;
                 }
@@ -167,6 +189,12 @@ impl EventLoop {
                     if event == Event::ShutDown {
                         self.acceptors.clear();
                         self.udp.clear();
+                        if let Some(port_map) = &mut self.port_map {
+                            // The event is returned after the removal.
+                            port_map.mapper.shutdown(now);
+                            cx.waker().wake_by_ref();
+                            continue;
+                        }
                     }
                     return Some(event);
                 }

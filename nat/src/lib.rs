@@ -18,6 +18,7 @@ mod event;
 mod fields;
 mod machine;
 mod on_host;
+pub mod port_map;
 mod public;
 mod reachability;
 pub mod relay;

@@ -46,6 +46,8 @@ pub enum Reason {
     PrivateAddresses,
     /// The node has no listener.
     NotListening,
+    /// The router has mapped a port, and no test says otherwise.
+    PortMapped,
 }
 
 impl fmt::Display for Reason {
@@ -57,6 +59,7 @@ impl fmt::Display for Reason {
             Self::DialBackFailed => "other peers have failed to dial it",
             Self::PrivateAddresses => "it has only private IP addresses",
             Self::NotListening => "it does not listen",
+            Self::PortMapped => "its router forwards a port to it",
         })
     }
 }

@@ -3,6 +3,7 @@
 mod bad_disk;
 mod contract;
 mod cross_runtime;
+mod port_map;
 mod tcp;
 mod txt;
 mod validator;

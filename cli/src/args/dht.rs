@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::dht::{Config, Key};
 
-use super::{CongestionArgs, Relays, address};
+use super::{CongestionArgs, PortMap, Relays, address};
 
 const KEY_FORMS: &str = "a content ID of 64 hex digits, name:TEXT, registry:KEY or hex:BYTES";
 
@@ -43,6 +43,8 @@ pub(crate) enum DhtCommand {
         announce: Vec<String>,
         #[command(flatten)]
         relays: Relays,
+        #[command(flatten)]
+        port_map: PortMap,
     },
 }
 

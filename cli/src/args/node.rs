@@ -44,6 +44,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("seed", "ADDRESS", "Where to find other nodes, as a multiaddr or HOST:PORT; can be repeated"),
     list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
     list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
+    one("port-map", SWITCH, "Ask the router, by UPnP or NAT-PMP, to forward the ports. --listen defaults to 0.0.0.0:0"),
     list("allow-origin", "ORIGIN", "Accept WebSockets only from the web pages of this site; can be repeated"),
     list("trusted-proxy", "NETWORK", "Believe X-Forwarded-For on WebSockets from this IP or network; can be repeated"),
     one("tls-cert", "FILE", "The certificate chain for listening on wss://, in PEM. A renewed one is picked up"),

@@ -1,4 +1,4 @@
-//! The arguments of `relay`, and of the commands that use one.
+//! The arguments of `relay`, and those that make a command reachable behind a NAT.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -26,6 +26,8 @@ pub(crate) struct RelayArgs {
     /// The public host or address, if no interface of this machine has it; can be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) announce: Vec<String>,
+    #[command(flatten)]
+    pub(crate) port_map: PortMap,
     /// The identity file, which keeps the address the same. It is created if it is missing. Default:
     /// ~/.septa/relay.key.
     #[arg(long, value_name = "FILE")]
@@ -45,6 +47,14 @@ pub(crate) struct Relays {
     /// Be reachable from anywhere through this relay, whose address septa relay prints; can be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::of_relay)]
     pub(crate) relay: Vec<Multiaddr>,
+}
+
+/// Whether a command opens its ports in the router.
+#[derive(Args, Debug)]
+pub(crate) struct PortMap {
+    /// Be reachable from anywhere: ask the router, by UPnP or NAT-PMP, to forward the listening ports.
+    #[arg(long)]
+    pub(crate) port_map: bool,
 }
 
 /// Parses a peer ID, or an address that ends in one.

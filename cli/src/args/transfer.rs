@@ -6,7 +6,7 @@ use clap::Args;
 use septa_core::Multiaddr;
 use septa_driver::offer::Code;
 
-use super::{CongestionArgs, Relays, address, quantity};
+use super::{CongestionArgs, PortMap, Relays, address, quantity};
 
 /// Arguments of `send`.
 #[derive(Args, Debug)]
@@ -59,6 +59,8 @@ pub(crate) struct NetworkArgs {
     #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
     pub(crate) listen: Vec<address::Binding>,
+    #[command(flatten)]
+    pub(crate) port_map: PortMap,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,

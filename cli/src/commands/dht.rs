@@ -16,7 +16,7 @@ use crate::{
     context::Context,
     failure::Failure,
     output::{Output, untrusted, warn},
-    signals,
+    port_map, signals,
 };
 
 /// Pause after the first announcement that no server has stored. It doubles up to [`LAST_RETRY`].
@@ -29,12 +29,15 @@ pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Fa
             let work = async |_: &Node, dht: &Dht| find(dht, target, count, context.output).await;
             super::unless_stopped(joined(context, join, Mode::Client, &[], |builder| builder, work)).await
         }
-        DhtCommand::Provide { key, join, listen, client, announce, relays } => {
+        DhtCommand::Provide { key, join, listen, client, announce, relays, port_map } => {
             let mode = if client { Mode::Client } else { join.network.mode };
             let announce = super::announced(&announce, &listen)?;
-            let configure = |builder| relays.configure(builder).announce(announce);
+            let configure = |builder| port_map.configure(relays.configure(builder)).announce(announce);
             let work = async |node: &Node, dht: &Dht| {
                 relays.reserve(node).await?;
+                for address in port_map::addresses(node).await? {
+                    print_listening(&address, context.output);
+                }
                 provide(dht, key, mode, context.output).await
             };
             tokio::select! {
@@ -66,9 +69,7 @@ async fn joined(
     for address in listen {
         let bound =
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        context
-            .output
-            .print(format_args!("listening on {bound}"), json!({ "event": "listening", "address": bound.to_string() }));
+        print_listening(&bound, context.output);
     }
     let _discovery = Mesh::builder(&node)
         .mdns(!args.no_mdns)
@@ -80,6 +81,11 @@ async fn joined(
         outcome = work(&node, &dht) => outcome,
         never = report_discovery(events, has_addresses) => match never {},
     }
+}
+
+fn print_listening(address: &Multiaddr, output: Output) {
+    output
+        .print(format_args!("listening on {address}"), json!({ "event": "listening", "address": address.to_string() }));
 }
 
 async fn report_discovery(mut events: Subscription, has_addresses: bool) -> Infallible {

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use septa_core::{Multiaddr, ProtocolId};
+use septa_driver::nat::is_public;
 
 use crate::{output::untrusted, own_sockets::ip_of, shell};
 
@@ -23,7 +24,7 @@ impl Invitation {
                 Some(ip) if ip.is_unspecified() => {
                     format!("on another machine, type this with the address of this machine instead of {ip}")
                 }
-                _ if address.is_circuit() => "on a machine anywhere, type".to_owned(),
+                _ if address.is_circuit() || ip.is_some_and(is_public) => "on a machine anywhere, type".to_owned(),
                 _ => "on another machine, type".to_owned(),
             };
             let _ = writeln!(text, "Listening. To talk to this node, {place}:\n\n  septa ping {address}");

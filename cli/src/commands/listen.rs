@@ -25,7 +25,7 @@ use crate::{
     log,
     output::{Output, untrusted, warn},
     own_sockets::{all_addresses, ip_of},
-    signals,
+    port_map, signals,
 };
 
 /// Accepts connections, keeps those to chosen peers, and prints events until told to stop.
@@ -37,6 +37,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     super::check_keylog(args.keylog.as_deref(), [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten())?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
+    builder = args.port_map.configure(builder);
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
     }
@@ -86,7 +87,7 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     let mut addresses = Vec::new();
     let everywhere = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
     let has_relays = !args.relays.relay.is_empty();
-    let is_default = has_relays && args.listen.is_empty();
+    let is_default = (has_relays || args.port_map.port_map) && args.listen.is_empty();
     let given = if is_default { vec![everywhere] } else { args.listen };
     for address in listen_addresses(given, args.peer.is_empty())? {
         let address =
@@ -97,6 +98,7 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
         addresses.extend(relays::punch_over_quic(node).await);
     }
     let relayed = args.relays.reserve(node).await?;
+    addresses = [port_map::addresses(node).await?, addresses].concat();
     if output.is_for_people() {
         if addresses.iter().filter_map(ip_of).any(|ip| ip.is_unspecified()) {
             let own = all_addresses(node).await;

@@ -1,6 +1,11 @@
 //! `septa node`.
 
-use std::{convert::Infallible, future::pending, net::SocketAddr, sync::Arc};
+use std::{
+    convert::Infallible,
+    future::pending,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+};
 
 use futures_util::future::{OptionFuture, join_all};
 use septa_core::{
@@ -31,6 +36,7 @@ use crate::{
     http, log,
     output::{Output, warn},
     packages::{Service, cargo_index},
+    port_map,
     settings::{self, ClusterSettings, Role, Stateless},
     signals,
 };
@@ -52,6 +58,7 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
             sockets.push(unless_stopped(take_over(&options.home)).await?);
             let service = Service::start(context, *options).await?;
             service.node.listen_addrs().iter().for_each(|address| print_listening(address, output));
+            print_mapped(&service.node, output).await?;
             (Target::of_packages(service), None)
         }
     };
@@ -69,23 +76,37 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
 /// Starts a member of a cluster or a plain node. Its DHT runs until it is dropped.
 async fn start(
     context: &Context,
-    settings: Stateless,
+    mut settings: Stateless,
     announced: &[Multiaddr],
     socket: Option<&Socket>,
 ) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
     let limits = node::Config::for_cluster(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
-    let node = context.build_node(
-        context.node(identity, None)?.config(limits).announce(announced.to_vec()).websocket(settings.websocket),
-    )?;
+    let builder = context.node(identity, None)?.config(limits).websocket(settings.websocket);
+    let node = context.build_node(builder.announce(announced.to_vec()).port_mapping(settings.port_map))?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
+
+    if settings.port_map && settings.listen.is_empty() {
+        settings.listen.push(Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into()));
+    }
     for address in listen_addresses(settings.listen, true)? {
         print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
     }
+    let public = [announced, &print_mapped(&node, output).await?].concat();
+
     keep(&node, &settings.peers, output)?;
-    let cluster = settings.cluster.map(|settings| join(&node, settings, announced)).transpose()?;
+    let cluster = settings.cluster.map(|settings| join(&node, settings, &public)).transpose()?;
     Ok((Target { node, cluster, packages: None }, dht))
+}
+
+/// Prints the addresses that the router forwards, and returns them without the peer ID.
+async fn print_mapped(node: &Node, output: Output) -> Result<Vec<Multiaddr>, Failure> {
+    let addresses = port_map::addresses(node).await?;
+    for address in &addresses {
+        print_listening(address, output);
+    }
+    Ok(addresses.iter().filter_map(Multiaddr::without_peer).collect())
 }
 
 /// Adds the IPs of the names among the addresses, because peers do not pass names on.

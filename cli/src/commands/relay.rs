@@ -19,7 +19,7 @@ use crate::{
     output::warn,
     own_sockets::{self, all_addresses, ip_of},
     packages::Home,
-    signals,
+    port_map, signals,
 };
 
 /// Prints the addresses to hand out, and relays until told to stop.
@@ -38,7 +38,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     // A new identity would not be on the list.
     let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
-    let builder = context.node(identity, None)?.websocket(websocket);
+    let builder = args.port_map.configure(context.node(identity, None)?.websocket(websocket));
     let node = context.build_node(builder.serve_relay(config).announce(announced.clone()))?;
     let denials = node.subscribe(EventFilter::new().kind(EventKind::Denied));
     own_sockets::listen(&node, &args.listen).await?;
@@ -46,6 +46,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
 
     let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {
+        port_map::addresses(&node).await?;
         addresses = all_addresses(&node).await;
         let has_public_ip = |address: &Multiaddr| ip_of(address).is_some_and(is_public);
         if addresses.iter().any(has_public_ip) {

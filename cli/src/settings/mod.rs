@@ -75,6 +75,7 @@ pub(crate) struct Stateless {
     /// The seeds of a plain node, to which it stays connected.
     pub(crate) peers: Vec<Multiaddr>,
     pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) port_map: bool,
     pub(crate) websocket: websocket::Config,
     pub(crate) identity: Option<Identity>,
     pub(crate) dht: Option<dht::Config>,
@@ -175,6 +176,7 @@ fn role(layers: &mut Layers) -> Role {
         cluster: cluster(layers),
         peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
         listen: layers.list("listen", address::to_listen),
+        port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
         websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),
         dht: layers.one("dht", packages::network),

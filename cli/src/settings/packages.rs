@@ -40,6 +40,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         mdns: !layers.one("no-mdns", switch).unwrap_or(is_local),
         keep: layers.one("keep", keep),
         mirror: layers.one("mirror", switch).unwrap_or_default(),
+        port_map: layers.one("port-map", switch).unwrap_or_default(),
         listen,
         websocket: Default::default(),
         announce: Vec::new(),
@@ -57,7 +58,7 @@ fn keep(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| "write 0 or at least 64k, with its unit, such as 100G".to_owned())
 }
 
-fn switch(text: &str) -> Result<bool, String> {
+pub(super) fn switch(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
         "false" | "no" | "off" | "0" => Ok(false),

@@ -29,6 +29,8 @@ mod node;
 #[cfg(target_os = "linux")]
 mod packages;
 mod people;
+#[cfg(target_os = "linux")]
+mod port_map;
 mod quic;
 #[cfg(unix)]
 mod relay;

@@ -18,6 +18,8 @@ pub enum Component {
     Bootstrap,
     /// The reservation at this relay, through which other peers reach the node.
     Relay(PeerId),
+    /// The forwarding of the listeners' ports by the router, through UPnP or NAT-PMP.
+    PortMapping,
 }
 
 impl fmt::Display for Component {
@@ -28,6 +30,7 @@ impl fmt::Display for Component {
             Self::Mdns => f.write_str("mDNS"),
             Self::Bootstrap => f.write_str("the search for peers"),
             Self::Relay(relay) => write!(f, "the relay {relay}"),
+            Self::PortMapping => f.write_str("port mapping"),
         }
     }
 }

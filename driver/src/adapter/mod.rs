@@ -10,6 +10,7 @@ mod identity;
 mod interfaces;
 mod listen;
 mod offload;
+mod route;
 mod sockets;
 mod system;
 mod timer;
@@ -31,6 +32,7 @@ pub use interfaces::interfaces;
 pub use listen::listen;
 #[doc(hidden)]
 pub use offload::{Offload, UdpIo};
+pub use route::default_route;
 pub use septa_tls::has_aes_instructions;
 pub use sockets::{AcceptByFuture, socket, tcp_socket};
 pub use system::{MonotonicClock, OsSeeds, new_seed, unix_time};

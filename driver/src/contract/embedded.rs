@@ -10,9 +10,14 @@ use std::{
 };
 
 use septa_core::{
-    Host, Identity, Instant, Multiaddr, connection, host::Event, multiaddr::Transport, node, noise::Credentials,
+    Host, Identity, Instant, Multiaddr, connection,
+    host::{Event, Running},
+    multiaddr::Transport,
+    node,
+    noise::Credentials,
     protocol::identify::Info,
 };
+use septa_nat::Nat;
 use septa_quic::Quic;
 use septa_tls::Tls;
 
@@ -78,6 +83,12 @@ impl Embedded {
     /// The address that the host listens on.
     pub(super) fn local_addr(&self) -> Multiaddr {
         self.0.lock().unwrap().local.clone()
+    }
+
+    /// Calls [`EventLoop::map_ports`].
+    pub fn map_ports(&self, nat: Running<Nat>) {
+        self.0.lock().unwrap().sockets.map_ports(nat);
+        self.with(|_, _, _| ());
     }
 
     /// Uses the host and the events that it has returned, and wakes its loop.

@@ -10,9 +10,9 @@ use septa_core::{
     machine::Carrier,
     node::{AttemptId, DialFailure, Scope},
 };
-use septa_nat::{Config, Nat, Reachability, RelayError};
+use septa_nat::{Config, Nat, Reachability, RelayError, port_map::PortMapError};
 
-use super::task;
+use super::{port_map::PortMapping, task};
 use crate::{
     machine::{Observer, Running},
     node::{AcceptError, Node},
@@ -44,10 +44,14 @@ struct Slot(OnceLock<Result<Running<Nat>, AcceptError>>);
 impl Node {
     /// Waits until the node knows whether other peers can dial it, and returns that with the reason.
     ///
-    /// That takes as long as the first reservations and the running tests: up to 10 s behind a NAT. The answer is based
-    /// on the current listeners and peers. The first call starts NAT traversal on a node that has no settings for it.
+    /// That takes as long as the first reservations, port mappings and running tests: about 10 s behind a NAT. The
+    /// answer is based on the current listeners and peers. The first call starts NAT traversal on a node that has no
+    /// settings for it.
     #[doc(alias("autonat", "nat_status"))]
     pub async fn reachability(&self) -> Reachability {
+        // A failure to map ports is reported as an event.
+        let _ = self.mapped_addrs().await;
+
         let mut known = None;
         if let Ok(nat) = self.nat(Config::default) {
             let is_known = |nat: &Nat| {
@@ -75,6 +79,38 @@ impl Node {
             outcome.is_ok() || !nat.is_reserving()
         };
         if nat.until(is_known).await { outcome } else { Err(NoRelay { errors: Vec::new() }) }
+    }
+
+    /// Waits for the router, and returns the public addresses that it [forwards](crate::NodeBuilder::port_mapping).
+    ///
+    /// They belong to the current listeners, and end in the node's peer ID. The list is empty if the machine's own
+    /// address is public. [`reachability`](Self::reachability) reports whether peers have reached them.
+    ///
+    /// # Errors
+    /// No port is mapped. Without a router that responds, that is known after 3 s. The node keeps trying.
+    pub async fn mapped_addrs(&self) -> Result<Vec<Multiaddr>, PortMapError> {
+        let (mapping, nat) = self.port_mapping().zip(self.running_nat()).ok_or(PortMapError::Off)?;
+
+        let mut outcome = None;
+        let is_known = |_: &Nat| {
+            outcome = mapping.mapped_addrs();
+            outcome.is_some()
+        };
+        nat.until(is_known).await;
+
+        let addrs = outcome.unwrap_or(Err(PortMapError::Off))?;
+        Ok(addrs.iter().filter_map(|addr| addr.with_peer(self.peer_id()).ok()).collect())
+    }
+
+    /// Starts port mapping, before the node has a listener.
+    pub(crate) fn start_port_mapping(&self) {
+        if let Ok(nat) = self.nat(Config::default) {
+            self.extension::<OnceLock<Arc<PortMapping>>>().get_or_init(|| PortMapping::start(self, nat));
+        }
+    }
+
+    fn port_mapping(&self) -> Option<Arc<PortMapping>> {
+        self.find_extension::<OnceLock<Arc<PortMapping>>>()?.get().cloned()
     }
 
     /// Starts NAT traversal with the builder's settings, which it has checked.
@@ -113,6 +149,9 @@ impl Node {
         self.share_listening_ports();
         // Read under the machine's lock, so that concurrent changes cannot end with an old list.
         nat.with(|nat, now| nat.set_listen_addrs(now, &self.listen_addrs()));
+        if let Some(mapping) = self.port_mapping() {
+            mapping.tell_listeners(self);
+        }
     }
 
     pub(crate) fn spare_port(&self) -> Option<u16> {

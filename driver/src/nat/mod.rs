@@ -18,10 +18,14 @@
 
 mod dial_back;
 mod handle;
+mod host_port_map;
+mod port_map;
+mod router_io;
 mod socket;
 mod splice;
 mod task;
 
 pub use handle::NoRelay;
+pub(crate) use host_port_map::HostPortMap;
 pub use septa_core::node::{Circuit, CircuitLimit, Path};
-pub use septa_nat::{InvalidRelay, Reachability, Reason, RelayConfig, RelayError, is_public};
+pub use septa_nat::{InvalidRelay, Reachability, Reason, RelayConfig, RelayError, is_public, port_map::PortMapError};

@@ -68,6 +68,7 @@ pub struct NodeBuilder {
     limits: NodeLimits,
     storage: Option<Arc<dyn Storage>>,
     nat: NatConfig,
+    port_mapping: bool,
     propagator: Option<Propagator>,
 }
 
@@ -80,6 +81,7 @@ impl NodeBuilder {
             limits: NodeLimits::default(),
             storage: None,
             nat: NatConfig::default(),
+            port_mapping: false,
             propagator: None,
         }
     }
@@ -145,6 +147,17 @@ impl NodeBuilder {
     #[doc(alias = "add_external_address")]
     pub fn announce(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.nat.announce.extend(addrs);
+        self
+    }
+
+    /// Sets whether the node asks its router, by UPnP or NAT-PMP, to forward the ports of its IPv4 listeners.
+    ///
+    /// That opens them to the Internet until they close. The node announces the [addresses](Node::mapped_addrs), and
+    /// reports a failure as [`Event::Failing`](super::Event::Failing). Default: false.
+    #[must_use]
+    #[doc(alias("upnp", "nat-pmp", "NATPortMap"))]
+    pub fn port_mapping(mut self, enabled: bool) -> Self {
+        self.port_mapping = enabled;
         self
     }
 
@@ -314,7 +327,14 @@ impl NodeBuilder {
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
         let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
         let node = Arc::new(NodeShared::new(endpoint, core, &persister, limits));
-        Ok(Prepared { node, persister, recollection, nat: self.nat, propagator: self.propagator })
+        Ok(Prepared {
+            node,
+            persister,
+            recollection,
+            nat: self.nat,
+            port_mapping: self.port_mapping,
+            propagator: self.propagator,
+        })
     }
 }
 
@@ -324,6 +344,7 @@ struct Prepared {
     persister: Persister,
     recollection: Recollection,
     nat: NatConfig,
+    port_mapping: bool,
     propagator: Option<Propagator>,
 }
 
@@ -336,6 +357,9 @@ impl Prepared {
         // First, because a stored peer with a circuit address would start it with the defaults.
         if self.nat != NatConfig::default() {
             node.start_nat(self.nat);
+        }
+        if self.port_mapping {
+            node.start_port_mapping();
         }
         self.node.endpoint.tasks.spawn_unpin("node", NodeTask::new(self.node.clone(), self.persister));
         node
@@ -392,6 +416,7 @@ impl fmt::Debug for NodeBuilder {
             .field("config", &self.config)
             .field("limits", &self.limits)
             .field("nat", &self.nat)
+            .field("port_mapping", &self.port_mapping)
             .field("storage", &self.storage.as_ref().map(|_| ..))
             .field("propagate_traces", &self.propagator)
             .finish_non_exhaustive()

@@ -208,6 +208,11 @@ impl Participant {
         self.node.with_lock(|state| state.shutdown.stage)
     }
 
+    /// When the shutdown cuts off what is left. `None` before it has begun.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.node.with_lock(|state| state.shutdown.deadline)
+    }
+
     /// Notes that the machine no longer needs the connections.
     pub(crate) fn set_delivered(&self) {
         if self.node.with_lock(|state| state.shutdown.delivering.remove(&self.key)) {

@@ -20,6 +20,7 @@ use septa_core::{
     connection::Congestion,
     crypto::{Provider, RustCrypto},
 };
+pub use septa_nat::port_map::DefaultRoute;
 pub use udp::{InterfaceAddr, RecvMeta, Transmit, UdpBind, UdpSocket};
 
 /// A boxed future that can move between threads.
@@ -108,6 +109,13 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// forever. Any other must end the wait once a second for a few seconds after a change.
     fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
         self.sleep(Duration::from_secs(1))
+    }
+
+    /// Looks up the IPv4 route to the Internet, for port mapping.
+    ///
+    /// The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn default_route(&self) -> BoxFuture<'static, io::Result<DefaultRoute>> {
+        unsupported("this runtime cannot look up routes")
     }
 
     /// The files behind a [`Disk`](crate::Disk). The default, `None`, stands for those of the machine.

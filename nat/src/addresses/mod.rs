@@ -1,7 +1,8 @@
 //! Decides which addresses the node announces. No other part does.
 //!
-//! A public address is a *candidate* if an interface has it or a peer has observed it. An observation proves nothing,
-//! because peers can lie and NATs filter: such a candidate is announced only after AutoNAT servers have reached it.
+//! A public address is a *candidate* if an interface has it, the router has mapped it, or a peer has observed it. An
+//! observation proves nothing, because peers can lie and NATs filter: such a candidate is announced only after AutoNAT
+//! servers have reached it.
 
 mod announcement;
 mod verdict;
@@ -53,6 +54,8 @@ struct Observation {
 pub(crate) struct Addresses {
     announce: Vec<Multiaddr>,
     listeners: Vec<Socket>,
+    /// The public addresses that the router forwards to the listeners.
+    mapped: Vec<Socket>,
     /// The port from which relays are dialed if there is no listener, or its port cannot be used.
     pub(crate) spare_port: u16,
     /// The local IPs of connections, with the time at which each is checked again.
@@ -67,6 +70,7 @@ impl Addresses {
         Self {
             announce: announce.iter().filter_map(Multiaddr::without_peer).collect(),
             listeners: Vec::new(),
+            mapped: Vec::new(),
             spare_port: FIRST_SHARED_PORT | u16::from_le_bytes([low, high]),
             interfaces: BTreeMap::new(),
             observations: BTreeMap::new(),
@@ -77,6 +81,18 @@ impl Addresses {
     pub(crate) fn set_listeners(&mut self, listeners: impl Iterator<Item = Socket>) {
         self.listeners = listeners.take(MAX_LISTENERS).collect();
         self.choose_candidates();
+    }
+
+    /// Returns the addresses that were added or removed. The evidence about them is outdated, and is dropped.
+    pub(crate) fn set_mapped(&mut self, mapped: impl Iterator<Item = Socket>) -> Vec<Socket> {
+        let mapped: Vec<_> = mapped.filter(|addr| is_public(addr.ip())).take(MAX_LISTENERS).collect();
+        let all = self.mapped.iter().chain(&mapped).copied();
+        let changed: Vec<_> = all.filter(|addr| self.mapped.contains(addr) != mapped.contains(addr)).collect();
+
+        self.mapped = mapped;
+        self.candidates.retain(|addr, _| !changed.contains(addr));
+        self.choose_candidates();
+        changed
     }
 
     /// Takes the addresses of a direct connection. Only peers that this node has chosen count as observers.
@@ -154,7 +170,7 @@ impl Addresses {
 
         let mut observed: Vec<_> = observers.into_iter().map(|(addr, count)| (Reverse(count), addr)).collect();
         observed.sort_unstable();
-        let own = self.own().into_iter().filter(|addr| is_public(addr.ip()));
+        let own = self.own().into_iter().filter(|addr| is_public(addr.ip())).chain(self.mapped.iter().copied());
         let chosen: BTreeSet<Socket> =
             own.chain(observed.into_iter().take(MAX_CANDIDATES).map(|(_, addr)| addr)).collect();
 
@@ -185,6 +201,7 @@ impl Addresses {
         let has = |wanted| self.candidates.values().any(|verdict| verdict.is_reachable() == Some(wanted));
         let reason = match () {
             () if has(true) => Reason::DialedBack,
+            () if addrs.iter().any(|addr| self.mapped.contains(addr)) => Reason::PortMapped,
             () if !addrs.is_empty() => Reason::PublicInterface,
             () if has(false) => Reason::DialBackFailed,
             () if self.listeners.is_empty() => Reason::NotListening,
@@ -200,7 +217,8 @@ impl Addresses {
             return is_port_open;
         }
         let others = self.candidates.iter().filter(|(it, _)| it.ip() == addr.ip() && it.transport != addr.transport);
-        self.is_own_ip(addr.ip()) && others.filter_map(|(_, verdict)| verdict.is_reachable()).max().unwrap_or(true)
+        let is_own = self.is_own_ip(addr.ip()) || self.mapped.contains(addr);
+        is_own && others.filter_map(|(_, verdict)| verdict.is_reachable()).max().unwrap_or(true)
     }
 
     /// Whether peers may need a relay to reach the node.
@@ -310,6 +328,7 @@ impl Addresses {
     /// Whether `addr` leads to this node itself.
     pub(crate) fn is_own(&self, addr: Socket) -> bool {
         self.own().contains(&addr)
+            || self.mapped.contains(&addr)
             || self.observations.values().any(|observation| observation.addr == addr)
             || self.announce.iter().any(|announced| Socket::of(announced) == Some(addr))
     }

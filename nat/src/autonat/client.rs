@@ -42,6 +42,8 @@ struct Test {
     has_paid: bool,
     /// The nonce has arrived at a listener. Only that proves a success, whatever the server says.
     is_proven: bool,
+    /// The address was mapped or unmapped after the test began, so its result does not count.
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,13 @@ impl Client {
 
     pub(crate) fn is_testing(&self) -> bool {
         !self.tests.is_empty()
+    }
+
+    /// Makes the running tests of these addresses end without a result.
+    pub(crate) fn outdate(&mut self, addrs: &[Socket]) {
+        for test in self.tests.values_mut() {
+            test.is_outdated |= addrs.contains(&test.addr);
+        }
     }
 
     /// Handles a peer that has connected, identified itself or disconnected.
@@ -105,6 +114,7 @@ impl Client {
                         nonce,
                         has_paid: false,
                         is_proven: false,
+                        is_outdated: false,
                     };
                     self.tests.insert(cx.streams.ask(*server, Kind::Test, TIMEOUT, request), test);
                     self.begun.push_back(cx.now);
@@ -171,7 +181,7 @@ impl Client {
     pub(crate) fn end(&mut self, cx: &Context, own: &mut Addresses, key: Key, has_failed: bool) {
         let Some(test) = self.tests.remove(&key) else { return };
         let answer = if test.is_proven { Some(true) } else { has_failed.then_some(false) };
-        if let Some(verdict) = own.candidates.get_mut(&test.addr) {
+        if let Some(verdict) = own.candidates.get_mut(&test.addr).filter(|_| !test.is_outdated) {
             verdict.end(cx.now, test.network, answer, self.networks(test.addr));
         }
     }

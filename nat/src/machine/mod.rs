@@ -128,6 +128,13 @@ impl Nat {
         self.reservations.redial_misobserved(&mut self.cx, &self.addresses, &self.circuits);
     }
 
+    /// Sets the public addresses that the router [forwards](crate::port_map). Each is announced until a test fails.
+    pub fn set_mapped_addrs(&mut self, now: Instant, addrs: &[Multiaddr]) {
+        self.advance(now);
+        let changed = self.addresses.set_mapped(addrs.iter().filter_map(Socket::of));
+        self.tests.outdate(&changed);
+    }
+
     /// Asks the relay of `addr` for a circuit, with the values of the attempt's `Route::Circuit`.
     ///
     /// [`Event::Dialed`](crate::Event::Dialed) or [`Event::DialFailed`](crate::Event::DialFailed) follows.

@@ -1,6 +1,7 @@
 //! Carries out the events of a [`Nat`] on a [`Host`].
 
 mod dial_backs;
+mod port_map;
 mod splices;
 
 use alloc::{boxed::Box, collections::BTreeMap, string::ToString, vec::Vec};

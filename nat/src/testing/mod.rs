@@ -10,4 +10,5 @@
 
 pub mod fuzz;
 pub(crate) mod harness;
+pub(crate) mod home;
 pub(crate) mod remote;

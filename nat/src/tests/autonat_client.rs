@@ -255,3 +255,28 @@ fn the_answers_of_the_remaining_servers_decide_when_one_leaves() {
     node.disconnect(3);
     assert_eq!((reason(&node), node.announced.public), (Some(Reason::DialedBack), vec![multi(OUTSIDE)]));
 }
+
+#[test]
+fn a_mapped_address_is_announced_until_a_test_fails() {
+    let mut node = node(Config::default());
+    node.call(|nat, now| nat.set_mapped_addrs(now, &[multi(OUTSIDE)]));
+    assert_eq!((reason(&node), &node.announced.public), (Some(Reason::PortMapped), &vec![multi(OUTSIDE)]));
+
+    node.connect(&server(1));
+    conclude(&mut node, false);
+    node.call(|nat, now| nat.set_mapped_addrs(now, &[multi(OUTSIDE)]));
+    assert_eq!((reason(&node), &node.announced.public), (Some(Reason::DialBackFailed), &vec![]));
+}
+
+#[test]
+fn tests_from_before_a_mapping_or_its_removal_do_not_count() {
+    let mut node = with_servers(1);
+    node.call(|nat, now| nat.set_mapped_addrs(now, &[multi(OUTSIDE)]));
+    conclude(&mut node, false);
+    assert_eq!(node.announced.public, [multi(OUTSIDE)]);
+    conclude(&mut node, true);
+    assert_eq!(reason(&node), Some(Reason::DialedBack));
+
+    node.call(|nat, now| nat.set_mapped_addrs(now, &[]));
+    assert_eq!(node.announced.public, []);
+}

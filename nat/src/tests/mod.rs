@@ -5,6 +5,8 @@ mod autonat_client;
 mod autonat_server;
 mod circuits;
 mod config;
+mod port_map;
+mod port_map_input;
 mod properties;
 mod punches;
 mod relay_circuits;

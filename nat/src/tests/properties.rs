@@ -2,7 +2,7 @@
 
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 
-use crate::testing::fuzz::{nat_machine, relay_operations};
+use crate::testing::fuzz::{nat_machine, port_mapper, relay_operations};
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
@@ -15,5 +15,10 @@ proptest! {
     #[test]
     fn the_machine_keeps_its_promises_to_the_driver(data in vec(any::<u8>(), 0..2048)) {
         nat_machine(&data);
+    }
+
+    #[test]
+    fn ports_are_mapped_once_the_router_is_honest(data in vec(any::<u8>(), 0..2048)) {
+        port_mapper(&data);
     }
 }

@@ -21,6 +21,11 @@ impl Simulation {
         self.network().topology(|topology| topology.add_router(options, hosts))
     }
 
+    /// Sets whether a router forwards the ports that its hosts ask for by NAT-PMP. A new router does.
+    pub fn set_port_mapping(&self, router: Router, is_enabled: bool) {
+        self.network().topology(|topology| topology.set_port_mapping(router, is_enabled));
+    }
+
     /// Restarts a router. It forgets its mappings, so the connections through it die silently.
     pub fn restart_router(&self, router: Router) {
         self.network().restart_router(router);

@@ -9,7 +9,7 @@ use std::{
 
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::{
-    Acceptor, BoxFuture, FileSystem, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket,
+    Acceptor, BoxFuture, DefaultRoute, FileSystem, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket,
 };
 
 use crate::{
@@ -133,6 +133,10 @@ impl Runtime for SimRuntime {
 
     fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(interfaces::changed(self.world.clone(), self.host.id))
+    }
+
+    fn default_route(&self) -> BoxFuture<'static, io::Result<DefaultRoute>> {
+        Box::pin(std::future::ready(self.world.network.topology(|topology| topology.default_route(self.host.id))))
     }
 
     fn seed(&self) -> Seed {

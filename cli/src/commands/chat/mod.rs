@@ -66,6 +66,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let builder = args.port_map.configure(builder);
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
     let node = context.build_node(all_relays.configure(builder.websocket(websocket)))?;
     let (mut events, mut paths) = (node.events(), relays::path_events(&node));
@@ -74,13 +75,17 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     };
     own_sockets::listen(&node, &args.listen).await?.into_iter().for_each(listening);
     args.relays.reserve(&node).await?.into_iter().for_each(listening);
+    let mapped = node.mapped_addrs().await.unwrap_or_default();
+    for address in &mapped {
+        listening(address.clone());
+    }
     let mesh =
         Mesh::builder(&node).mdns(!args.no_mdns).bootstrap(args.address.clone()).build().map_err(Failure::bug)?;
     let name = Name::of_node(node.peer_id(), Some(args.nick.clone().unwrap_or_else(|| login_name(server.is_some()))));
     let owner = Person::new(name, Outlet::Screen(Screen::new(context.output)), io::stdin().is_terminal());
     let room = Room::join(&node, &mesh, &args.topic, owner, Network::new(&node, &mesh, &args), server.is_some())?;
     // Those in other networks cannot find this chat by themselves.
-    if !args.relays.relay.is_empty() {
+    if !args.relays.relay.is_empty() || !mapped.is_empty() {
         room.network.invite(&room.owner).await;
     }
 

@@ -129,7 +129,9 @@ impl Network {
         let (own, ips) = (all_addresses(&self.node).await, self.ips().await);
         // A listener outlasts its address.
         let is_current = |ip: IpAddr| ip.is_loopback() || ips.as_ref().is_none_or(|ips| ips.contains(&ip));
-        let own = own.into_iter().filter(|address| ip_of(address).is_some_and(is_current));
+        let mapped = self.node.mapped_addrs().await.unwrap_or_default();
+        let is_mapped = |ip: IpAddr| mapped.iter().any(|address| ip_of(address) == Some(ip));
+        let own = own.into_iter().filter(|address| ip_of(address).is_some_and(|ip| is_current(ip) || is_mapped(ip)));
         let own = own.filter_map(|address| address.with_peer(self.node.peer_id()).ok());
         relayed.into_iter().chain(own).collect()
     }

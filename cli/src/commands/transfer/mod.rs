@@ -17,14 +17,16 @@ use septa_driver::{
     offer::Stage,
 };
 
-use crate::{args::NetworkArgs, context::Context, failure::Failure, own_sockets};
+use crate::{args::NetworkArgs, context::Context, failure::Failure, own_sockets, port_map};
 
 /// How often the state of a transfer is shown.
 const TICK: Duration = Duration::from_millis(50);
 
 async fn start(context: &Context, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
+    let builder = network.port_map.configure(builder);
     // TLS has AES, which most processors run faster than the cipher of Noise. A relay may have only Noise.
     let node = context.build_node(builder.dial_security(DialSecurity::TlsOrNoise))?;
+    port_map::report_failures(&node);
     own_sockets::listen(&node, &network.listen).await?;
     Ok(node)
 }

@@ -26,7 +26,7 @@ use crate::{
     failure::Failure,
     output::{Output, warn},
     own_sockets::all_addresses,
-    signals,
+    port_map, signals,
 };
 
 /// Prints a code, and serves the paths until a receiver has them.
@@ -45,13 +45,14 @@ pub(crate) async fn run(
     let builder = relays.configure(context.node(context.identity(identity.as_deref())?, None)?);
     let (node, code) = (start(context, builder, &network).await?, Code::generate(context.seed()));
     let (mut paths, relayed) = (path_events(&node), relays.reserve(&node).await?);
+    let mapped = port_map::addresses(&node).await?;
     let sending = Sending::open(&node, &code, &name).await.map_err(failure::of_sender)?;
     let sending = if network.no_mdns { sending } else { sending.with_mdns() };
 
     let name = sending.offer().name;
     let addresses = lines(if relayed.is_empty() { all_addresses(&node).await } else { relayed.clone() });
     let mut text = format!("To receive {name}, type on the other machine:\n\n");
-    if !network.no_mdns && relayed.is_empty() {
+    if !network.no_mdns && relayed.is_empty() && mapped.is_empty() {
         text += &format!("  septa recv {code}\n\nIf that finds no sender:\n\n");
     }
     text.extend(addresses.iter().map(|address| format!("  septa recv {code} {address}\n")));

@@ -30,6 +30,7 @@ use crate::{
     failure::Failure,
     identity_file,
     packages::{Home, state::State},
+    port_map,
 };
 
 /// The name of every closed group. It keeps a proof for packages from being one for a cluster with the same key.
@@ -50,6 +51,7 @@ pub(crate) struct Options {
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) websocket: septa_core::websocket::Config,
     pub(crate) announce: Vec<Multiaddr>,
+    pub(crate) port_map: bool,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) dht: Option<dht::Config>,
     pub(crate) mdns: bool,
@@ -81,9 +83,15 @@ impl Service {
         let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
         let mut state = State::read(home)?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
-        let builder =
-            context.node(identity, None)?.announce(options.announce.clone()).websocket(options.websocket.clone());
+        let builder = context
+            .node(identity, None)?
+            .announce(options.announce.clone())
+            .port_mapping(options.port_map)
+            .websocket(options.websocket.clone());
         let node = context.start_node(builder.storage(book.clone()), book_failure).await?;
+        if options.is_temporary {
+            port_map::report_failures(&node);
+        }
         let port = listen(&node, &options.listen, state.port).await?;
         options.key = home.group_key(options.key.as_ref())?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;

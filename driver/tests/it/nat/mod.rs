@@ -7,6 +7,7 @@ mod latency;
 mod limited;
 mod memory;
 mod on_hosts;
+mod port_mapping;
 mod punching;
 mod reachability;
 mod relay_limits;

@@ -1,5 +1,7 @@
 //! Where each host is, and the tables of the routers.
 
+pub(crate) mod nat_pmp;
+
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
@@ -57,6 +59,8 @@ struct Table {
     options: NatOptions,
     first_host: Option<HostId>,
     flows: Vec<Flow>,
+    has_nat_pmp: bool,
+    leases: Vec<nat_pmp::Lease>,
     last_port: u16,
 }
 
@@ -78,16 +82,27 @@ impl Topology {
 
     pub(crate) fn add_router(&mut self, options: NatOptions, hosts: &[HostId]) -> Router {
         let router = Router(u16::try_from(self.routers.len()).expect("a simulation has at most 65,536 routers"));
-        let table = || Table { options, first_host: hosts.first().copied(), flows: Vec::new(), last_port: FIRST_PORT };
+        let table = || Table {
+            options,
+            first_host: hosts.first().copied(),
+            flows: Vec::new(),
+            has_nat_pmp: true,
+            leases: Vec::new(),
+            last_port: FIRST_PORT,
+        };
         self.routers.push([table(), table()]);
         self.places.extend(hosts.iter().map(|host| (*host, Place::Behind(router))));
         router
     }
 
-    /// Removes all flows, and returns the connection of each, if it has one.
+    /// Removes all leases and flows, and returns the connection of each flow, if it has one.
     pub(crate) fn restart(&mut self, router: Router) -> Vec<Option<Arc<Wire>>> {
-        let tables = self.routers.get_mut(usize::from(router.0)).into_iter().flatten();
-        tables.flat_map(|table| std::mem::take(&mut table.flows)).map(|flow| flow.wire.upgrade()).collect()
+        let mut wires = Vec::new();
+        for table in self.routers.get_mut(usize::from(router.0)).into_iter().flatten() {
+            table.leases.clear();
+            wires.extend(table.flows.drain(..).map(|flow| flow.wire.upgrade()));
+        }
+        wires
     }
 
     /// Whether a dial leaves or enters the plain private network, or a fault has changed an address of either end.
@@ -128,6 +143,7 @@ impl Topology {
         let Some(Place::Behind(router)) = self.places.get(&host) else { return None };
         let table = &mut self.routers.get_mut(usize::from(router.0))?[usize::from(transport == Transport::Quic)];
         table.flows.retain(|flow| now < flow.until || flow.wire.strong_count() > 0);
+        table.leases.retain(|lease| now < lease.until);
         Some((*router, table))
     }
 
@@ -216,6 +232,9 @@ impl Table {
     }
 
     fn forwarded(&self, port: u16) -> Option<Inner> {
+        if let Some(lease) = self.leases.iter().find(|lease| lease.port == port) {
+            return Some(lease.inner);
+        }
         let host = self.first_host.filter(|_| self.options.forwarded == Some(port))?;
         Some(Inner { host, alias: Alias::Original, port })
     }

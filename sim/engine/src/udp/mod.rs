@@ -9,6 +9,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::{IpAddr, SocketAddr},
+    ops::RangeInclusive,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
 };
@@ -22,6 +23,7 @@ use crate::{
     event::Event,
     host::SimHost,
     ids::{HostId, host_at},
+    nat::topology::nat_pmp,
     network::{FIRST_FREE_PORT, Network},
     plan::UdpFault,
     timer::SimTimer,
@@ -53,7 +55,7 @@ struct State {
 /// The port, the host and the serial number of a socket. In this order the receivers of a datagram are one range.
 type Key = (u16, HostId, u64);
 
-fn keys(port: u16, first: HostId, last: HostId) -> std::ops::RangeInclusive<Key> {
+fn keys(port: u16, first: HostId, last: HostId) -> RangeInclusive<Key> {
     (port, first, 0)..=(port, last, u64::MAX)
 }
 
@@ -157,6 +159,14 @@ impl Udp {
     fn send(&self, host: HostId, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         self.network.sink.emit(Event::Datagram { host, from, to, bytes });
         self.network.sink.traffic.count(|| host);
+        if to == nat_pmp::SERVER {
+            let now = self.network.now();
+            if let Some(response) = self.network.topology(|it| it.serve_nat_pmp(now, host, from.ip(), bytes)) {
+                self.deliver(host, keys(from.port(), host, host), to, from, &response);
+            }
+            return;
+        }
+
         let (receivers, from, to) = match to.ip() {
             group if group.is_multicast() && from.ip().is_loopback() => (keys(to.port(), host, host), from, to),
             group if group.is_multicast() => (keys(to.port(), 0, HostId::MAX), from, to),
@@ -165,6 +175,10 @@ impl Udp {
                 None => return,
             },
         };
+        self.deliver(host, receivers, from, to, bytes);
+    }
+
+    fn deliver(&self, host: HostId, receivers: RangeInclusive<Key>, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         let (data, mut woken) = (Arc::<[u8]>::from(bytes), Vec::new());
         self.lock(|State { sockets, last_serial, faults }| {
             let inboxes = sockets.range_mut(receivers).filter(|(_, inbox)| inbox.accepts(from.ip(), to.ip()));

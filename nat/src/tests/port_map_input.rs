@@ -1,0 +1,100 @@
+//! Unusual and hostile responses from the local network.
+
+use alloc::{format, vec::Vec};
+use core::{iter::from_fn, net::Ipv4Addr};
+
+use crate::{
+    port_map::{
+        Action, DefaultRoute, PortMapError,
+        http::{self, MAX_PATH_LEN, MAX_RESPONSE_LEN, Url},
+        upnp::{self, MAX_SERVICES},
+    },
+    testing::home::{GATEWAY, Home, ROUTE, search_response},
+};
+
+/// A home whose search has had no response yet.
+fn searching(gateway: Option<Ipv4Addr>) -> Home {
+    let mut home = Home::new(true);
+    home.router.has_upnp = false;
+    home.route = Some(DefaultRoute { gateway, ..ROUTE });
+    home.listen(&["/ip4/0.0.0.0/tcp/4001"]);
+    home.pass(0);
+    home
+}
+
+/// Responds to the search, and returns whether the machine connects.
+fn connects(home: &mut Home, from: impl Into<Ipv4Addr>, location: &str) -> bool {
+    home.mapper.handle_datagram(home.now, (from.into(), 1900).into(), &search_response(location));
+    matches!(from_fn(|| home.mapper.poll_action()).last(), Some(Action::Connect { .. }))
+}
+
+#[test]
+fn only_the_gateway_or_else_a_device_of_the_subnet_is_believed() {
+    assert!(connects(&mut searching(Some(GATEWAY)), GATEWAY, "http://10.0.0.1/"));
+    assert!(!connects(&mut searching(Some(GATEWAY)), [10, 0, 0, 3], "http://10.0.0.3/"));
+    assert!(connects(&mut searching(None), [10, 0, 0, 3], "http://10.0.0.3/"));
+    assert!(!connects(&mut searching(None), [10, 0, 1, 3], "http://10.0.1.3/"));
+
+    let mut home = searching(None);
+    home.mapper.handle_datagram(home.now, ([10, 0, 0, 3], 5351).into(), &[0, 128, 0, 0, 0, 0, 0, 0, 11, 0, 0, 1]);
+    assert_eq!(home.mapper.poll_action(), None);
+}
+
+#[test]
+fn a_url_cannot_lead_elsewhere_or_add_headers() {
+    for location in ["http://10.0.0.3/", "http://router/", "http://10.0.0.1:1@10.0.0.3/", "http://10.0.0.1/a b"] {
+        assert!(!connects(&mut searching(None), GATEWAY, location), "{location}");
+    }
+
+    let location = Url::parse("http://10.0.0.1", GATEWAY).unwrap();
+    let services = |url: &str, count| {
+        let kind = "<serviceType>urn:schemas-upnp-org:service:WANIPConnection:2</serviceType>";
+        let list = format!("<service>{kind}<controlURL>{url}</controlURL></service>").repeat(count);
+        upnp::decode_services(&format!("<root><URLBase>http://10.0.0.1:81/</URLBase>{list}</root>"), &location)
+    };
+    assert_eq!(services("a?b&amp;c", 1)[0].url, Url::parse("http://10.0.0.1:81/a?b&c", GATEWAY).unwrap());
+    assert_eq!(services(&"a".repeat(MAX_PATH_LEN - 1), MAX_SERVICES + 1).len(), MAX_SERVICES);
+    for url in ["http://10.0.0.3/", "/a\r\nHost:b", &"a".repeat(MAX_PATH_LEN)] {
+        assert!(services(url, 1).is_empty(), "{url}");
+    }
+}
+
+#[test]
+fn a_response_that_never_ends_is_given_up() {
+    for (len, cause) in
+        [(MAX_RESPONSE_LEN, "it did not respond in time"), (MAX_RESPONSE_LEN + 1, "its response is too long")]
+    {
+        let mut home = searching(None);
+        assert!(connects(&mut home, GATEWAY, "http://10.0.0.1/"));
+
+        let mut response = Vec::from(b"HTTP/1.1 200 OK\r\n\r\n");
+        response.resize(len, b' ');
+        home.mapper.handle_recv(home.now, &response);
+        home.pass(6);
+        assert_eq!(home.mapper.mapped_addrs(), Some(Err(PortMapError::Failed(cause.into()))));
+    }
+}
+
+#[test]
+fn a_round_tries_four_responders() {
+    let mut home = searching(None);
+    for last in 11..=15 {
+        let is_tried = connects(&mut home, [10, 0, 0, last], &format!("http://10.0.0.{last}/"));
+        assert_eq!(is_tried, last < 15);
+        home.mapper.handle_socket_error(home.now, "refused".into());
+        home.pass(0);
+    }
+}
+
+#[test]
+fn a_body_ends_with_its_length_its_last_chunk_or_the_connection() {
+    for (rest, has_ended) in [
+        ("CONTENT-LENGTH: 3\r\n\r\nabc", false),
+        ("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n2;x\r\nbc\r\n0\r\n", false),
+        ("\r\nabc", true),
+    ] {
+        let input = format!("HTTP/1.1 200 OK\r\n{rest}").into_bytes();
+        assert_eq!(http::decode(&input, has_ended).unwrap().body, "abc");
+        assert!((0..input.len()).all(|len| http::decode(&input[..len], false).is_none()));
+    }
+}
