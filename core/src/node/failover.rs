@@ -161,13 +161,17 @@ impl Node {
         let (Some(old), Some(new)) = (self.connections.get(&failover.old), self.connections.get(&new)) else {
             return false;
         };
-        if new.attempt.is_none() || new.peer.is_none() {
+        if new.attempt.is_none() || new.peer.is_none() || !old.is_present() {
             return false;
         }
 
         // An inbound connection comes from another port than the one that is dialed.
         let path = |entry: &Entry| (entry.endpoints.remote.transport(), super::leading_ip(&entry.endpoints.remote));
-        let hold = if old.is_relayed || new.is_relayed || path(old) != path(new) {
+        let is_same_addr = match old.role {
+            Role::Dialer => old.endpoints.remote == new.endpoints.remote,
+            Role::Listener => path(old) == path(new),
+        };
+        let hold = if old.is_relayed || new.is_relayed || !is_same_addr {
             now.saturating_duration_since(new.created).clamp(MIN_HOLD, MAX_HOLD)
         } else if now.saturating_duration_since(failover.since) < SAME_ADDR_HOLD {
             SAME_ADDR_HOLD
