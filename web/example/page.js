@@ -92,8 +92,8 @@ async function chat(node, nick, topic) {
     for await (const { peer, data } of lines) show('line', roster.name(peer), decode(data))
   }
 
-  const timer = setInterval(announce, ANNOUNCE_MS)
-  node.on('end', () => clearInterval(timer))
+  const stopAnnouncing = repeat(announce, ANNOUNCE_MS)
+  node.on('end', stopAnnouncing)
   node.on('connected', showStatus)
   node.on('disconnected', showStatus)
   node.on('dropped', ({ reason }) => notice(reason))
@@ -106,6 +106,25 @@ async function chat(node, nick, topic) {
   element('line').focus()
   notice(`you are ${roster.name(node.peerId, nick)} in ${topic}`)
   await Promise.all([presence.waitForPeers().then(announce), readPresence(), readLines()])
+}
+
+/**
+ * Works like `setInterval`, and returns a function that stops it.
+ *
+ * In a hidden tab, Chromium runs an interval or a chain of timers once a minute. A message breaks the chain.
+ * @param {() => void} callback
+ * @param {number} interval
+ */
+function repeat(callback, interval) {
+  const { port1, port2 } = new MessageChannel()
+  const schedule = () => setTimeout(() => port2.postMessage(null), interval)
+  port1.onmessage = () => {
+    schedule()
+    callback()
+  }
+
+  schedule()
+  return () => port1.close()
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { errorOf, hasCode, SeptaError } from './errors.js'
 import { Sockets } from './sockets.js'
+import { startTimer } from './timers.js'
 import { type Argument, BLOCKED, Wasm } from './wasm.js'
 
 /** Longer delays overflow `setTimeout`, which then fires at once. */
@@ -24,7 +25,7 @@ export class Driver {
   readonly #waiting = new Map<string, Waiting>()
   #end: SeptaError | undefined
   #isPollDue = false
-  #timer: ReturnType<typeof setTimeout> | undefined
+  #cancelTimer: (() => void) | undefined
   #timerAt = Infinity
 
   constructor(instance: WebAssembly.Instance) {
@@ -130,9 +131,9 @@ export class Driver {
     const delay = Math.min(Math.ceil(micros / 1000), MAX_DELAY_MS)
     const at = performance.now() + delay
     if (micros === BLOCKED || this.#timerAt <= at + 1) return
-    clearTimeout(this.#timer)
+    this.#cancelTimer?.()
     this.#timerAt = at
-    this.#timer = setTimeout(() => {
+    this.#cancelTimer = startTimer(() => {
       this.#timerAt = Infinity
       this.#pollSoon()
     }, delay)
@@ -140,7 +141,7 @@ export class Driver {
 
   #stop(error: SeptaError): void {
     this.#end = error
-    clearTimeout(this.#timer)
+    this.#cancelTimer?.()
     this.sockets.closeAll()
     for (const key of this.#waiting.keys()) this.#take(key)?.reject(error)
     this.wake('end', error.message)

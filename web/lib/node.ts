@@ -9,6 +9,7 @@ import { pace } from './pace.js'
 import { Peers } from './peers.js'
 import { Requests } from './requests.js'
 import { Stream } from './stream.js'
+import { sleep } from './timers.js'
 import { Topic } from './topic.js'
 import { Turns } from './turns.js'
 import { BLOCKED, type Wasm } from './wasm.js'
@@ -27,7 +28,7 @@ export interface NodeOptions {
   bootstrap?: string | string[]
   /** Limits and timeouts by their names in septa.h, such as `{ dial_timeout_ms: 5000 }`. */
   settings?: Record<string, number | boolean>
-  /** The WebAssembly module. Default: the file beside this script. */
+  /** The WebAssembly module. Default: the one of the package. */
   wasm?: WasmSource
 }
 
@@ -152,7 +153,7 @@ export class Node {
   async #openAfter(delay: number, id: string, protocol: string): Promise<Stream> {
     const driver = this.#driver
     const { stream } = await this.#opening.take(id, async () => {
-      if (delay > 0) await new Promise((resolve) => setTimeout(resolve, delay))
+      if (delay > 0) await sleep(delay)
       for (;;) {
         const handle = driver.call('open', id, protocol)
         // In an object, so that the turn does not last for the round trip.

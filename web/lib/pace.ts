@@ -1,5 +1,7 @@
 // Makes a loop of calls that never have to wait yield to the event loop. Awaiting a settled promise does not.
 
+import { postTask } from './timers.js'
+
 /** Stops such a loop from delaying sockets, timers and rendering. */
 const MAX_BUSY_MS = 10
 
@@ -12,16 +14,13 @@ export function pace(): Promise<void> | undefined {
   return pause
 }
 
-/** Uses no timer, because those of a hidden tab run as rarely as once a minute. */
+/** Uses no timer, because those of a hidden tab run once a second. */
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
-    const { port1, port2 } = new MessageChannel()
-    port1.onmessage = () => {
-      port1.close()
+    postTask(() => {
       resumedAt = performance.now()
       pause = undefined
       resolve()
-    }
-    port2.postMessage(null)
+    })
   })
 }

@@ -1,6 +1,7 @@
 // The WebSockets of a node.
 
 import { type Bytes, bytesOf } from './bytes.js'
+import { sleep, startTimer } from './timers.js'
 import type { Argument } from './wasm.js'
 
 /** Unsent bytes above which a socket gets no more. `send` never blocks, so a slow link would otherwise fill memory. */
@@ -15,8 +16,8 @@ const [NORMAL, NO_STATUS] = [1000, 1005]
 export class Sockets {
   readonly #report: (call: string, ...args: Argument[]) => void
   readonly #open = new Map<bigint, WebSocket>()
-  /** Sockets whose last send is not answered yet. */
-  readonly #full = new Map<bigint, ReturnType<typeof setTimeout>>()
+  /** Sockets whose last send is not answered yet, with the function that cancels their timer. */
+  readonly #full = new Map<bigint, () => void>()
   /** Sockets that the host has dropped and the platform is still closing. */
   readonly #closing = new Set<WebSocket>()
 
@@ -35,8 +36,9 @@ export class Sockets {
     }
     this.#open.set(id, socket)
     socket.binaryType = 'arraybuffer'
+    const policyError = watchPolicy(socket)
     // Node.js has no close event for a socket that never opened.
-    socket.onerror = socket.onclose = () => this.#report('failed', id, likelyCauses(url))
+    socket.onerror = socket.onclose = () => this.#report('failed', id, policyError() ?? likelyCauses(url))
     socket.onopen = () => {
       socket.onerror = null
       socket.onclose = ({ code }) => {
@@ -49,8 +51,8 @@ export class Sockets {
       const bytes = bytesOf(data)
       // To the host, no bytes are the end of the input.
       if (bytes.length > 0) this.#report('recv', id, bytes)
-      // Timers of a hidden tab run as rarely as once a minute.
-      if (this.#full.has(id)) this.#checkRoom(id, socket)
+      // Timers of a hidden tab run once a second.
+      if (this.#full.has(id) && socket.bufferedAmount <= MAX_BUFFERED) this.#checkRoom(id, socket)
     }
   }
 
@@ -101,24 +103,41 @@ export class Sockets {
         stallsAt = performance.now() + DRAIN_TIMEOUT_MS
       }
       if (unsent === 0 || this.#closing.size === 0 || performance.now() > (deadline ?? stallsAt)) return unsent
-      await new Promise((resolve) => setTimeout(resolve, RECHECK_MS))
+      await sleep(RECHECK_MS)
     }
   }
 
   #checkRoom(id: bigint, socket: WebSocket): void {
     this.#stopChecking(id)
     const again = (): void => this.#checkRoom(id, socket)
-    if (socket.bufferedAmount > MAX_BUFFERED) this.#full.set(id, setTimeout(again, RECHECK_MS))
+    if (socket.bufferedAmount > MAX_BUFFERED) this.#full.set(id, startTimer(again, RECHECK_MS))
     else this.#report('sent', id)
   }
 
   #stopChecking(id: bigint): void {
-    clearTimeout(this.#full.get(id))
+    this.#full.get(id)?.()
     this.#full.delete(id)
   }
 }
 
 const MIXED_CONTENT = 'a page on HTTPS cannot open ws: except to loopback; dial a /tls/ws address'
+
+/** Returns a function that explains the failure of a new socket, if the page's policy has blocked it. */
+function watchPolicy(socket: WebSocket): () => string | undefined {
+  const { origin } = new URL(socket.url)
+  let error: string | undefined
+  const listener = ({ blockedURI, disposition }: SecurityPolicyViolationEvent): void => {
+    if (disposition === 'enforce' && `${blockedURI}/`.startsWith(`${origin}/`)) {
+      error = `the Content-Security-Policy forbids this WebSocket; add ${origin} to its connect-src`
+    }
+  }
+
+  globalThis.addEventListener?.('securitypolicyviolation', listener)
+  for (const type of ['open', 'error']) {
+    socket.addEventListener(type, () => globalThis.removeEventListener?.('securitypolicyviolation', listener))
+  }
+  return () => error
+}
 
 /** Browsers hide why a WebSocket has failed, so that pages cannot scan networks. */
 function likelyCauses(url: string): string {

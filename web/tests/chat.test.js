@@ -17,9 +17,11 @@ after(cleanUp)
 /**
  * @param {string} nick
  * @param {string} address
+ * @param {() => void} prepare Runs in the page.
  */
-async function enter(nick, address) {
+async function enter(nick, address, prepare = () => {}) {
   const page = await open(home)
+  await page.evaluate(prepare)
   await page.getByLabel('Your nick').fill(nick)
   await page.getByLabel('Address').fill(address)
   await page.getByRole('button', { name: 'Join' }).click()
@@ -42,6 +44,7 @@ test('the example', { concurrency: true }, async (t) => {
   await Promise.all([
     t.test('a page that was frozen for a minute comes back', frozen),
     t.test('two pages and a terminal talk, and markup stays text', talk),
+    t.test('the page and its node use no timer that a hidden tab delays by a minute', unchainedTimers),
     t.test('a wrong address shows the causes and the form', wrongAddress),
   ])
   assert.deepEqual(uncaught, [])
@@ -92,6 +95,34 @@ async function frozen() {
   await shows(page, 'welcome back')
   await say(page, 'thawed')
   await terminal.prints(/thawed/)
+}
+
+/** Playwright keeps its pages visible, so this checks Chromium's condition: no interval, and no timer set by a timer. */
+async function unchainedTimers() {
+  const terminal = await program('chat', '--nick', 'carol', '--no-mdns')
+  const page = await enter('fay', terminal.address, () => {
+    const original = window.setTimeout
+    let isInTimer = false
+    let fired = 0
+
+    async function run(/** @type {() => void} */ callback) {
+      isInTimer = true
+      callback()
+      // Promises that the callback has settled continue in its task.
+      for (let turn = 0; turn < 20; turn++) await undefined
+      isInTimer = false
+      if (++fired === 12) document.body.id = 'done'
+    }
+
+    Object.assign(window, {
+      setInterval: () => reportError(new Error('an interval')),
+      setTimeout(/** @type {() => void} */ callback, /** @type {number} */ delay) {
+        if (isInTimer) reportError(new Error('a chained timer'))
+        return original(() => run(callback), delay)
+      },
+    })
+  })
+  await page.locator('#done').waitFor()
 }
 
 async function wrongAddress() {

@@ -73,6 +73,16 @@ test('a page on HTTPS dials wss: with its name and path, and is told why ws: fai
     assert.equal(await dial(address, {}, from), `no error, but ${peer}`)
   }
   assert.deepEqual(asked, [`proxy.test:${secure}/a/b?c=%20`, `proxy.test:${secure}/`])
+
+  for (const path of ['/ws/', '//a//', '/p2p', '/p2p/', '/p2p/v1/a%2Fb?to=http://c/']) {
+    for (const suffix of ['', '#top', `/p2p/${peer}`]) {
+      assert.equal(await dial(`wss://proxy.test:${secure}${path}${suffix}`, {}, from), `no error, but ${peer}`)
+      assert.equal(asked.at(-1), `proxy.test:${secure}${path}`)
+    }
+  }
+  for (const id of [peer.slice(0, 9), undefined]) {
+    assert.match(await dial(`wss://proxy.test:${secure}/p2p/${id}`, {}, from), /^Invalid/)
+  }
   assert.match(await dial(`ws://peer.test:${port}`, {}, from), /a page on HTTPS cannot open ws:/)
   await from.close()
 })

@@ -5,7 +5,7 @@ import { basename, resolve } from 'node:path'
 import ts from 'typescript'
 
 const root = process.argv[2] ?? '.'
-/** @type {{ name: string, exports: Record<string, string> }} */
+/** @type {{ name: string, exports: Record<string, string | { default: string }> }} */
 const manifest = JSON.parse(readFileSync(resolve(root, 'package.json'), 'utf8'))
 const program = ts.createProgram(Object.values(manifest.exports).map(sourceOf), {
   strict: true,
@@ -24,8 +24,9 @@ for (const [path, file] of Object.entries(manifest.exports)) {
   if (module) listModule(entry, module)
 }
 
-/** @param {string} file */
-function sourceOf(file) {
+/** @param {string | { default: string }} target */
+function sourceOf(target) {
+  const file = typeof target === 'string' ? target : target.default
   return resolve(root, 'lib', `${basename(file, '.js')}.ts`)
 }
 

@@ -1,5 +1,6 @@
 // These share a process, and so one start of Chromium.
 import './dialing.js'
+import './loading.js'
 import './messages.js'
 import './delivery.js'
 import './platforms.js'

@@ -1,0 +1,2 @@
+/** septa.wasm with gzip. web/build writes the script. */
+export const base64: string

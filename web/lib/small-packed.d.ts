@@ -1,0 +1,2 @@
+/** small.wasm with gzip. web/build writes the script. */
+export const base64: string
