@@ -41,6 +41,7 @@ fn with_certificate(config: Config, chain: PathBuf, key: PathBuf) -> Result<Conf
         Ok(()) => warn("the files of the certificate have changed, and new connections use them"),
         Err(cause) => warn(format_args!("{cause}; the previous certificate stays in use")),
     });
+    let tls = tls.on_expiring(|warning| warn(warning));
     tls.check_certificate().map_err(|cause| Failure::new(cause, "check --tls-cert and --tls-key"))?;
     Ok(config.with_tls(std::sync::Arc::new(tls)))
 }

@@ -26,7 +26,7 @@ fn get(address: &str, path: &str, headers: &str) -> String {
 
 /// Waits until a page has this status and contains `text`. Returns its body.
 #[track_caller]
-fn page(node: &Node, path: &str, status: &str, text: &str) -> String {
+pub(crate) fn page(node: &Node, path: &str, status: &str, text: &str) -> String {
     eventually(text, || {
         let answer = get(&node.after("HTTP "), path, "host: localhost\r\n");
         match answer.split_once("\r\n\r\n") {

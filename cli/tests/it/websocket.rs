@@ -2,10 +2,13 @@
 
 use std::fs;
 
-use crate::support::{
-    Folder, Listen, command,
-    node::{Node, eventually, refused},
-    stderr,
+use crate::{
+    monitoring::page,
+    support::{
+        Folder, Listen, command,
+        node::{Node, eventually, refused},
+        stderr,
+    },
 };
 
 fn fixture(name: &str) -> String {
@@ -70,6 +73,30 @@ fn a_renewed_certificate_is_picked_up_and_half_of_one_is_not() {
     save("second.key", &key);
     eventually("the new certificate", || ping("second.crt"));
     node.after("new connections use");
+}
+
+#[test]
+fn an_invalid_certificate_shows_in_the_log_the_health_and_the_metrics() {
+    let folder = Folder::for_sockets("wss-dates");
+    let cert = folder.file("crt");
+    let key = fixture("first.key");
+    // It is valid from 2119 on.
+    fs::copy(fixture("future.crt"), &cert).unwrap();
+    let args = ["--listen", "wss://localhost:0", "--tls-cert", &cert, "--tls-key", &key, "--http", "0"];
+    let node = Node::start(&folder, "node", &args);
+    node.after("is not valid yet");
+    page(&node, "/health", "503", "is not valid yet");
+    page(&node, "/metrics", "200", "\nsepta_certificate_expires_in_seconds 0");
+
+    fs::copy(fixture("first.crt"), &cert).unwrap();
+    node.after("recovered");
+    page(&node, "/health", "200", "certificate_expires_in");
+
+    fs::copy(fixture("future.crt"), &cert).unwrap();
+    eventually("a warning", || {
+        assert_eq!(trusting("first.crt", &["ping", &node.address, "--count", "1"]), Ok(()));
+        Some(node.log()).filter(|log| log.contains("clock; the previous certificate stays in use")).ok_or(())
+    });
 }
 
 #[test]

@@ -177,7 +177,7 @@ impl Connection {
             return;
         }
         let reason = self.reason_of_end();
-        self.closed(reason);
+        if let Phase::Lingering(_) = self.phase { self.closed(reason) } else { self.end_after_reply(reason) }
     }
 
     /// Handles a failure of the transport with an unknown cause. The connection is closed. If more is known,

@@ -17,11 +17,15 @@ impl Connection {
     /// answered.
     pub fn handle_reset(&mut self, now: Instant) {
         self.advance(now);
-        let reason = match self.reason_of_end() {
+        let reason = self.reason_of_reset();
+        self.closed(reason);
+    }
+
+    pub(super) fn reason_of_reset(&mut self) -> CloseReason {
+        match self.reason_of_end() {
             CloseReason::Eof if self.streams().is_some_and(|streams| streams.is_unfinished()) => CloseReason::Io,
             reason => reason,
-        };
-        self.closed(reason);
+        }
     }
 
     /// Closes the connection at once, because a shutdown has reached its deadline.

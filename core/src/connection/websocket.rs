@@ -36,14 +36,21 @@ impl Connection {
 
         match (end, &self.phase) {
             (None, _) | (_, Phase::Closed(_)) | (Some(End::Closed), Phase::Lingering(_)) => {}
-            // Lingers to send a Close in return, without which a browser reports a failure.
-            (Some(End::Closed), Phase::Open(_)) => {
-                let reason = self.reason_of_end();
-                self.linger(reason);
-            }
             (Some(End::Closed), _) => self.handle_recv_eof(self.now),
-            (Some(End::Reset), _) => self.handle_reset(self.now),
+            (Some(End::Reset), _) => {
+                let reason = self.reason_of_reset();
+                self.end_after_reply(reason);
+            }
             (Some(End::Failed(error)), _) => self.end_websocket(CloseReason::Protocol(error.into())),
+        }
+    }
+
+    /// Closes the connection, but first answers the Close of a WebSocket. Otherwise a browser reports a failure.
+    pub(super) fn end_after_reply(&mut self, reason: CloseReason) {
+        if !self.websocket.as_ref().is_some_and(|framing| framing.owes_close()) {
+            self.closed(reason);
+        } else if !matches!(self.phase, Phase::Lingering(_)) {
+            self.linger(reason);
         }
     }
 

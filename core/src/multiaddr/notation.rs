@@ -140,12 +140,8 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
     if let Some(rest) = text.strip_prefix("quic://").filter(|rest| !rest.contains("://")) {
         return over_quic(&meant(rest, defaults)?);
     }
-    if let Some((scheme, rest)) = text.split_once("://").filter(|(_, rest)| !rest.contains("://")) {
-        match scheme.to_ascii_lowercase().as_str() {
-            "ws" => return of_url(rest, Transport::WebSocket, Defaults { port: Some(80), ..defaults }),
-            "wss" => return of_url(rest, Transport::SecureWebSocket, Defaults { port: Some(443), ..defaults }),
-            _ => {}
-        }
+    if let Some((transport, rest)) = split_websocket_scheme(text) {
+        return of_url(rest, transport, defaults);
     }
 
     let text = text.strip_prefix("tcp://").unwrap_or(text);
@@ -171,21 +167,53 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
     }
 }
 
-/// Converts `HOST[:PORT][/PATH][/p2p/PEER_ID]`.
-fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multiaddr> {
-    // The path of a proxy can itself be `/p2p`.
-    let is_peer =
-        |at: &usize| text.get(*at..).is_some_and(|rest| rest.starts_with("/p2p/") && !rest.starts_with("/p2p/p2p/"));
-    let (url, peer) = text.split_at(text.match_indices('/').map(|(at, _)| at).find(is_peer).unwrap_or(text.len()));
-    let (host, path) = url.split_once('/').unwrap_or((url, ""));
+/// Returns the transport of a `ws:` or `wss:` URL, and the text after the scheme.
+fn split_websocket_scheme(text: &str) -> Option<(Transport, &str)> {
+    let (scheme, rest) = text.split_once("://")?;
+    // A further URL is the next of a list, unless it is a value in the query.
+    if rest.contains("://") && (rest.contains([',', ' ', '\n']) || !rest.contains('?')) {
+        return None;
+    }
+    match scheme.to_ascii_lowercase().as_str() {
+        "ws" => Some((Transport::WebSocket, rest)),
+        "wss" => Some((Transport::SecureWebSocket, rest)),
+        _ => None,
+    }
+}
 
-    let tcp = meant(host, defaults)?;
+/// Converts `HOST[:PORT][/PATH][?QUERY][#FRAGMENT]`. `/p2p/PEER_ID` can follow any of these parts.
+fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multiaddr> {
+    let mut slashes = text.match_indices('/').map(|(at, _)| text.split_at(at));
+    let (before, rest) = slashes.find(|(_, rest)| starts_with_peer(rest)).unwrap_or((text, ""));
+    let (peer, after) = split_before(rest, &['?', '#']);
+
+    let url = format!("{before}{after}");
+    let (url, _fragment) = split_before(&url, &['#']);
+    let (host, resource) = split_before(url, &['/', '?']);
+    // A dialer adds the first slash only to a path that has none.
+    let path = resource.strip_prefix('/').filter(|path| !path.starts_with('/')).unwrap_or(resource);
+
+    let port = if transport == Transport::WebSocket { 80 } else { 443 };
+    let tcp = meant(host, Defaults { port: Some(port), ..defaults })?;
     let mut location = tcp.location()?;
     location.transport = transport;
     location.path = Some(path).filter(|path| !path.is_empty());
     // The certificate has the name.
     location.server_name = host.split(':').next().filter(|name| *name == "localhost");
     format!("{}{peer}", location.to_multiaddr().ok()?).parse().ok()
+}
+
+/// Tells `/p2p/PEER_ID` from a proxy's path, such as `/p2p/` or `/p2p/v1`. A damaged ID must not pass for a path.
+fn starts_with_peer(text: &str) -> bool {
+    const MAX_WORD: usize = 16;
+
+    let Some(rest) = text.strip_prefix("/p2p/") else { return false };
+    let (word, _) = split_before(rest, &['/', '?', '#', '&']);
+    word.len() > MAX_WORD || word.starts_with(|first: char| !first.is_ascii_lowercase())
+}
+
+fn split_before<'t>(text: &'t str, marks: &[char]) -> (&'t str, &'t str) {
+    text.split_at(text.find(marks).unwrap_or(text.len()))
 }
 
 /// Returns the address of QUIC with the same host, port and peer.
@@ -232,7 +260,8 @@ fn is_host(word: &str) -> bool {
 /// Removes what comes with an address that was pasted or read from a file: spaces, a line end, quotes, a final slash.
 pub fn bare(text: &str) -> &str {
     let text = text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\''));
-    text.strip_suffix('/').unwrap_or(text)
+    // To a web server, `/ws/` and `/ws` are different paths.
+    if split_websocket_scheme(text).is_some() { text } else { text.strip_suffix('/').unwrap_or(text) }
 }
 
 /// The usable parts of a text that is no address.

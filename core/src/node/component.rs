@@ -20,6 +20,8 @@ pub enum Component {
     Relay(PeerId),
     /// The forwarding of the listeners' ports by the router, through UPnP or NAT-PMP.
     PortMapping,
+    /// The certificate of the listeners on `/tls/ws`. It fails while it has expired or is not valid yet.
+    Certificate,
 }
 
 impl fmt::Display for Component {
@@ -31,6 +33,7 @@ impl fmt::Display for Component {
             Self::Bootstrap => f.write_str("the search for peers"),
             Self::Relay(relay) => write!(f, "the relay {relay}"),
             Self::PortMapping => f.write_str("port mapping"),
+            Self::Certificate => f.write_str("the certificate"),
         }
     }
 }

@@ -63,6 +63,13 @@ impl Node {
             "Time from a connected transport until it is open.",
             (&self.handshake_times).into(),
         );
+        if let Some(expires_in) = self.certificate_expires_in() {
+            add(
+                "septa_certificate_expires_in_seconds",
+                "Time until the certificate of /tls/ws expires; 0 while it is not valid.",
+                expires_in.unwrap_or_default().into(),
+            );
+        }
         let refused = counters.refused;
         for (reason, count) in [
             ("banned", refused.banned),

@@ -72,6 +72,7 @@ impl Node {
             .into_iter()
             .chain(addrs)
             .chain(self.bans.next_expiry())
+            .chain(self.next_certificate_check())
             .chain(self.next_trim())
             .chain(self.next_turn())
             .chain(self.next_punch_deadline())
@@ -83,6 +84,7 @@ impl Node {
         self.advance(now);
         self.start_queued_dials();
         self.expire_bans();
+        self.check_certificate();
         self.expire_punches();
         self.forget_rates();
         while let Some((_, peer)) = self.timers.first().copied().filter(|(deadline, _)| *deadline <= self.now) {

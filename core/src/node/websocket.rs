@@ -1,21 +1,40 @@
-//! Which connections of a node are WebSockets, and the admission of their clients.
+//! Which connections of a node are WebSockets, the admission of their clients, and their certificate.
 
-use alloc::{boxed::Box, vec::Vec};
-use core::net::SocketAddr;
+use alloc::{boxed::Box, string::String, vec::Vec};
+use core::{net::SocketAddr, time::Duration};
 
-use super::{Endpoints, Event, Node, connections::Phase, leading_ip};
+use super::{Component, Endpoints, Event, Node, connections::Phase, leading_ip};
 use crate::{
-    ConnectionId, Multiaddr,
+    ConnectionId, Instant, Multiaddr,
     link::{ConnectionMessage, ToConnection},
+    log,
     multiaddr::{Transport, Transports},
     websocket::{Config, Remote, Setup},
 };
+
+/// The certificate is polled, because its files can change and the wall clock can jump.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of a node whose connections frame WebSockets themselves.
 #[derive(Default, Debug)]
 pub(super) struct WebSockets {
     config: Config,
     listeners: Vec<(Transport, SocketAddr)>,
+    /// The result of the last check of the certificate.
+    expires_in: Option<Result<Duration, String>>,
+    next_check: Option<Instant>,
+}
+
+impl WebSockets {
+    /// Starts or stops the checks of the certificate, after the listeners or the settings have changed.
+    fn schedule_check(&mut self, now: Instant) {
+        if self.listeners.iter().any(|(transport, _)| *transport == Transport::SecureWebSocket) {
+            self.next_check = Some(now);
+        } else {
+            self.next_check = None;
+            self.expires_in = None;
+        }
+    }
 }
 
 impl Node {
@@ -26,7 +45,10 @@ impl Node {
     pub fn enable_websocket(&mut self, config: Config) {
         self.transports.set(Transport::WebSocket, true);
         self.transports.set(Transport::SecureWebSocket, config.tls().is_some());
-        self.websockets.get_or_insert_default().config = config;
+
+        let websockets = self.websockets.get_or_insert_default();
+        websockets.config = config;
+        websockets.schedule_check(self.now);
     }
 
     /// Names the addresses that the event loop has bound, such as `/ip4/0.0.0.0/tcp/4001/ws`.
@@ -37,6 +59,42 @@ impl Node {
         if let Some(websockets) = &mut self.websockets {
             let sockets = addrs.iter().filter_map(Multiaddr::socket);
             websockets.listeners = sockets.filter(|(transport, _)| *transport != Transport::Quic).collect();
+            websockets.schedule_check(self.now);
+        }
+    }
+
+    /// The last result of [`Tls::certificate_expires_in`](crate::websocket::Tls::certificate_expires_in).
+    #[doc(hidden)]
+    pub fn certificate_expires_in(&self) -> Option<Result<Duration, String>> {
+        self.websockets.as_ref()?.expires_in.clone()
+    }
+
+    pub(super) fn next_certificate_check(&self) -> Option<Instant> {
+        self.websockets.as_ref()?.next_check.filter(|_| !self.shutting_down)
+    }
+
+    /// Reports a certificate that has begun or ceased to fail, if a check is due.
+    pub(super) fn check_certificate(&mut self) {
+        let now = self.now;
+        let Some(websockets) = &mut self.websockets else { return };
+        if websockets.next_check.take_if(|due| *due <= now).is_none() {
+            return;
+        }
+        let Some(current) = websockets.config.tls().and_then(|tls| tls.certificate_expires_in(now)) else { return };
+        websockets.next_check = Some(now.saturating_add(CERTIFICATE_CHECK_INTERVAL));
+
+        let component = Component::Certificate;
+        let previous = websockets.expires_in.replace(current.clone());
+        match (previous, current) {
+            (None | Some(Ok(_)), Err(cause)) => {
+                log!(WARN, "failing", component = component, cause = cause);
+                self.tell(Event::Failing { component, cause });
+            }
+            (Some(Err(_)), Ok(_)) => {
+                log!(INFO, "recovered", component = component);
+                self.tell(Event::Recovered { component });
+            }
+            _ => {}
         }
     }
 
@@ -68,7 +126,7 @@ impl Node {
 
     /// The framing of an accepted socket. `None` if its port serves no WebSocket.
     pub(super) fn accepted_websocket(&self, endpoints: &Endpoints) -> Option<Setup> {
-        let WebSockets { config, listeners } = self.websockets.as_deref()?;
+        let WebSockets { config, listeners, .. } = self.websockets.as_deref()?;
         let (_, local) = endpoints.local.socket().filter(|(transport, _)| *transport != Transport::Quic)?;
         let fits = |at: &SocketAddr| at.port() == local.port() && (at.ip() == local.ip() || at.ip().is_unspecified());
         // The choice of the kernel: the exact IP, or the wildcard of its family, or that of a dual-stack socket.

@@ -19,6 +19,9 @@ mod record;
 mod tests;
 
 #[cfg(feature = "tls")]
+#[doc(hidden)]
+pub use certificate::ChainEntry;
+#[cfg(feature = "tls")]
 pub use certificate::{Certificate, MAX_CERTIFICATE_LEN, PeerCertificate, SignatureScheme};
 pub use error::{Alert, CertificateError, Error};
 pub(crate) use framer::Framer;

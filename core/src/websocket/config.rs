@@ -3,7 +3,7 @@
 use alloc::{format, string::String, sync::Arc};
 use core::net::IpAddr;
 
-use super::tls::Tls;
+use super::{framing::EntryPoints, tls::Tls};
 use crate::node::Prefix;
 
 /// Settings of WebSocket connections. Cheap to clone.
@@ -12,6 +12,7 @@ pub struct Config {
     pub(super) allowed_origins: Option<Arc<[String]>>,
     trusted_proxies: Arc<[Prefix]>,
     tls: Option<Arc<dyn Tls>>,
+    pub(super) entry_points: EntryPoints,
 }
 
 // A node and its links have had these traits before they held a `dyn Tls`, which only creates sessions.
@@ -31,8 +32,9 @@ impl Config {
 
     /// Names the reverse proxies in front of a node.
     ///
-    /// For their connections, limits, bans and scope go by the last entry of `X-Forwarded-For`. A proxy that passes
-    /// this header on unchanged lets its clients choose their IP. Default: none.
+    /// For their connections, limits, bans and scope go by the last entry of `X-Forwarded-For` that is no trusted proxy.
+    /// Without that header, `Forwarded` is used. A proxy that passes `X-Forwarded-For` on unchanged lets its clients
+    /// choose their IP, and so can a client inside one of these networks. Default: none.
     #[must_use]
     pub fn trusted_proxies(self, proxies: impl IntoIterator<Item = Prefix>) -> Self {
         Self { trusted_proxies: proxies.into_iter().collect(), ..self }

@@ -1,7 +1,7 @@
 //! The layers between a socket and the libp2p upgrade: TLS if there is any, the HTTP upgrade, and frames.
 
 use alloc::{boxed::Box, string::String, vec::Vec};
-use core::{mem, net::IpAddr};
+use core::{fmt, mem, net::IpAddr};
 
 use super::{
     config::Config,
@@ -19,6 +19,7 @@ use crate::{
 
 /// The close code of a WebSocket that has sent all its data.
 const NORMAL_CLOSURE: u16 = 1000;
+const PROTOCOL_ERROR: u16 = 1002;
 /// First byte of a TLS handshake. That of HTTP is a capital letter, and that of multistream-select 0x13.
 const TLS_FIRST_BYTE: u8 = 0x16;
 /// Maximum number of characters of a refused origin that its error repeats.
@@ -75,6 +76,31 @@ enum State {
     Failed,
 }
 
+/// The payload in some input, and why none follows.
+type Received<'d> = (&'d mut [u8], Option<End>);
+
+/// The functions that need HTTP, SHA-1 and the frame decoder.
+///
+/// Only a [`Config`] points to them, so the linker drops them from a program that creates none, such as a web page.
+#[derive(Clone, Copy)]
+pub(super) struct EntryPoints {
+    start: fn(Setup, &mut Seed) -> Result<Framing, Error>,
+    decode: for<'d> fn(&mut Framing, Instant, &'d mut [u8], &'d mut Vec<u8>) -> Received<'d>,
+}
+
+impl Default for EntryPoints {
+    fn default() -> Self {
+        Self { start: Framing::start, decode: Framing::decode }
+    }
+}
+
+/// Leaves out the addresses, which differ between runs.
+impl fmt::Debug for EntryPoints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("EntryPoints")
+    }
+}
+
 pub(crate) struct Framing {
     config: Config,
     is_proxy: bool,
@@ -89,10 +115,17 @@ pub(crate) struct Framing {
     output: Vec<u8>,
     has_sent_close: bool,
     has_received_close: bool,
+    /// The code of this end's Close.
+    close_code: u16,
 }
 
 impl Framing {
     pub(crate) fn new(setup: Setup, seed: &mut Seed) -> Result<Self, Error> {
+        let (Setup::Dial(config, _) | Setup::Accept { config, .. }) = &setup;
+        (config.entry_points.start)(setup, seed)
+    }
+
+    fn start(setup: Setup, seed: &mut Seed) -> Result<Self, Error> {
         let (config, served, is_proxy, dialed) = match setup {
             Setup::Dial(config, addr) => (config, Transports::default(), false, Some(addr)),
             Setup::Accept { config, served, is_proxy } => (config, served, is_proxy, None),
@@ -109,6 +142,7 @@ impl Framing {
             output: Vec::new(),
             has_sent_close: false,
             has_received_close: false,
+            close_code: NORMAL_CLOSURE,
         };
         if let Some(location) = dialed.as_ref().and_then(Multiaddr::location) {
             let mut nonce = [0; 16];
@@ -138,9 +172,13 @@ impl Framing {
     pub(crate) fn handle_recv<'d>(
         &mut self,
         now: Instant,
-        mut data: &'d mut [u8],
+        data: &'d mut [u8],
         plaintext: &'d mut Vec<u8>,
-    ) -> (&'d mut [u8], Option<End>) {
+    ) -> Received<'d> {
+        (self.config.entry_points.decode)(self, now, data, plaintext)
+    }
+
+    fn decode<'d>(&mut self, now: Instant, mut data: &'d mut [u8], plaintext: &'d mut Vec<u8>) -> Received<'d> {
         if let (State::Sniffing(served), Some(first)) = (&self.state, data.first())
             && let Err(error) = self.choose_transport(now, *served, *first)
         {
@@ -158,7 +196,10 @@ impl Framing {
             Ok(len) => self.decoder.decode(data.get_mut(len..).unwrap_or_default()),
             Err(error) => return (&mut [], Some(self.fail(error))),
         };
-        self.has_received_close = matches!(stop, Some(Stop::Close(_)));
+        if let Some(Stop::Close(code)) = stop {
+            self.has_received_close = true;
+            self.close_code = reply_code(code);
+        }
         let end = match (stop, is_tls_closed) {
             // js-libp2p closes without a code.
             (Some(Stop::Close(None | Some(NORMAL_CLOSURE))), _) => End::Closed,
@@ -196,7 +237,7 @@ impl Framing {
             self.state = State::Open;
             return Ok(len);
         }
-        let request = Request::parse(&head)?;
+        let request = Request::parse(&head, &self.config)?;
         if let Some(origin) = request.origin {
             if !self.config.allows(origin) {
                 return Err(Error::Origin(origin.chars().take(QUOTED_ORIGIN).collect()));
@@ -276,6 +317,11 @@ impl Framing {
         matches!(self.state, State::Open) && !self.has_sent_close
     }
 
+    /// Whether the peer's Close still needs one in return.
+    pub(crate) fn owes_close(&self) -> bool {
+        self.has_received_close && self.is_open()
+    }
+
     /// Whether the socket can be half-closed. Any earlier, a proxy would cut both directions and drop data.
     pub(crate) fn is_finished(&self) -> bool {
         self.has_received_close || matches!(self.state, State::Failed)
@@ -311,7 +357,7 @@ impl Framing {
             }
             if is_last {
                 self.has_sent_close = true;
-                self.queue_control(frame::CLOSE, &NORMAL_CLOSURE.to_be_bytes());
+                self.queue_control(frame::CLOSE, &self.close_code.to_be_bytes());
                 len = len.saturating_add(take_front(&mut self.output, out.get_mut(len..).unwrap_or_default()));
             }
         }
@@ -340,5 +386,14 @@ impl Framing {
     /// Excludes TLS.
     pub(crate) fn memory_used(&self) -> usize {
         size_of::<Self>().saturating_add(self.head.capacity()).saturating_add(self.output.capacity())
+    }
+}
+
+/// Echoes the code of a Close, unless no endpoint may send it (RFC 6455, sections 5.5.1 and 7.4).
+fn reply_code(received: Option<u16>) -> u16 {
+    match received {
+        None => NORMAL_CLOSURE,
+        Some(code @ (1000..=1003 | 1007..=1014 | 3000..=4999)) => code,
+        Some(_) => PROTOCOL_ERROR,
     }
 }

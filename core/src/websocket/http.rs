@@ -5,16 +5,13 @@ use alloc::{
     string::{String, ToString},
     vec::Vec,
 };
-use core::{
-    fmt::Write,
-    net::{IpAddr, SocketAddr},
-};
+use core::{fmt::Write, net::IpAddr};
 
 use base64ct::{Base64, Encoding};
 use httparse::{EMPTY_HEADER, Header};
 use sha1::{Digest, Sha1};
 
-use super::error::Error;
+use super::{config::Config, error::Error, forwarded};
 use crate::multiaddr::{Location, Protocol, Transport};
 
 /// Maximum length of an HTTP head, in bytes. Stops a stranger from filling memory before it is admitted.
@@ -70,7 +67,8 @@ pub(super) fn request(location: &Location<'_>, nonce: [u8; 16]) -> (String, Stri
         let _ = write!(host, ":{}", location.port);
     }
 
-    let path = escaped(location.path.unwrap_or_default().trim_start_matches('/'));
+    let path = location.path.unwrap_or_default();
+    let path = escaped(path.strip_prefix('/').unwrap_or(path));
     let request = format!(
         "GET /{path} HTTP/1.1\r\nHost: {host}\r\n{UPGRADE}Sec-WebSocket-Key: {key}\r\nSec-WebSocket-Version: 13\r\n\r\n"
     );
@@ -116,12 +114,12 @@ pub(super) struct Request<'h> {
     pub(super) origin: Option<&'h str>,
     /// Whether it has one of the headers that proxies add.
     pub(super) is_proxied: bool,
-    /// The last entry of `X-Forwarded-For`. A client can forge the earlier ones.
+    /// The client according to those headers. It is true only if the request comes from a trusted proxy.
     pub(super) forwarded_for: Option<IpAddr>,
 }
 
 impl<'h> Request<'h> {
-    pub(super) fn parse(head: &'h [u8]) -> Result<Self, Error> {
+    pub(super) fn parse(head: &'h [u8], config: &Config) -> Result<Self, Error> {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut request = httparse::Request::new(&mut headers);
         request.parse(head).map_err(malformed)?;
@@ -132,19 +130,20 @@ impl<'h> Request<'h> {
         let key =
             last("sec-websocket-key").filter(|key| key.len() == 24 && last("sec-websocket-version") == Some("13"));
         let proof = proof(key.ok_or(Error::Upgrade("the request lacks a key of version 13"))?);
+
+        // Most proxies write only the first header, and pass on a `Forwarded` that the client has forged.
+        let forwarded_for = if last("x-forwarded-for").is_some() {
+            forwarded::client(values(request.headers, "x-forwarded-for").map(forwarded::parse_ip), config)
+        } else {
+            forwarded::client(values(request.headers, "forwarded").map(forwarded::parse_element), config)
+        };
         Ok(Self {
             response: format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}Sec-WebSocket-Accept: {proof}\r\n\r\n"),
             origin: last("origin"),
             is_proxied: ["x-forwarded-for", "x-real-ip", "forwarded"].into_iter().any(|name| last(name).is_some()),
-            forwarded_for: last("x-forwarded-for").and_then(parse_ip),
+            forwarded_for,
         })
     }
-}
-
-/// Some load balancers add the port, or brackets.
-fn parse_ip(text: &str) -> Option<IpAddr> {
-    let with_port = || text.parse().ok().as_ref().map(SocketAddr::ip);
-    Some(text.trim_matches(['[', ']']).parse().ok().or_else(with_port)?.to_canonical())
 }
 
 /// Returns the response that refuses a request. Its text is for a person who has opened the port in a browser.

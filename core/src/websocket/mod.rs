@@ -6,6 +6,7 @@
 
 mod config;
 mod error;
+mod forwarded;
 pub(crate) mod frame;
 mod framing;
 mod http;

@@ -1,7 +1,7 @@
 //! The interface to the web's TLS, which needs certificate authorities, files and a clock.
 
 use alloc::{boxed::Box, string::String, vec::Vec};
-use core::fmt;
+use core::{fmt, time::Duration};
 
 use crate::Instant;
 
@@ -17,6 +17,14 @@ pub trait Tls: fmt::Debug + Send + Sync {
 
     /// Checks that there is a certificate for [`server`](Self::server), before a listener starts.
     fn check_certificate(&self) -> Result<(), String>;
+
+    /// Returns the time until that certificate expires, or why dialers refuse it now.
+    ///
+    /// A node that listens on `/tls/ws` asks every 5 s, and reports [`Component::Certificate`](crate::node::Component).
+    /// It stops at `None`, which is the default.
+    fn certificate_expires_in(&self, _now: Instant) -> Option<Result<Duration, String>> {
+        None
+    }
 }
 
 /// One TLS session, without I/O.

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use septa_core::{
-    PeerId,
+    Multiaddr, PeerId,
+    multiaddr::Transport,
     node::{ConnectionInfo, DebugSnapshot, LimitNear, NodeStats, PeerInfo},
 };
 use serde::Serialize;
@@ -45,6 +46,8 @@ pub struct Health {
     /// Two relays see different ports for one port of this node, so most hole punches fail. It does not affect
     /// `is_healthy`.
     pub symmetric_nat: bool,
+    /// Time until the certificate of `/tls/ws` expires. While it is not valid, this is zero and its listeners fail.
+    pub certificate_expires_in: Option<Duration>,
 }
 
 /// State of one listener.
@@ -68,7 +71,10 @@ impl Node {
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
         let symmetric_nat = self.is_behind_symmetric_nat();
         self.shared.with_lock(|state| {
-            let listeners: Vec<ListenerHealth> = state.listeners.iter().flat_map(ListenerHealth::of).collect();
+            let certificate = state.core.certificate_expires_in();
+            let certificate_error = certificate.clone().and_then(Result::err);
+            let listeners: Vec<ListenerHealth> =
+                state.listeners.iter().flat_map(|it| ListenerHealth::of(it, certificate_error.as_deref())).collect();
             let storage_error = state.storage.error.as_ref().map(ToString::to_string);
             let storing_for = state.storage.storing_since.map(|since| now.saturating_duration_since(since));
             let is_running = !state.shut_down;
@@ -91,6 +97,7 @@ impl Node {
                 limits_near,
                 unannounced,
                 symmetric_nat,
+                certificate_expires_in: certificate.map(Result::unwrap_or_default),
             }
         })
     }
@@ -146,13 +153,13 @@ impl Node {
 
 impl ListenerHealth {
     /// One for each address of the listener.
-    fn of(listener: &Listener) -> Vec<Self> {
+    fn of(listener: &Listener, certificate_error: Option<&str>) -> Vec<Self> {
         let is_listening = listener.is_listening();
-        let error = listener.trouble();
-        listener
-            .addrs()
-            .iter()
-            .map(|addr| Self { addr: addr.to_string(), is_listening, error: error.clone() })
-            .collect()
+        let trouble = listener.trouble();
+        let error = |addr: &Multiaddr| {
+            let has_tls = addr.transport() == Some(Transport::SecureWebSocket);
+            trouble.as_deref().or(certificate_error.filter(|_| has_tls)).map(str::to_owned)
+        };
+        listener.addrs().iter().map(|addr| Self { addr: addr.to_string(), is_listening, error: error(addr) }).collect()
     }
 }

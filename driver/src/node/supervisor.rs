@@ -13,7 +13,14 @@ use crate::{
 impl NodeShared {
     /// Tells the core which transports each port serves. The list is read under its lock, so the newest one stays.
     pub(super) fn tell_core_listeners(&self) {
-        self.with_lock(|state| state.core.set_listeners(&self.endpoint.listen_addrs()));
+        let has_new_deadline = self.with_lock(|state| {
+            let deadline = state.core.poll_timeout();
+            state.core.set_listeners(&self.endpoint.listen_addrs());
+            state.core.poll_timeout() != deadline
+        });
+        if has_new_deadline {
+            self.call_task();
+        }
     }
 }
 

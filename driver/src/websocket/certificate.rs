@@ -9,16 +9,16 @@ use std::{
 };
 
 use rustls::{
-    CertificateError, RootCertStore, ServerConfig,
-    client::verify_server_cert_signed_by_trust_anchor,
+    ServerConfig,
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
-    server::ParsedCertificate,
 };
-use septa_core::{Instant, log};
+use septa_core::{Instant, log, node::WallTime, tls::ChainEntry};
 use zeroize::Zeroizing;
 
-/// The files are read again for a handshake, but not more often than this. Stops strangers from keeping the disk busy.
+use super::expiry::Expiry;
+
+/// The files are read again for a handshake or a check, at most this often. Stops strangers from keeping the disk busy.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum length of a PEM file that is read. Stops a wrong path, such as a device, from filling memory.
 const MAX_PEM: u64 = 1 << 20;
@@ -29,20 +29,47 @@ pub(super) struct Certificate {
     chain: PathBuf,
     key: PathBuf,
     /// The last pair that has worked. A renewal replaces two files, one after the other.
-    loaded: Option<([Pem; 2], Arc<ServerConfig>)>,
+    loaded: Option<Loaded>,
     /// Why the files do not work now.
     error: Option<String>,
     next_reload: Instant,
     pub(super) report: fn(Result<(), &str>),
+    pub(super) warn: fn(&str),
+}
+
+struct Loaded {
+    pems: [Pem; 2],
+    config: Arc<ServerConfig>,
+    expiry: Expiry,
+    /// Whether it has replaced another pair.
+    is_renewal: bool,
 }
 
 impl Certificate {
     pub(super) fn new(chain: PathBuf, key: PathBuf) -> Self {
-        Self { chain, key, loaded: None, error: None, next_reload: Instant::EPOCH, report: log_reload }
+        Self {
+            chain,
+            key,
+            loaded: None,
+            error: None,
+            next_reload: Instant::EPOCH,
+            report: log_reload,
+            warn: log_expiry,
+        }
     }
 
     /// Returns the configuration for a handshake.
     pub(super) fn current(&mut self, now: Instant) -> Result<Arc<ServerConfig>, String> {
+        Ok(self.refresh(now)?.config.clone())
+    }
+
+    /// Returns the time until dialers refuse the certificate, or why they do now.
+    pub(super) fn expires_in(&mut self, now: Instant) -> Result<Duration, String> {
+        self.refresh(now)?.expiry.time_left(wall_time())
+    }
+
+    /// Follows the files, and warns of a near expiry.
+    fn refresh(&mut self, now: Instant) -> Result<&Loaded, String> {
         if now >= self.next_reload {
             self.next_reload = now.saturating_add(RELOAD_INTERVAL);
             let outcome = self.load();
@@ -51,7 +78,15 @@ impl Certificate {
             }
             self.error = outcome.err();
         }
-        self.loaded.as_ref().map(|(_, config)| config.clone()).ok_or_else(|| self.error.clone().unwrap_or_default())
+
+        let loaded = self.loaded.as_mut().ok_or_else(|| self.error.clone().unwrap_or_default())?;
+        let time = wall_time();
+        if loaded.expiry.time_left(time).is_ok()
+            && let Some(warning) = loaded.expiry.poll_warning(time, loaded.is_renewal)
+        {
+            (self.warn)(&warning);
+        }
+        Ok(loaded)
     }
 
     /// Reads the files. Returns whether they have changed.
@@ -59,7 +94,7 @@ impl Certificate {
         let pems = [read(&self.chain)?, read(&self.key)?];
         let chain_file = self.chain.display();
         let key_file = self.key.display();
-        if self.loaded.as_ref().is_some_and(|(known, _)| *known == pems) {
+        if self.loaded.as_ref().is_some_and(|loaded| loaded.pems == pems) {
             return Ok(false);
         }
 
@@ -69,11 +104,7 @@ impl Certificate {
             return Err(format!("{chain_file} has no complete PEM certificate, which begins with BEGIN CERTIFICATE"));
         }
 
-        if chain.first().is_some_and(has_expired) {
-            return Err(format!(
-                "the certificate in {chain_file} has expired; renew it, or check this machine's clock"
-            ));
-        }
+        let expiry = self.check_dates(&chain)?;
 
         let key =
             PrivateKeyDer::from_pem_slice(pems[1].as_bytes()).map_err(|_| match pems[1].contains("ENCRYPTED") {
@@ -90,20 +121,31 @@ impl Certificate {
             }
             error => format!("cannot use {chain_file} with {key_file}: {error}"),
         })?;
-        self.loaded = Some((pems, Arc::new(config)));
+        self.loaded = Some(Loaded { pems, config: Arc::new(config), expiry, is_renewal: self.loaded.is_some() });
         Ok(true)
+    }
+
+    /// Refuses a chain that can never work, and one that does not work now while the loaded one does.
+    fn check_dates(&self, chain: &[CertificateDer<'_>]) -> Result<Expiry, String> {
+        let entries = Vec::from_iter(chain.iter().map_while(|der| ChainEntry::read(der).ok()));
+        let expiry = Expiry::new(&entries, &self.chain.display().to_string());
+
+        let now = wall_time();
+        let has_expired = entries.first().is_some_and(|leaf| leaf.not_after < now);
+        let has_valid_chain = self.loaded.as_ref().is_some_and(|loaded| loaded.expiry.time_left(now).is_ok());
+        match expiry.time_left(now) {
+            Err(cause) if has_expired || has_valid_chain => Err(cause),
+            _ => Ok(expiry),
+        }
     }
 }
 
-/// The verifier checks the dates before it looks for an issuer.
-fn has_expired(certificate: &CertificateDer<'_>) -> bool {
-    let verify =
-        |it| verify_server_cert_signed_by_trust_anchor(&it, &RootCertStore::empty(), &[], UnixTime::now(), &[]);
-    let result = ParsedCertificate::try_from(certificate).and_then(verify);
-    matches!(
-        result,
-        Err(rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }))
-    )
+fn wall_time() -> WallTime {
+    WallTime::from_secs(UnixTime::now().as_secs().try_into().unwrap_or(i64::MAX))
+}
+
+fn log_expiry(warning: &str) {
+    log!(WARN, "certificate needs renewal", cause = warning);
 }
 
 fn log_reload(outcome: Result<(), &str>) {

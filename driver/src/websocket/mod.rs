@@ -2,6 +2,8 @@
 
 #[cfg(feature = "wss")]
 mod certificate;
+#[cfg(any(feature = "wss", test))]
+mod expiry;
 #[cfg(feature = "wss")]
 mod system_tls;
 

@@ -5,6 +5,7 @@ use std::{
     io::{Read, Write},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use rustls::{
@@ -40,10 +41,23 @@ impl SystemTls {
     }
 
     /// Calls `report` when changed files were loaded, or with the reason why not. Default: an event in the log.
+    ///
+    /// It runs under a lock, so it must not call the node.
     #[must_use]
     pub fn on_reload(self, report: fn(Result<(), &str>)) -> Self {
         if let Ok(mut certificate) = self.certificate() {
             certificate.report = report;
+        }
+        self
+    }
+
+    /// Calls `warn` once for each certificate that expires within 14 days. Default: a warning in the log.
+    ///
+    /// After the first renewal, it also waits for the last quarter of a certificate's life. It must not call the node.
+    #[must_use]
+    pub fn on_expiring(self, warn: fn(&str)) -> Self {
+        if let Ok(mut certificate) = self.certificate() {
+            certificate.warn = warn;
         }
         self
     }
@@ -67,6 +81,10 @@ impl Tls for SystemTls {
 
     fn check_certificate(&self) -> Result<(), String> {
         self.certificate()?.load().map(drop)
+    }
+
+    fn certificate_expires_in(&self, now: Instant) -> Option<Result<Duration, String>> {
+        Some(self.certificate().ok()?.expires_in(now))
     }
 }
 

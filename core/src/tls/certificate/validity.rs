@@ -6,7 +6,7 @@ use super::der::{GENERALIZED_TIME, Reader, UTC_TIME};
 use crate::tls::CertificateError::{self, Expired, Malformed, NotValidYet};
 
 /// The first and the last valid second, counted from 1970.
-pub(super) struct Validity(i64, i64);
+pub(super) struct Validity(pub(super) i64, pub(super) i64);
 
 impl Validity {
     pub(super) fn read(content: &[u8]) -> Result<Self, CertificateError> {

@@ -19,7 +19,7 @@ use tungstenite::{
 };
 
 use crate::{
-    Instant, Multiaddr, Seed,
+    Instant, Multiaddr, Seed, ToMultiaddr,
     multiaddr::Transport,
     websocket::{
         Config, End, Error, Framing, Setup,
@@ -193,6 +193,28 @@ fn a_request_names_host_and_path_and_takes_no_lines_from_them() {
     ] {
         let request = Ours::new(Some(addr), 64).output();
         assert!(request.starts_with(start), "{request}");
+    }
+}
+
+#[test]
+fn the_path_and_query_of_a_url_are_requested_as_typed() {
+    let id = crate::testing::hosts::peer(0);
+    let typed = ["/", "/ws", "/ws/", "//a//", "/a%2Fb%20/", "/p2p", "/p2p/", "/p2p/v1/", "/p2p/?a=/", "/?to=http://b/"];
+    let changed = [("", "/"), ("?a=1", "/?a=1"), ("/ws/#top", "/ws/"), ("/é", "/%C3%A9")];
+    for (path, requested) in typed.map(|path| (path, path)).into_iter().chain(changed) {
+        for (suffix, peer) in
+            [(String::new(), None), (format!("/p2p/{id}"), Some(id)), (format!("/p2p/{id}/"), Some(id))]
+        {
+            let addr = format!("'ws://a.test{path}{suffix}'\n").to_multiaddr().unwrap();
+            let request = Ours::new(Some(&format!("{addr}")), 64).output();
+            assert!(request.starts_with(&format!("GET {requested} HTTP/1.1\r\nHost: a.test\r\n")), "{path}: {request}");
+            assert_eq!(addr.peer_id(), peer);
+        }
+    }
+
+    assert_eq!(format!("ws://a/b/p2p/{id}?c").to_multiaddr(), format!("ws://a/b?c/p2p/{id}").to_multiaddr());
+    for text in ["ws://a/p2p/12D3Koo", "ws://a/p2p/PEER_ID", "ws://a/?b,ws://c"] {
+        assert!(text.to_multiaddr().is_err(), "{text}");
     }
 }
 

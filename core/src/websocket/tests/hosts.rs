@@ -1,17 +1,17 @@
 //! Admission, scope and dialing of WebSockets, on hosts.
 
-use std::{format, string::String, time::Duration, vec::Vec};
+use std::{boxed::Box, format, string::String, sync::Arc, time::Duration, vec::Vec};
 
 use crate::{
-    ConnectionId, Multiaddr,
-    host::{Action, Output},
-    node::{self, BanSubject, Endpoints, Intent, Scope},
+    ConnectionId, Instant, Multiaddr,
+    host::{self, Action, Output},
+    node::{self, BanSubject, Component, Endpoints, Event, Intent, Scope},
     testing::{
         self,
         hosts::{Net, addr, peer},
     },
     websocket::{
-        Config,
+        Config, Tls, TlsSession,
         http::{MAX_HEAD, MAX_HEADERS},
     },
 };
@@ -122,6 +122,104 @@ fn limits_and_bans_apply_to_the_client_of_a_trusted_proxy() {
     // Without a client, the proxy counts as itself.
     let is_served = |_| !send(net, proxy, "\x13/multistream/1.0.0\n\x07/noise\n").unwrap().1.is_empty();
     assert_eq!([1, 2, 3].map(is_served), [true, true, false]);
+}
+
+#[test]
+fn the_client_is_the_last_hop_that_is_no_trusted_proxy() {
+    let config = Config::default().trusted_proxies(["127.0.0.1/32", "10.0.0.0/8"].map(|it| it.parse().unwrap()));
+    for (headers, client) in [
+        ("X-Forwarded-For: 192.0.2.66, 192.0.2.1,10.0.0.1, 10.0.0.2", "192.0.2.1"),
+        ("X-Forwarded-For: junk, 192.0.2.1:5\r\nx-forwarded-for: [::ffff:10.0.0.1]:6", "192.0.2.1"),
+        ("X-Forwarded-For: 10.0.0.1, [2001:db8::1], ::ffff:10.0.0.2", "2001:db8::1"),
+        ("X-Forwarded-For: 10.0.0.1, 10.0.0.2", "10.0.0.1"),
+        ("X-Forwarded-For: 192.0.2.66, unknown, 10.0.0.1", PROXY),
+        ("X-Forwarded-For: 192.0.2.1\r\nForwarded: for=192.0.2.66", "192.0.2.1"),
+        ("Forwarded: for=192.0.2.66, proto=https;For=\"[2001:db8::1]:5\", for=10.0.0.1;by=_a", "2001:db8::1"),
+        ("Forwarded: for=192.0.2.66, for=_hidden", PROXY),
+        ("Forwarded: for=192.0.2.1;host=\"a,for=192.0.2.66;b=\"", PROXY),
+    ] {
+        let net = &mut net(config.clone(), &["/ws"]);
+        let (id, _) = send(net, PROXY, &format!("{REQUEST}{headers}\r\n\r\n")).unwrap();
+        let remote = &net.hosts[0].node().endpoints(id).unwrap().remote;
+        assert_eq!(node::leading_ip(remote), client.parse().ok(), "{headers}");
+    }
+}
+
+#[test]
+fn a_close_is_answered_during_and_after_the_handshake() {
+    for is_open in [false, true] {
+        for (code, reply) in [(1000_u16, 1000_u16), (1001, 1001), (4000, 4000), (1006, 1002)] {
+            let net = &mut net(Config::default(), &["/ws"]);
+            let id = if is_open {
+                net.hosts[1].node_mut().dial_addr(net.now, &parse(&format!("{}/ws", addr(0))), Scope::Machine).unwrap();
+                net.wait(Duration::from_secs(1));
+                net.hosts[0].node().connection_to(&peer(1)).unwrap()
+            } else {
+                send(net, PROXY, &format!("{REQUEST}\r\n")).unwrap().0
+            };
+
+            let host = &mut net.hosts[0];
+            host.handle_recv(net.now, id, &mut [&b"\x88\x82\0\0\0\0"[..], &code.to_be_bytes()].concat());
+            let mut out = [0; 256];
+            let mut sent = Vec::new();
+            loop {
+                match host.poll(net.now, &mut out).expect("the socket is not shut down") {
+                    Output::Transmit(transmit) => {
+                        sent.extend_from_slice(&out[..transmit.len]);
+                        host.handle_sent(net.now, id, &[]);
+                    }
+                    Output::Action(Action::Shutdown { .. }) => break,
+                    _ => {}
+                }
+            }
+            assert_eq!(sent, [[0x88, 2], reply.to_be_bytes()].concat(), "{code}");
+        }
+    }
+}
+
+/// Has a certificate that expires after 20 s, and is renewed after 40 s.
+#[derive(Debug)]
+struct LateRenewal;
+
+impl Tls for LateRenewal {
+    fn client(&self, _: &str) -> Result<Box<dyn TlsSession>, String> {
+        Err("unused".into())
+    }
+
+    fn server(&self, _: Instant) -> Result<Box<dyn TlsSession>, String> {
+        Err("unused".into())
+    }
+
+    fn check_certificate(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn certificate_expires_in(&self, now: Instant) -> Option<Result<Duration, String>> {
+        let has_expired = (20..40).contains(&now.saturating_duration_since(Instant::EPOCH).as_secs());
+        Some(if has_expired { Err("expired".into()) } else { Ok(Duration::from_secs(1)) })
+    }
+}
+
+#[test]
+fn an_idle_host_reports_the_expiry_and_the_renewal_of_its_certificate_once() {
+    let mut net = net(Config::default().with_tls(Arc::new(LateRenewal)), &["/tls/ws"]);
+    let host = &mut net.hosts[0];
+    let mut events = Vec::new();
+    for _ in 0..20 {
+        let now = host.poll_timeout().unwrap();
+        host.handle_timeout(now);
+        while let Some(output) = host.poll(now, &mut [0; 64]) {
+            if let Output::Event(host::Event::Node(event)) = output {
+                events.push(event);
+            }
+        }
+    }
+
+    let failing = Event::Failing { component: Component::Certificate, cause: "expired".into() };
+    assert_eq!(events, [failing, Event::Recovered { component: Component::Certificate }]);
+
+    host.node_mut().set_listeners(&[]);
+    assert_eq!(host.node().poll_timeout(), None);
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn every_field_of_the_health_is_exported() {
     let health = serde_json::json!(Stage::new(|builder| builder).node.health());
     let fields: BTreeSet<&str> = health.as_object().unwrap().keys().map(String::as_str).collect();
     let exported = "is_healthy is_running listeners event_loop_lag storage_error unread storing_for panicked_tasks
-        limits_near unannounced symmetric_nat";
+        limits_near unannounced symmetric_nat certificate_expires_in";
     assert_eq!(fields, exported.split_whitespace().collect(), "add the new field to `collect_health`");
 }
 
@@ -177,5 +177,7 @@ fn the_manual_names_every_metric_and_no_other() {
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| `septa_"));
     let cells = rows.map(|row| row.split('|').next().unwrap());
     let names = cells.flat_map(|cell| cell.split('`').step_by(2)).map(|name| name.trim_start_matches("septa_"));
-    assert_eq!(names.filter(|name| *name != "ready").collect::<BTreeSet<_>>(), families());
+    // The tests of the program cover these.
+    let elsewhere = ["ready", "certificate_expires_in_seconds"];
+    assert_eq!(names.filter(|name| !elsewhere.contains(name)).collect::<BTreeSet<_>>(), families());
 }
