@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/signalfd.h>
 #include <time.h>
@@ -121,22 +122,59 @@ static inline void open_udp(uint16_t port) {
     if (udp < 0 || bind(udp, (struct sockaddr *)&at, sizeof at)) err(1, "cannot bind UDP port %d", port);
     watch(EPOLL_CTL_ADD, udp, EPOLLIN, &udp);
 
+    setsockopt(udp, IPPROTO_IP, IP_PKTINFO, &(int){1}, sizeof(int));
+    bool may_fragment = setsockopt(udp, IPPROTO_IP, IP_MTU_DISCOVER, &(int){IP_PMTUDISC_PROBE}, sizeof(int)) != 0;
+    check(septa_udp_may_fragment(host, may_fragment));
+
     char ip[INET_ADDRSTRLEN];
     uint16_t bound = local_address(udp, ip);
     check(septa_udp_socket(host, ip, bound, port != 0, &udp_id));
 }
 
+/* The control message that holds the local address of a datagram. */
+union control {
+    struct cmsghdr header;
+    char bytes[CMSG_SPACE(sizeof(struct in_pktinfo))];
+};
+
+static struct msghdr datagram(struct sockaddr_in *remote, struct iovec *data, union control *control) {
+    struct msghdr message = {.msg_name = remote, .msg_namelen = sizeof *remote, .msg_iov = data, .msg_iovlen = 1};
+    message.msg_control = control;
+    message.msg_controllen = sizeof *control;
+    return message;
+}
+
 static void send_datagram(const char *ip, uint16_t port, size_t len) {
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port)};
-    if (inet_pton(AF_INET, ip, &to.sin_addr)) sendto(udp, buffer, len, 0, (struct sockaddr *)&to, sizeof to);
+    if (!inet_pton(AF_INET, ip, &to.sin_addr)) return;
+
+    union control control = {.bytes = {0}};
+    struct msghdr message = datagram(&to, &(struct iovec){buffer, len}, &control);
+    struct in_pktinfo local = {0};
+    char source[INET6_ADDRSTRLEN];
+    check(septa_udp_source(host, source, sizeof source));
+    if (!inet_pton(AF_INET, source, &local.ipi_spec_dst)) message.msg_controllen = 0;
+
+    control.header.cmsg_len = CMSG_LEN(sizeof local);
+    control.header.cmsg_level = IPPROTO_IP;
+    control.header.cmsg_type = IP_PKTINFO;
+    memcpy(CMSG_DATA(&control.header), &local, sizeof local);
+    sendmsg(udp, &message, 0);
 }
 
 static void receive_datagrams(void) {
-    struct sockaddr_in from = {0};
     for (int i = 0; i < MAX_READY; i++) {
-        ssize_t len = recvfrom(udp, buffer, sizeof buffer, 0, (struct sockaddr *)&from, &(socklen_t){sizeof from});
+        struct sockaddr_in from = {0};
+        union control control = {.bytes = {0}};
+        struct msghdr message = datagram(&from, &(struct iovec){buffer, sizeof buffer}, &control);
+        ssize_t len = recvmsg(udp, &message, 0);
         if (len < 0) return;
-        septa_udp_recv(host, now(), udp_id, inet_ntoa(from.sin_addr), ntohs(from.sin_port), buffer, (size_t)len);
+
+        struct in_pktinfo local;
+        char at[INET_ADDRSTRLEN];
+        memcpy(&local, CMSG_DATA(&control.header), sizeof local);
+        inet_ntop(AF_INET, &local.ipi_addr, at, sizeof at);
+        septa_udp_recv_at(host, now(), udp_id, inet_ntoa(from.sin_addr), ntohs(from.sin_port), at, buffer, (size_t)len);
     }
 }
 

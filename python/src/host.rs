@@ -231,14 +231,24 @@ impl Host {
     /// Add a UDP socket that you have bound to `ip` and `port`, and return its number. The host then dials QUIC from it.
     ///
     /// With `listen` it also accepts connections; tell peers with `announce`. Close the socket after `Stopped`.
-    #[pyo3(signature = (ip, port, listen = true))]
-    fn udp_socket(&self, ip: &str, port: u16, listen: bool) -> PyResult<u64> {
-        self.with(|host, _| host.udp_socket(address(ip, port)?, listen))
+    /// Datagrams stay at 1,200 bytes if the system `may_fragment` them.
+    #[pyo3(signature = (ip, port, listen = true, *, may_fragment = true))]
+    fn udp_socket(&self, ip: &str, port: u16, listen: bool, may_fragment: bool) -> PyResult<u64> {
+        self.with(|host, _| {
+            host.udp_may_fragment(may_fragment)?;
+            host.udp_socket(address(ip, port)?, listen)
+        })
     }
 
-    /// Pass in a datagram that a UDP socket has received from `ip` and `port`.
-    fn udp_recv(&self, socket: u64, ip: &str, port: u16, data: &[u8]) -> PyResult<()> {
-        self.timed(|host, now| host.udp_recv(now, socket, address(ip, port)?, data))
+    /// Pass in a datagram that a UDP socket has received from `ip` and `port`, at `local_ip` if you know that.
+    #[pyo3(signature = (socket, ip, port, data, local_ip = None))]
+    fn udp_recv(&self, socket: u64, ip: &str, port: u16, data: &[u8], local_ip: Option<&str>) -> PyResult<()> {
+        self.timed(|host, now| host.udp_recv_at(now, socket, address(ip, port)?, local_ip.map(parse_ip).transpose()?, data))
+    }
+
+    /// Return the IP address from which the last `SendUdp` must leave, or None if the system chooses.
+    fn udp_source(&self) -> PyResult<Option<String>> {
+        self.with(|host, _| Ok(host.udp_source()?.map(|ip| ip.to_string())))
     }
 
     /// Report that a socket has room. If it has a rest, `Send` follows.
@@ -326,6 +336,11 @@ impl Host {
     #[pyo3(signature = (stream, code = 0))]
     fn reset(&self, stream: u64, code: u32) -> PyResult<()> {
         self.with(|host, _| host.reset(stream, code))
+    }
+
+    /// Give back a QUIC stream that was just accepted; another `Accepted` follows later. False if it cannot wait.
+    fn defer(&self, stream: u64) -> PyResult<bool> {
+        self.with(|host, _| host.defer(stream))
     }
 
     /// Give up a stream, however it ended. After `finish`, queued data is still sent; without it, the stream is reset.

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import sys
 
 import pytest
 import septa
@@ -30,3 +31,21 @@ async def test_a_wrong_peer_is_named_and_the_port_is_free_afterwards() -> None:
             await septa.Node(listen=QUIC.replace("/0/", f"/{port}/")).start()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind(("127.0.0.1", port))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs IP_PKTINFO and a second loopback address")
+async def test_a_listener_on_every_address_responds_from_the_one_that_was_dialed() -> None:
+    async with septa.Node(listen="/ip4/0.0.0.0/udp/0/quic-v1") as server, septa.Node(listen=None) as client:
+        port = server.addresses[0].split("/")[4]
+        await client.connect(f"/ip4/127.0.0.2/udp/{port}/quic-v1/p2p/{server.peer_id}")
+
+
+async def test_streams_beyond_max_handlers_wait(caplog: pytest.LogCaptureFixture) -> None:
+    async def visit() -> bytes:
+        async with await client.open(server.addresses[0], PROTOCOL) as stream:
+            await stream.write(b"x")
+            return await stream.readexactly(1)
+
+    async with septa.Node(listen=QUIC, serve={PROTOCOL: echo}, max_handlers=2) as server, septa.Node() as client:
+        assert await asyncio.gather(*(visit() for _ in range(20))) == [b"x"] * 20
+        assert not caplog.text

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    arguments::{bytes, bytes_mut, place, text, user_bits},
+    arguments::{bytes, bytes_mut, place, text, user_bits, write_text},
     entry::{enter, number, septa_host, status},
 };
 use crate::{ErrorKind, Result, parse_ip};
@@ -181,4 +181,41 @@ pub unsafe extern "C" fn septa_udp_recv(
     status(unsafe {
         enter(host, |host| host.udp_recv(now, socket, (parse_ip(text(ip)?)?, port).into(), bytes(data, len)?))
     })
+}
+
+/// See [`Host::udp_recv_at`](crate::Host::udp_recv_at).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_udp_recv_at(
+    host: *mut septa_host,
+    now: u64,
+    socket: u64,
+    ip: *const c_char,
+    port: u16,
+    local_ip: *const c_char,
+    data: *const u8,
+    len: usize,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, both IPs are terminated and `data` has `len` bytes.
+    status(unsafe {
+        enter(host, |host| {
+            let from = (parse_ip(text(ip)?)?, port).into();
+            host.udp_recv_at(now, socket, from, Some(parse_ip(text(local_ip)?)?), bytes(data, len)?)
+        })
+    })
+}
+
+/// See [`Host::udp_source`](crate::Host::udp_source).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_udp_source(host: *mut septa_host, out: *mut c_char, len: usize) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `out` has `len` bytes.
+    number(unsafe {
+        enter(host, |host| write_text(out, len, &host.udp_source()?.map(|ip| ip.to_string()).unwrap_or_default()))
+    })
+}
+
+/// See [`Host::udp_may_fragment`](crate::Host::udp_may_fragment).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_udp_may_fragment(host: *mut septa_host, may_fragment: c_int) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.udp_may_fragment(may_fragment != 0)) })
 }

@@ -87,6 +87,16 @@ impl Host {
         Ok(())
     }
 
+    /// Gives up the handle of an unused inbound QUIC stream, which is accepted again later. False if it cannot wait.
+    #[doc(hidden)]
+    pub fn defer(&mut self, stream: u64) -> Result<bool> {
+        let is_deferred = self.with_stream(stream, |mut stream| Ok(stream.defer())).unwrap_or(false);
+        if is_deferred {
+            self.running()?.streams.remove(&stream);
+        }
+        Ok(is_deferred)
+    }
+
     fn held(&mut self, stream: u64) -> Result<&mut Held> {
         self.running()?.streams.get_mut(&stream).ok_or_else(unknown)
     }
@@ -104,12 +114,14 @@ impl Host {
 }
 
 impl Running {
-    /// Returns a handle for a peer's stream, or resets the stream if there is no room.
+    /// Returns a handle for a peer's stream, or defers or resets the stream if there is no room.
     pub(super) fn accept(&mut self, id: StreamId) -> Option<u64> {
         if self.has_room() {
             return Some(self.hold(id, 0));
         }
-        self.abort(id, codes::stream::RESOURCE_LIMIT);
+        if !self.core.stream(id)?.defer() {
+            self.abort(id, codes::stream::RESOURCE_LIMIT);
+        }
         None
     }
 

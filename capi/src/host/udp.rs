@@ -1,6 +1,9 @@
 //! The UDP sockets of QUIC. The program sends and receives one datagram at a time.
 
-use std::{collections::VecDeque, net::SocketAddr};
+use std::{
+    collections::VecDeque,
+    net::{IpAddr, SocketAddr},
+};
 
 use septa_core::{Multiaddr, host::Datagrams, multiaddr::Transport, quic::MAX_DATAGRAM_LEN};
 use septa_quic::Quic;
@@ -17,6 +20,8 @@ pub(super) struct Udp {
     sockets: Vec<(u64, SocketAddr)>,
     /// The rest of the core's last batch.
     unsent: VecDeque<(u64, SocketAddr, Vec<u8>)>,
+    /// The IP from which that batch must leave.
+    source: Option<IpAddr>,
 }
 
 impl Host {
@@ -42,22 +47,49 @@ impl Host {
 
     /// Passes in a datagram that a UDP socket has received.
     pub fn udp_recv(&mut self, now: u64, socket: u64, from: SocketAddr, data: &[u8]) -> Result<()> {
+        self.udp_recv_at(now, socket, from, None, data)
+    }
+
+    /// Works like [`udp_recv`](Self::udp_recv), with the IP at which the datagram has arrived.
+    pub fn udp_recv_at(
+        &mut self,
+        now: u64,
+        socket: u64,
+        from: SocketAddr,
+        local_ip: Option<IpAddr>,
+        data: &[u8],
+    ) -> Result<()> {
         let (running, now) = self.at(now)?;
         let found = running.udp.sockets.iter().find(|(handle, _)| *handle == socket);
         let (_, local) = *found.ok_or_else(|| ErrorKind::Unknown.because("there is no such UDP socket"))?;
-        running.core.handle_datagrams(now, &Datagrams::new(local, from, data.len()), data);
+
+        let mut datagrams = Datagrams::new(local, from, data.len());
+        datagrams.local_ip = local_ip;
+        running.core.handle_datagrams(now, &datagrams, data);
+        Ok(())
+    }
+
+    /// Returns the IP from which the last [`Output::SendUdp`] must leave, or `None` if the system chooses.
+    pub fn udp_source(&mut self) -> Result<Option<IpAddr>> {
+        Ok(self.running()?.udp.source)
+    }
+
+    /// Sets whether the UDP sockets that are added from now on may fragment; see [`Quic::may_fragment`].
+    pub fn udp_may_fragment(&mut self, may_fragment: bool) -> Result<()> {
+        self.running()?.udp.quic.may_fragment(may_fragment);
         Ok(())
     }
 }
 
 impl Udp {
     pub(super) fn new(quic: Quic) -> Self {
-        Self { quic, sockets: Vec::new(), unsent: VecDeque::new() }
+        Self { quic, sockets: Vec::new(), unsent: VecDeque::new(), source: None }
     }
 
     /// Keeps the batch at the front of `buffer` for [`poll`](Self::poll).
     pub(super) fn queue(&mut self, datagrams: &Datagrams, buffer: &[u8]) {
         let Some((socket, _)) = self.sockets.iter().find(|(_, local)| *local == datagrams.socket) else { return };
+        self.source = datagrams.local_ip;
         self.unsent.extend(datagrams.split(buffer).map(|data| (*socket, datagrams.remote, data.to_vec())));
     }
 

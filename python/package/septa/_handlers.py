@@ -29,9 +29,13 @@ class Handlers:
         self._limit = limit
         self._refused = 0
 
+    def is_full(self) -> bool:
+        """Return whether the limit is reached."""
+        return len(self.tasks) >= self._limit
+
     def start(self, stream: Stream, context: Context) -> None:
         """Serve a stream, or reset it at the limit."""
-        if len(self.tasks) >= self._limit:
+        if self.is_full():
             if not self._refused:
                 log.warning("%d handlers are running, so new streams are reset; raise max_handlers", self._limit)
             self._refused += 1

@@ -256,6 +256,9 @@ class Node:
         driver = self._driver = Driver(self._host, self._handle)
         self._mailboxes.start(driver)
         try:
+            # Before the first await, during which the host can dial.
+            quic = [(*driver.udp.bind(*address, listen=True), QUIC) for address in self._listen_quic]
+            driver.udp.prepare(self._first_dials)
             bound: list[tuple[str, int, str]] = []
             for address, transports in self._listen:
                 server = await driver.loop.create_server(lambda: Socket(driver.sockets), *address)
@@ -265,9 +268,8 @@ class Node:
                 self._host.websocket([multiaddr(*it) for it in bound], *self._websocket)
                 for socket in server.sockets if self._has_relays else ():
                     share_port(socket)
-            bound += [(*driver.udp.bind(*address, listen=True), QUIC) for address in self._listen_quic]
+            bound += quic
             listeners, self._addresses = [multiaddr(*it) for it in bound], [dialable(*it) for it in bound]
-            driver.udp.prepare(self._first_dials)
             self._command().announce(listeners if self._announced is None else self._announced)
             if self._has_mdns:
                 self._multicast = Multicast(self._host, driver.poll_soon)
@@ -417,7 +419,7 @@ class Node:
         if isinstance(event, events.Accepted):
             if self._closing:
                 self._host.close(event.stream)
-            else:
+            elif not (self._handlers.is_full() and self._host.defer(event.stream)):
                 self._handlers.start(self._new_stream(event.stream, event.peer, event.protocol), self._context)
         elif isinstance(event, events.Stopped):
             self._peers.close()

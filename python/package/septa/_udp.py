@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 
 from ._native import Host
+from ._udp_options import CONTROL_LEN, forbid_fragments, from_ip, local_ip, report_local_ips
 from .events import SendUdp
 
 # More than any datagram that a peer sends.
@@ -34,12 +35,14 @@ class Udp:
                 udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
             with suppress(OSError):
                 udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, SOCKET_BUFFER)
+            has_local_ips = host in ("0.0.0.0", "::") and report_local_ips(udp)
+            may_fragment = not forbid_fragments(udp)
             udp.bind((host, port))
             ip, port = udp.getsockname()[:2]
-            handle = self._host.udp_socket(ip, port, listen)
+            handle = self._host.udp_socket(ip, port, listen, may_fragment=may_fragment)
             unless_added.pop_all()
         self._sockets[handle] = udp
-        self._loop.add_reader(udp, self._receive, handle)
+        self._loop.add_reader(udp, self._receive, handle, has_local_ips)
         return ip, port
 
     def prepare(self, address: str) -> None:
@@ -53,8 +56,12 @@ class Udp:
 
     def send(self, event: SendUdp) -> None:
         """Send a datagram, or lose it as the network might."""
+        udp = self._sockets[event.socket]
         with suppress(OSError):
-            self._sockets[event.socket].sendto(event.data, (event.ip, event.port))
+            if source := self._host.udp_source():
+                udp.sendmsg([event.data], [from_ip(source)], 0, (event.ip, event.port))
+            else:
+                udp.sendto(event.data, (event.ip, event.port))
 
     def close(self) -> None:
         """Close all sockets."""
@@ -63,10 +70,15 @@ class Udp:
             self._loop.remove_reader(udp)
             udp.close()
 
-    def _receive(self, handle: int) -> None:
+    def _receive(self, handle: int, has_local_ips: bool) -> None:
+        udp = self._sockets[handle]
         # An error concerns one datagram, or means that none is left.
         with suppress(OSError):
             for _ in range(BATCH):
-                data, sender = self._sockets[handle].recvfrom(MAX_DATAGRAM)
-                self._host.udp_recv(handle, sender[0], sender[1], data)
+                if has_local_ips:
+                    data, controls, _, sender = udp.recvmsg(MAX_DATAGRAM, CONTROL_LEN)
+                    self._host.udp_recv(handle, sender[0], sender[1], data, local_ip(controls[0]) if controls else None)
+                else:
+                    data, sender = udp.recvfrom(MAX_DATAGRAM)
+                    self._host.udp_recv(handle, sender[0], sender[1], data)
         self._poll_now()

@@ -343,13 +343,24 @@ int septa_multicast_recv(septa_host *host, uint64_t now, const char *local, cons
  * sockets are numbered apart from the others. The host then dials addresses with "/udp/4001/quic-v1" in place of
  * "/tcp/4001", from a socket of their family. Unless `listens` is 0, it also accepts connections: tell peers with
  * septa_announce. From now on, the buffer of septa_poll needs 1452 bytes. Close the socket after SEPTA_STOPPED.
- * On a machine with several addresses, bind one socket to each, so that replies leave from the right one.
+ * On 0.0.0.0 or ::, use septa_udp_recv_at and septa_udp_source, so that datagrams leave from the right address.
  * SEPTA_LIMIT: the host has 16 already. */
 int septa_udp_socket(septa_host *host, const char *ip, uint16_t port, int listens, uint64_t *socket);
 
 /* Passes in a datagram that the UDP `socket` has received from `ip` and `port`. */
 int septa_udp_recv(septa_host *host, uint64_t now, uint64_t socket, const char *ip, uint16_t port, const uint8_t *data,
                    size_t len);
+
+/* The same, with the IP address at which it has arrived, as IP_PKTINFO reports it. */
+int septa_udp_recv_at(septa_host *host, uint64_t now, uint64_t socket, const char *ip, uint16_t port,
+                      const char *local_ip, const uint8_t *data, size_t len);
+
+/* Writes the IP address from which the last SEPTA_SEND_UDP must leave as text. It is empty if the system chooses. */
+int septa_udp_source(septa_host *host, char *out, size_t len);
+
+/* Sets whether the system may fragment the datagrams of the UDP sockets that you add from now on. By default it may,
+ * and they stay at 1200 bytes. Pass 0 after setting IP_MTU_DISCOVER or IP_DONTFRAG, to turn on MTU discovery. */
+int septa_udp_may_fragment(septa_host *host, int may_fragment);
 
 /* ---- WebSocket. Any host dials "/tcp/4001/ws" on an ordinary socket. There is no "/tls/ws". ---- */
 
