@@ -33,6 +33,8 @@ pub struct Limits {
     pub max_inbound: usize,
     /// Maximum number of running exchanges or dialogues that one peer began. Further streams are reset. Stops one peer
     /// from occupying the machine. Default: 64.
+    ///
+    /// Over QUIC, further streams wait instead.
     pub max_inbound_per_peer: usize,
     /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
     /// for longer. Default: 30 s.

@@ -16,6 +16,8 @@ use crate::{
 
 /// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
 const QUEUE_LEN: usize = INITIAL_WINDOW as usize;
+/// How long waiting streams can keep all others of their connection from receiving.
+const MAX_STALL: Duration = Duration::from_secs(5);
 
 impl Session {
     pub(super) fn handle_readable(&mut self, id: StreamId) {
@@ -120,9 +122,14 @@ impl Session {
         self.streams.get(&id).is_some_and(|stream| stream.input == Input::Open)
     }
 
-    /// Whether the peer has opened the stream, and has not reset it.
-    pub(crate) fn is_awaited_by_peer(&self, id: StreamId) -> bool {
-        self.streams.get(&id).is_some_and(|stream| stream.is_inbound && !matches!(stream.input, Input::Reset(_)))
+    /// Whether an unread stream can wait for its reader: the peer has opened it, and has not reset it.
+    ///
+    /// It cannot if its data fills the connection's window, so that the streams for whose end it waits have stalled.
+    pub(crate) fn can_wait(&self, id: StreamId) -> bool {
+        let Some(stream) = self.streams.get(&id) else { return false };
+        let is_stalled = self.window.is_exhausted() && self.last_input.saturating_add(MAX_STALL) <= self.now;
+        let blocks_others = is_stalled && stream.is_lagging;
+        stream.is_inbound && !matches!(stream.input, Input::Reset(_)) && !blocks_others
     }
 
     /// Whether an inbound stream has had no data yet, while others had some in the last `period`.

@@ -55,4 +55,9 @@ impl Window {
         self.loan = self.loan.saturating_sub(repaid);
         (self.loan != before).then(|| BASE_WINDOW.saturating_add(self.loan))
     }
+
+    /// Whether lagging streams can hold all credit, because no more can be borrowed.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.lagging.saturating_mul(self.per_stream) > self.loan
+    }
 }

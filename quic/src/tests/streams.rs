@@ -62,3 +62,15 @@ fn a_deferred_stream_is_accepted_again_until_the_peer_resets_it() {
     settle(&mut net);
     assert!(!net.connection(1, 0).unwrap().stream(id).defer());
 }
+
+#[test]
+fn a_stream_cannot_wait_for_ever_if_its_data_blocks_the_others() {
+    for (window_loans, can_wait) in [(0, false), (MemoryLimits::default().window_loans, true)] {
+        let memory = MemoryPool::new(MemoryLimits { window_loans, ..MemoryLimits::default() });
+        let yamux = Arc::new(yamux::Config { memory, ..Default::default() });
+        let mut net = connected(&Config { yamux, ..Config::default() });
+        let (id, _) = release_full_stream(&mut net);
+        net.run(15 * SECOND, |_| false);
+        assert_eq!(net.connection(1, 0).unwrap().stream(id).defer(), can_wait);
+    }
+}

@@ -3,6 +3,7 @@
 use std::{env, fs, process::Command};
 
 use super::ends::{End, Folders, MIB, Stalled};
+use crate::support::{HOME, Reader, Running};
 
 fn shell(script: &str) {
     assert!(env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
@@ -38,9 +39,13 @@ impl Room {
     }
 
     fn septa(&self, host: &str, args: &[&str]) -> End {
+        End::start(self.command(host, args), &self.0.0.file(host))
+    }
+
+    fn command(&self, host: &str, args: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
         command.args([&format!("--net=/run/netns/{host}"), env!("CARGO_BIN_EXE_septa")]).args(args);
-        End::start(command, &self.0.0.file(host))
+        command
     }
 }
 
@@ -91,6 +96,28 @@ fn without_an_answer_by_mdns_it_says_what_to_type() {
     room.septa("to", &["recv", code]).fails_with(&format!("septa recv {code} HOST:PORT"));
     room.septa("to", &["recv", code, address]).succeeds();
     room.0.assert_equal();
+}
+
+#[test]
+#[ignore = "changes addresses: run it under interop/netns"]
+fn quic_keeps_its_source_address_until_the_machine_loses_it() {
+    let room = Room::new("quic-source");
+    let start = |host, args: &[&str]| {
+        let (lines, stdout) = Reader::new();
+        (Running::start(room.command(host, args).env(HOME, room.0.0.file(host)).stdout(stdout)), lines)
+    };
+    let (_listener, mut listening) = start("to", &["listen", "--listen", "quic://10.9.0.2:4001"]);
+    listening.after("LISTENING");
+    let (_dialer, mut pings) = start("from", &["ping", "quic://10.9.0.2:4001", "--any-peer", "--count", "60"]);
+    pings.after("ping 1:");
+
+    // The system now prefers an address to which the listener has no route.
+    room.on("from", "ip address add 10.8.0.1/32 dev eth0; ip route add 10.9.0.2 dev eth0 src 10.8.0.1");
+    assert!(pings.after("ping 2:").contains("QUIC"));
+
+    room.on("to", "ip route add 10.8.0.1 dev eth0");
+    room.on("from", "ip address delete 10.9.0.1/24 dev eth0");
+    assert!(pings.after("ping 3:").contains("QUIC"));
 }
 
 #[test]

@@ -38,7 +38,7 @@ impl Streams {
     /// Undoes the acceptance of a stream. False if it cannot wait.
     pub(in crate::connection) fn defer(&mut self, id: StreamId, now: Instant, events: &mut Events) -> bool {
         let Some((Mux::Quic(session), entry)) = self.held(id) else { return false };
-        if !session.is_awaited_by_peer(id) {
+        if !session.can_wait(id) {
             return false;
         }
 
