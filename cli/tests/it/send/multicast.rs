@@ -109,15 +109,15 @@ fn quic_keeps_its_source_address_until_the_machine_loses_it() {
     let (_listener, mut listening) = start("to", &["listen", "--listen", "quic://10.9.0.2:4001"]);
     listening.after("LISTENING");
     let (_dialer, mut pings) = start("from", &["ping", "quic://10.9.0.2:4001", "--any-peer", "--count", "60"]);
-    pings.after("ping 1:");
+    assert!(pings.line().contains("(QUIC)"));
 
     // The system now prefers an address to which the listener has no route.
     room.on("from", "ip address add 10.8.0.1/32 dev eth0; ip route add 10.9.0.2 dev eth0 src 10.8.0.1");
-    assert!(pings.after("ping 2:").contains("QUIC"));
+    assert!(pings.line().contains("(QUIC)"));
 
     room.on("to", "ip route add 10.8.0.1 dev eth0");
     room.on("from", "ip address delete 10.9.0.1/24 dev eth0");
-    assert!(pings.after("ping 3:").contains("QUIC"));
+    assert!(pings.line().contains("(QUIC)"));
 }
 
 #[test]
