@@ -1,11 +1,6 @@
 //! Implements [`Runtime`] on async-std's executor and reactor.
 
-use std::{
-    io,
-    net::{Shutdown, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use async_io::Async;
 use async_std::{
@@ -130,7 +125,7 @@ fn accept(listener: Arc<TcpListener>) -> BoxFuture<'static, io::Result<Socket>> 
 fn socket(stream: TcpStream, remote: SocketAddr) -> io::Result<Socket> {
     stream.set_nodelay(true)?;
     let local = stream.local_addr()?;
-    Ok(adapter::socket(stream, (local, remote), |stream| stream.shutdown(Shutdown::Write)))
+    Ok(adapter::tcp_socket(stream, (local, remote)))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpListener, TcpStream},
     sync::Arc,
     time::Duration,
 };
@@ -124,7 +124,7 @@ fn accept(listener: Arc<Async<TcpListener>>) -> BoxFuture<'static, io::Result<So
 fn socket(stream: Async<TcpStream>, remote: SocketAddr) -> io::Result<Socket> {
     stream.get_ref().set_nodelay(true)?;
     let local = stream.get_ref().local_addr()?;
-    Ok(adapter::socket(stream, (local, remote), |stream| stream.get_ref().shutdown(Shutdown::Write)))
+    Ok(adapter::tcp_socket(stream, (local, remote)))
 }
 
 #[cfg(test)]

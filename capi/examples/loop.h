@@ -33,6 +33,8 @@ static uint64_t udp_id;
 static uint8_t buffer[SEPTA_BUFFER];
 /* If it is set, the loop calls it when standard input can be read. */
 static void (*on_input)(void);
+/* The congestion control of TCP sockets, or NULL for the system's. */
+static const char *congestion;
 
 static uint64_t now(void) {
     struct timespec time;
@@ -64,10 +66,27 @@ static void watch_socket(int operation, struct sock *sock) {
     watch(operation, sock->fd, events, sock);
 }
 
+/* Chooses SEPTA_CUBIC or SEPTA_BBR for TCP and QUIC, before septa_start. */
+static inline void choose_congestion(uint64_t algorithm) {
+    check(septa_set(host, "congestion", algorithm));
+    congestion = algorithm == SEPTA_BBR ? "bbr" : "cubic";
+}
+
+/* The socket must be connected. Earlier, Linux would replace the algorithm with that of the route. */
+static void apply_congestion(int fd) {
+    static bool warned;
+    if (!congestion) return;
+    if (setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, congestion, (socklen_t)strlen(congestion)) == 0) return;
+
+    if (!warned) warn("TCP cannot use %s; add it to the sysctl net.ipv4.tcp_allowed_congestion_control", congestion);
+    warned = true;
+}
+
 static void add_socket(int fd, uint64_t id, bool connecting) {
     struct sock *sock = allocate(sizeof *sock);
     *sock = (struct sock){.fd = fd, .id = id, .connecting = connecting};
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    if (!connecting) apply_congestion(fd);
     check(septa_set_socket_user(host, id, sock));
     watch_socket(EPOLL_CTL_ADD, sock);
 }
@@ -241,6 +260,7 @@ static void socket_ready(struct sock *sock, uint32_t events) {
         getsockopt(sock->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
         char ip[INET_ADDRSTRLEN];
         uint16_t port = local_address(sock->fd, ip);
+        if (!error) apply_congestion(sock->fd);
         if (!error) septa_connected_from(host, now(), sock->id, ip, port);
     } else if (events != EPOLLOUT && !sock->eof) {
         ssize_t len = recv(sock->fd, buffer, sizeof buffer, 0);

@@ -17,6 +17,8 @@ pub(crate) struct Settings {
     pub(crate) max_held_streams: usize,
     pub(crate) nat: septa_nat::Config,
     serve_relay: bool,
+    #[cfg(not(target_os = "unknown"))]
+    pub(crate) congestion: Option<connection::Congestion>,
 }
 
 /// The place of a setting.
@@ -26,6 +28,8 @@ enum Field<'a> {
     Count(&'a mut u32),
     Millis(&'a mut Duration),
     Switch(&'a mut bool),
+    #[cfg(not(target_os = "unknown"))]
+    Congestion(&'a mut Option<connection::Congestion>),
 }
 
 impl Default for Settings {
@@ -33,7 +37,17 @@ impl Default for Settings {
         let (node, yamux) = (node::Config::default(), yamux::Config::default());
         let max_held_streams = node.max_connections * yamux.max_streams;
         let (connection, nat) = Default::default();
-        Self { node, connection, yamux, max_inbound: None, max_held_streams, nat, serve_relay: false }
+        Self {
+            node,
+            connection,
+            yamux,
+            max_inbound: None,
+            max_held_streams,
+            nat,
+            serve_relay: false,
+            #[cfg(not(target_os = "unknown"))]
+            congestion: None,
+        }
     }
 }
 
@@ -57,7 +71,7 @@ impl Settings {
     // Inlined, the search by name is unrolled, and LLVM's constraint elimination then takes minutes at opt-level 3.
     #[inline(never)]
     fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
-        let Self { node, connection, yamux, max_inbound, max_held_streams, nat, serve_relay } = self;
+        let Self { node, connection, yamux, max_inbound, max_held_streams, nat, serve_relay, .. } = self;
         vec![
             ("max_connections", Field::Size(&mut node.max_connections)),
             ("max_inbound", Field::OptionalSize(max_inbound)),
@@ -82,6 +96,8 @@ impl Settings {
             ("hole_punching", Field::Switch(&mut nat.hole_punching)),
             ("allow_limited_relays", Field::Switch(&mut nat.allow_limited_relays)),
             ("serve_relay", Field::Switch(serve_relay)),
+            #[cfg(not(target_os = "unknown"))]
+            ("congestion", Field::Congestion(&mut self.congestion)),
         ]
     }
 
@@ -99,6 +115,19 @@ impl Settings {
             Field::Millis(time) => **time = Duration::from_millis(value),
             Field::Switch(_) if value > 1 => return Err(ErrorKind::Invalid.because(format_args!("{name} is 0 or 1"))),
             Field::Switch(is_on) => **is_on = value == 1,
+            #[cfg(not(target_os = "unknown"))]
+            Field::Congestion(congestion) => {
+                **congestion = match value {
+                    0 => None,
+                    1 => Some(connection::Congestion::Cubic),
+                    2 => Some(connection::Congestion::Bbr),
+                    _ => {
+                        return Err(
+                            ErrorKind::Invalid.because("congestion is SEPTA_CUBIC, SEPTA_BBR, or 0 for the default")
+                        );
+                    }
+                };
+            }
         }
         Ok(())
     }
@@ -147,6 +176,7 @@ mod tests {
             Field::Count(count) => (name, count.to_string()),
             Field::Millis(time) => (name, time.as_millis().to_string()),
             Field::Switch(is_on) => (name, u8::from(*is_on).to_string()),
+            Field::Congestion(chosen) => (name, chosen.map_or("0", connection::Congestion::name).to_owned()),
         });
         assert_eq!(listed.collect::<Vec<_>>(), defaults.collect::<Vec<_>>());
     }

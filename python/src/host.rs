@@ -36,6 +36,7 @@ const SCRATCH: usize = 4 * BUFFER;
 ///     relays: The addresses of relays through which peers can reach this node. Default: none.
 ///     bootstrap: Addresses to dial while the node has few connections. Default: none.
 ///     mdns: Whether to find peers on the local network; see `Host.mdns`. Default: False.
+///     congestion: "bbr" or "cubic", for QUIC. Set TCP_CONGESTION on each connected socket yourself. Default: Cubic.
 ///     settings: Limits and timeouts, such as max_connections, max_streams, max_window and dial_timeout_ms. An unknown
 ///         name raises a ValueError that lists them all.
 #[pyclass(frozen, module = "septa")]
@@ -53,13 +54,14 @@ struct State {
 #[pymethods]
 impl Host {
     #[new]
-    #[pyo3(signature = (*, key = None, clock = None, relays = None, bootstrap = None, mdns = false, **settings))]
+    #[pyo3(signature = (*, key = None, clock = None, relays = None, bootstrap = None, mdns = false, congestion = None, **settings))]
     fn new(
         key: Option<&[u8]>,
         clock: Option<Py<PyAny>>,
         relays: Option<Vec<String>>,
         bootstrap: Option<Vec<String>>,
         mdns: bool,
+        congestion: Option<&str>,
         settings: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
         let (host, clock) = match simulated::inputs()? {
@@ -72,6 +74,14 @@ impl Host {
         relays.map(|addresses| host.relays(addresses)).transpose().map_err(exception)?;
         bootstrap.map(|addresses| host.bootstrap(addresses)).transpose().map_err(exception)?;
         mdns.then(|| host.mdns([""; 0])).transpose().map_err(exception)?;
+        // The numbers are those of `septa.h`.
+        let congestion = match congestion {
+            None => 0,
+            Some("cubic") => 1,
+            Some("bbr") => 2,
+            Some(other) => return Err(PyValueError::new_err(format!("congestion is 'bbr' or 'cubic', not {other:?}"))),
+        };
+        host.set("congestion", congestion).map_err(exception)?;
         for (name, value) in settings.into_iter().flatten() {
             let Ok(value) = value.extract() else {
                 return Err(PyValueError::new_err(format!("{name} is not a setting, or {value:?} is not an int >= 0")));

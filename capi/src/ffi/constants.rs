@@ -67,4 +67,7 @@ pub const SEPTA_INFO_OBSERVED_ADDRESS: c_int = 3;
 pub const SEPTA_INFO_LISTEN_ADDRESS: c_int = 4;
 pub const SEPTA_INFO_PROTOCOL: c_int = 5;
 
+pub const SEPTA_CUBIC: c_int = 1;
+pub const SEPTA_BBR: c_int = 2;
+
 const _: () = assert!(SEPTA_BUFFER == crate::BUFFER && SEPTA_MIN_BUFFER == crate::MIN_BUFFER);

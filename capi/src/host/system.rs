@@ -32,7 +32,11 @@ impl Host {
     }
 
     /// Adds TLS to `builder`, and prepares QUIC with it.
-    pub(super) fn with_tls(&mut self, builder: HostBuilder) -> (HostBuilder, Udp) {
+    pub(super) fn with_tls(&mut self, mut builder: HostBuilder) -> (HostBuilder, Udp) {
+        if let Some(congestion) = self.settings.congestion {
+            builder = builder.congestion(congestion);
+        }
+
         // The library follows no clock, so the dates of certificates are not checked.
         let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
         let tls = Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()));

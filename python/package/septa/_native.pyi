@@ -49,6 +49,7 @@ class Host:
         relays: Sequence[str] | None = None,
         bootstrap: Sequence[str] | None = None,
         mdns: bool = False,
+        congestion: str | None = None,
         **settings: int,
     ) -> Self: ...
     @property

@@ -12,6 +12,7 @@ from weakref import WeakSet
 from . import _simulated, events
 from ._addresses import QUIC, dialable, multiaddr, split_listen
 from ._channel import Channel
+from ._congestion import Congestion
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
 from ._mailboxes import Mailboxes
@@ -49,6 +50,7 @@ class Node:
         trusted_proxies: The IPs or networks whose X-Forwarded-For names the client of a WebSocket. Default: none.
         on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
         max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
+        congestion: "bbr", which fills a line that loses packets, or "cubic". Default: Cubic; over TCP, the system's.
         settings: Limits and timeouts, such as max_streams=512; see `Host`.
 
     """
@@ -67,13 +69,17 @@ class Node:
         trusted_proxies: Sequence[str] = (),
         on_event: Callable[[events.PeerEvent], object] | None = None,
         max_handlers: int = MAX_HANDLERS,
+        congestion: str | None = None,
         **settings: int,
     ) -> None:
         if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
             raise TypeError("on_event must be a plain function; it can create a task")
         if _simulated.key_of_node:
             key = _simulated.key_of_node(self, key)
-        self._host = Host(key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, **settings)
+        self._host = Host(
+            key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, congestion=congestion, **settings
+        )
+        self._congestion = Congestion(congestion) if congestion else None
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None
         self._mailboxes = Mailboxes(self._host, self._command, self._reach)
@@ -254,6 +260,7 @@ class Node:
         if self._driver or self._closing:
             raise RuntimeError("a node starts only once; create another with the same key")
         driver = self._driver = Driver(self._host, self._handle)
+        driver.sockets.congestion = self._congestion
         self._mailboxes.start(driver)
         try:
             # Before the first await, during which the host can dial.

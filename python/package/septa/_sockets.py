@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import cast
 
 from . import events
+from ._congestion import Congestion
 from ._native import Host
 from ._unsent import HAS_UNSENT_LIMIT, MIN_BULK, UnsentLimit
 from .errors import Error
@@ -33,6 +34,7 @@ class Sockets:
         self.buffer = memoryview(bytearray(RECEIVE_BUFFER))
         self.tasks: set[asyncio.Task[None]] = set()
         self.aborted = False
+        self.congestion: Congestion | None = None
         self._loop = asyncio.get_running_loop()
 
     def handle(self, event: events.Connect | events.Resolve | events.Shutdown | events.Close) -> None:
@@ -150,6 +152,8 @@ class Socket(asyncio.BufferedProtocol):
         if self._closed or self._sockets.aborted:
             self.close()
             return
+        if self._sockets.congestion:
+            self._sockets.congestion.apply(transport.get_extra_info("socket"))
         # Unsent data then stays in the host, which limits it.
         self._transport.set_write_buffer_limits(0)
         local = name[:2] if (name := transport.get_extra_info("sockname")) else None

@@ -159,6 +159,12 @@ enum {
     SEPTA_INFO_PROTOCOL = 5          /* a list: what it serves */
 };
 
+/* Values of the setting "congestion". For TCP, set TCP_CONGESTION on each socket once it is connected. */
+enum {
+    SEPTA_CUBIC = 1, /* "cubic": shares a line fairly; the default of QUIC */
+    SEPTA_BBR = 2    /* "bbr": fills a line that loses packets, but can crowd out other traffic */
+};
+
 /* A node with its connections and streams. */
 typedef struct septa_host septa_host;
 
@@ -235,6 +241,7 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   hole_punching           1          replace circuits by direct connections, which tells the peer your IP address
  *   allow_limited_relays    0          use circuits that their relay cuts after some time or bytes
  *   serve_relay             0          be a relay for any peer; it cuts a circuit after 2 minutes or 128 KiB
+ *   congestion              0          the congestion control of QUIC: SEPTA_CUBIC or SEPTA_BBR
  */
 int septa_set(septa_host *host, const char *name, uint64_t value);
 
