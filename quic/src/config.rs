@@ -11,7 +11,7 @@ use quinn_proto::{
 };
 use septa_core::{
     Seed, SeedStream,
-    quic::{BASE_WINDOW, STREAM_WINDOW},
+    quic::{BASE_WINDOW, MAX_STREAM_WINDOW},
     yamux,
 };
 
@@ -34,7 +34,7 @@ const INITIAL_RTT: Duration = Duration::from_millis(100);
 /// Bytes that quinn can hold for sending beyond twice the congestion window. More would only delay urgent streams.
 pub(crate) const SEND_MARGIN: u64 = 128 * 1024;
 /// Maximum number of unacknowledged bytes of a connection. Stops a peer that inflates the congestion window.
-pub(crate) const MAX_SEND_WINDOW: u64 = 16 * 1024 * 1024;
+pub(crate) const MAX_SEND_WINDOW: u64 = MAX_STREAM_WINDOW as u64;
 
 const CONNECTION_ID_LEN: usize = 8;
 const VERSION: u32 = 1;
@@ -56,7 +56,7 @@ pub(crate) fn transport(limits: &yamux::Config, congestion: Arc<Congestion>) -> 
         .max_concurrent_bidi_streams(streams.into())
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        .stream_receive_window(limits.max_window.min(STREAM_WINDOW).into())
+        .stream_receive_window(limits.max_window.min(MAX_STREAM_WINDOW).into())
         .receive_window(VarInt::from_u32(BASE_WINDOW as u32))
         .send_window(SEND_MARGIN)
         .keep_alive_interval(keep_alive.map(|pings| pings.interval.min(MAX_KEEP_ALIVE)))

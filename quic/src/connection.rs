@@ -8,8 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use quinn_proto::{
-    ConnectionError, ConnectionHandle, Dir, EndpointEvent, ReadError, Side, StreamEvent, StreamId, TransportErrorCode,
-    VarInt,
+    ConnectionError, ConnectionHandle, Dir, EndpointEvent, Side, StreamEvent, StreamId, TransportErrorCode, VarInt,
 };
 use septa_core::{
     Instant,
@@ -24,6 +23,7 @@ use crate::{
     endpoint::Shared,
     handshake::Starter,
     migration::Migration,
+    reassembly::Reassembly,
     source::Source,
     stream_credit::StreamCredit,
 };
@@ -40,6 +40,7 @@ pub(crate) struct Connection {
     quinn: quinn_proto::Connection,
     starter: Arc<Starter>,
     congestion: Arc<Congestion>,
+    reassembly: Reassembly,
     /// Whether it counts among the handshakes whose address may be forged.
     is_unproven: bool,
     migration: Migration,
@@ -73,6 +74,7 @@ impl Connection {
             quinn,
             starter,
             congestion,
+            reassembly: Reassembly::new(),
             is_unproven,
             migration,
             source,
@@ -170,6 +172,7 @@ impl quic::Connection for Connection {
 
         self.stream_credit.grant(&mut self.quinn);
         let sent_before = self.migration.before_transmit(&self.quinn);
+        self.reassembly.apply_window(&mut self.quinn);
         let mut buffer = self.shared.take_buffer();
         let transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
         if let Some(before) = &sent_before {
@@ -261,7 +264,11 @@ impl quic::Connection for Connection {
     }
 
     fn set_window(&mut self, len: usize) {
-        self.quinn.set_receive_window(VarInt::try_from(len).unwrap_or(VarInt::MAX));
+        self.reassembly.set_window(&mut self.quinn, len);
+    }
+
+    fn set_aside(&self) -> usize {
+        self.reassembly.set_aside()
     }
 
     fn open(&mut self) -> Option<u64> {
@@ -278,21 +285,8 @@ impl quic::Connection for Connection {
         self.stream_credit.handle_freed();
     }
 
-    fn read(&mut self, id: u64, mut max: usize, take: &mut dyn FnMut(&[u8])) -> Read {
-        let mut stream = self.quinn.recv_stream(stream_id(id));
-        let Ok(mut chunks) = stream.read(true) else { return Read::Reset(codes::stream::NO_ERROR) };
-        while max > 0 {
-            match chunks.next(max) {
-                Ok(Some(chunk)) => {
-                    max -= chunk.bytes.len();
-                    take(&chunk.bytes);
-                }
-                Ok(None) => return Read::Finished,
-                Err(ReadError::Blocked) => return Read::Blocked,
-                Err(ReadError::Reset(code)) => return Read::Reset(stream_code(code)),
-            }
-        }
-        Read::More
+    fn read(&mut self, id: u64, max: usize, take: &mut dyn FnMut(&[u8])) -> Read {
+        self.reassembly.read(&mut self.quinn, stream_id(id), max, take)
     }
 
     fn write(&mut self, id: u64, data: &mut Bytes) {
@@ -310,6 +304,7 @@ impl quic::Connection for Connection {
 
     fn stop(&mut self, id: u64, code: u32) {
         let _ = self.quinn.recv_stream(stream_id(id)).stop(code.into());
+        self.reassembly.forget(stream_id(id));
     }
 
     fn stopped(&mut self, id: u64) -> Option<u32> {
@@ -339,7 +334,7 @@ fn stream_id(id: u64) -> StreamId {
     StreamId::new(if id & 1 == 0 { Side::Client } else { Side::Server }, Dir::Bi, id >> 2)
 }
 
-fn stream_code(code: VarInt) -> u32 {
+pub(crate) fn stream_code(code: VarInt) -> u32 {
     code.into_inner().try_into().unwrap_or(codes::stream::CODE_OUT_OF_RANGE)
 }
 

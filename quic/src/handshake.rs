@@ -16,7 +16,7 @@ use septa_tls::{
     quic::{Handshake, initial_keys, parts},
 };
 
-use crate::keys;
+use crate::{initial_window, keys};
 
 /// Starts the handshake of one connection.
 pub(crate) struct Starter {
@@ -39,6 +39,7 @@ impl Starter {
     fn start(self: Arc<Self>, role: Role, parameters: &TransportParameters) -> Box<Session> {
         let (seed, mut encoded) = (self.seed.lock().unwrap_or_else(PoisonError::into_inner).child("tls"), Vec::new());
         parameters.write(&mut encoded);
+        initial_window::lower(&mut encoded);
         let handshake = Handshake::start(&self.tls, role, self.expected, encoded, seed);
         Box::new(Session { starter: self, role, handshake })
     }

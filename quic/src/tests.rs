@@ -2,6 +2,7 @@
 
 mod migration;
 mod streams;
+mod windows;
 
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -10,6 +10,7 @@ mod chat_terminals;
 #[cfg(unix)]
 mod codes;
 mod commands;
+mod congestion;
 #[cfg(target_os = "linux")]
 mod deploy;
 mod dht;

@@ -103,6 +103,8 @@ pub trait Connection: Send + Sync {
     fn leave(&mut self);
     /// Sets the number of unread bytes that the peer can have sent on all streams.
     fn set_window(&mut self, len: usize);
+    /// Unread bytes that arrived out of order, and no longer count against the windows of their streams.
+    fn set_aside(&self) -> usize;
 
     /// Opens a stream. `None` at the peer's limit; [`Event::MayOpen`] follows.
     fn open(&mut self) -> Option<u64>;

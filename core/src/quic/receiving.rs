@@ -21,12 +21,12 @@ const MAX_STALL: Duration = Duration::from_secs(5);
 
 impl Session {
     pub(super) fn handle_readable(&mut self, id: StreamId) {
-        // When the node's memory is short, input waits in the library until the application reads.
-        self.fill(id, if self.account.has_room(QUEUE_LEN) { QUEUE_LEN } else { 0 });
+        // When memory is short, input waits in the library until the application reads.
+        self.fill(id, if self.window.has_room(QUEUE_LEN, &self.account) { QUEUE_LEN } else { 0 });
         let Some(stream) = self.streams.get_mut(&id) else { return };
         if stream.stopped.is_some() {
             self.stop_if_due(id);
-        } else if !stream.recv.is_empty() || stream.input != Input::Open || stream.is_lagging {
+        } else if !stream.recv.is_empty() || stream.input != Input::Open || stream.is_lagging() {
             stream.wake_reader(id, &mut self.events);
         }
     }
@@ -57,12 +57,12 @@ impl Session {
             self.last_input = self.now;
         }
 
-        let was_lagging = mem::replace(&mut stream.is_lagging, next == Read::More);
-        self.window.lagging =
-            self.window.lagging.saturating_add(stream.is_lagging.into()).saturating_sub(was_lagging.into());
+        let lag = if next == Read::More { self.window.of_stream(stream.stats.bytes_received) } else { 0 };
+        self.window.lagging = self.window.lagging.saturating_sub(stream.lag).saturating_add(lag);
+        stream.lag = lag;
         self.account.recount(occupied, stream.recv.capacity());
         if !self.is_over {
-            let window = self.window.update(self.now, self.status.rtt, taken, &mut self.account);
+            let window = self.window.update(self.now, taken, self.quic.set_aside(), &mut self.account);
             if let Some(len) = window {
                 self.quic.set_window(len);
             }
@@ -99,8 +99,8 @@ impl Session {
         id: StreamId,
         take: impl FnOnce(&mut ChunkQueue, &mut SpareBlocks) -> T,
     ) -> Result<Option<T>, ReadError> {
-        if self.streams.get(&id).is_some_and(|stream| stream.is_lagging && stream.recv.is_empty()) {
-            self.fill(id, if self.account.has_room(QUEUE_LEN) { QUEUE_LEN } else { BLOCK_LEN });
+        if self.streams.get(&id).is_some_and(|stream| stream.is_lagging() && stream.recv.is_empty()) {
+            self.fill(id, if self.window.has_room(QUEUE_LEN, &self.account) { QUEUE_LEN } else { BLOCK_LEN });
         }
         let stream = held(&mut self.streams, id).filter(|stream| stream.stopped.is_none()).ok_or(ReadError::Unknown)?;
         match stream.input {
@@ -128,7 +128,7 @@ impl Session {
     pub(crate) fn can_wait(&self, id: StreamId) -> bool {
         let Some(stream) = self.streams.get(&id) else { return false };
         let is_stalled = self.window.is_exhausted() && self.last_input.saturating_add(MAX_STALL) <= self.now;
-        let blocks_others = is_stalled && stream.is_lagging;
+        let blocks_others = is_stalled && stream.is_lagging();
         stream.is_inbound && !matches!(stream.input, Input::Reset(_)) && !blocks_others
     }
 
@@ -150,7 +150,7 @@ impl Session {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         stream.stopped.get_or_insert((code, 0));
         self.account.recount(mem::take(&mut stream.recv).capacity(), 0);
-        if stream.is_lagging {
+        if stream.is_lagging() {
             self.fill(id, 0);
         }
         self.stop_if_due(id);

@@ -11,7 +11,7 @@ use core::{mem, net::IpAddr, time::Duration};
 use bytes::Bytes;
 
 use super::{
-    Connection, Event, Path, STREAM_WINDOW, Status,
+    Connection, Event, Path, Status,
     stream::{Input, Output, Stream, from_wire, to_wire},
     window::Window,
 };
@@ -94,7 +94,7 @@ impl Session {
             turns: 0,
             inputs: 0,
             account: Account::new(config.memory.clone()),
-            window: Window::new(config.max_window.min(STREAM_WINDOW) as usize, config.max_tuned_extra(), now),
+            window: Window::new(&config, now),
             spares: SpareBlocks::new(0),
             may_transmit: true,
             is_flushed: false,
@@ -117,6 +117,7 @@ impl Session {
         let len = self.quic.handle_datagrams(self.now);
         if len > 0 {
             let before = mem::replace(&mut self.status, self.quic.status());
+            self.window.handle_received(len, self.rtt());
             if self.status.frames_received != before.frames_received {
                 self.last_received = self.now;
             }
@@ -304,7 +305,7 @@ impl Session {
         let Some(stream) = self.streams.remove(&id) else { return };
         self.ready.remove(&stream.place(id));
         self.account.recount(stream.recv.capacity(), 0);
-        self.window.lagging = self.window.lagging.saturating_sub(stream.is_lagging.into());
+        self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
 
         if stream.is_inbound {
             self.quic.grant_stream();

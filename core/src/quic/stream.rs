@@ -27,8 +27,8 @@ pub(super) struct Stream {
     pub(super) is_inbound: bool,
     pub(super) recv: ChunkQueue,
     pub(super) input: Input,
-    /// Whether the library may have input that did not fit `recv`.
-    pub(super) is_lagging: bool,
+    /// The stream's window while the library may have input that did not fit `recv`, and otherwise zero.
+    pub(super) lag: usize,
     /// Set once the application reads no further: the code for the peer, and the bytes dropped since.
     pub(super) stopped: Option<(u32, usize)>,
     /// The front of the output, of which the library has taken only a part.
@@ -74,6 +74,10 @@ pub(super) enum Output {
 }
 
 impl Stream {
+    pub(super) fn is_lagging(&self) -> bool {
+        self.lag > 0
+    }
+
     pub(super) fn queued(&self) -> usize {
         self.head.len().saturating_add(self.send.len())
     }

@@ -165,6 +165,11 @@ impl Account {
         self.pool.used().saturating_add(more).saturating_add(BLOCK_LEN) <= self.pool.limits().hard_cap
     }
 
+    /// Whether the pool has lent more than half of what it can.
+    pub(crate) fn is_half_lent(&self) -> bool {
+        self.pool.lent() > self.pool.limits().window_loans / 2
+    }
+
     /// Whether memory is short and this session exceeds its share.
     pub(super) fn is_above_share(&self) -> bool {
         self.pool.is_short() && self.used > self.pool.fair_share()

@@ -10,6 +10,7 @@ mod export;
 mod faults;
 mod golden;
 mod hosts;
+mod lines;
 mod on_a_host;
 mod partitions;
 mod paths;

@@ -20,7 +20,7 @@ const MUCH: usize = 3 * 1024 * 1024;
 const WINDOW: usize = 256 * 1024;
 /// An unread stream accepts at most the peer's window and the local send queue.
 const MOST: usize = 1024 * 1024;
-/// The window of a QUIC stream has its full size from the start.
+/// A QUIC stream starts with a larger window.
 const MOST_OVER_QUIC: usize = MOST + septa_core::quic::STREAM_WINDOW as usize - WINDOW;
 
 /// Round trips without progress after which a writer is taken to be stopped.

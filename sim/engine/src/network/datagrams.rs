@@ -30,6 +30,12 @@ impl Network {
         Some(self.draw_arrival(from, to).saturating_add(waits))
     }
 
+    /// The most bytes that a line holds, in its queue and in flight. Zero if it has no bandwidth.
+    pub(crate) fn bytes_on_line(&self) -> usize {
+        let LinkOptions { bandwidth, capacity, latency, .. } = self.lock(|state| state.common.options);
+        bandwidth.map_or(0, |bandwidth| capacity.saturating_add((bandwidth as f64 * latency.as_secs_f64()) as usize))
+    }
+
     /// Draws a number less than `below`, for the faults of datagrams.
     pub(crate) fn draw(&self, below: u64) -> u64 {
         self.lock(|state| state.rng.next_u64()) % below.max(1)

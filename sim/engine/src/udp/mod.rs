@@ -86,8 +86,10 @@ impl Inbox {
         overlaps && self.ip.is_ipv6() == ip.is_ipv6()
     }
 
-    fn has_room_for(&self, data: &[u8]) -> bool {
-        self.queue.len() < MAX_QUEUED && self.bytes + data.len() <= MAX_QUEUED_BYTES
+    /// `on_line` is the number of bytes that the line holds. They get room in addition, in datagrams of 1 KiB.
+    fn has_room_for(&self, data: &[u8], on_line: usize) -> bool {
+        self.queue.len() < MAX_QUEUED + on_line / 1024
+            && self.bytes + data.len() <= MAX_QUEUED_BYTES.saturating_add(on_line)
     }
 }
 
@@ -179,12 +181,13 @@ impl Udp {
     }
 
     fn deliver(&self, host: HostId, receivers: RangeInclusive<Key>, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
+        let on_line = self.network.bytes_on_line();
         let (data, mut woken) = (Arc::<[u8]>::from(bytes), Vec::new());
         self.lock(|State { sockets, last_serial, faults }| {
             let inboxes = sockets.range_mut(receivers).filter(|(_, inbox)| inbox.accepts(from.ip(), to.ip()));
             for (&(_, receiver, _), inbox) in inboxes {
                 for delay in faults.copies(&self.network, (host, receiver), bytes.len()) {
-                    if inbox.has_room_for(bytes)
+                    if inbox.has_room_for(bytes, on_line)
                         && let Some(arrival) = self.network.datagram_arrival(host, receiver, bytes.len())
                     {
                         let arrival = arrival.saturating_add(delay);

@@ -1,0 +1,119 @@
+//! Streams with their full window.
+
+use std::sync::Arc;
+
+use septa_core::{
+    connection::{Config, StreamId},
+    quic::{BASE_WINDOW, MAX_STREAM_WINDOW, STREAM_WINDOW},
+    yamux,
+};
+
+use super::{close_reason, connected, stream};
+use crate::testing::Net;
+
+const MIB: usize = 1024 * 1024;
+/// A prime, so that misplaced data differs.
+const PERIOD: usize = 65_521;
+
+/// A stream from the first host to the second, whose content is checked.
+struct Flow {
+    id: StreamId,
+    pattern: Vec<u8>,
+    written: usize,
+    read: usize,
+}
+
+impl Flow {
+    fn open(net: &mut Net) -> Self {
+        let pattern = (0..PERIOD).map(|index| (index % 251) as u8).collect();
+        Self { id: stream(net), pattern, written: 0, read: 0 }
+    }
+
+    fn write(&mut self, net: &mut Net) {
+        let mut stream = net.connection(0, 1).unwrap().stream(self.id);
+        while let Ok(len) = stream.write(&self.pattern[self.written % PERIOD..]) {
+            self.written += len;
+        }
+    }
+
+    fn read(&mut self, net: &mut Net) {
+        let mut stream = net.connection(1, 0).unwrap().stream(self.id);
+        let mut buffer = vec![0; PERIOD];
+        while let Ok(len @ 1..) = stream.read(&mut buffer[self.read % PERIOD..]) {
+            let range = self.read % PERIOD..self.read % PERIOD + len;
+            assert!(buffer[range.clone()] == self.pattern[range]);
+            self.read += len;
+        }
+    }
+
+    #[track_caller]
+    fn transfer(&mut self, net: &mut Net, len: usize) {
+        let goal = self.read + len;
+        for _ in 0..2000 {
+            self.write(net);
+            net.step();
+            assert_eq!(close_reason(net, 1), None);
+            self.read(net);
+            if self.read >= goal {
+                return;
+            }
+        }
+        panic!("the stream has stalled at {} of {goal} bytes", self.read);
+    }
+
+    /// Writes without reading, until the peer takes no more. Returns the number of unread bytes.
+    fn flood(&mut self, net: &mut Net) -> usize {
+        loop {
+            let before = self.written;
+            for _ in 0..10 {
+                self.write(net);
+                net.step();
+            }
+            if self.written == before {
+                return self.written - self.read;
+            }
+        }
+    }
+}
+
+fn connected_with(yamux: &yamux::Config) -> Net {
+    connected(&Config { yamux: Arc::new(yamux.clone()), ..Config::default() })
+}
+
+#[test]
+fn only_a_stream_that_is_read_gets_the_full_window() {
+    let config = yamux::Config::default();
+    let mut net = connected_with(&config);
+    let mut flow = Flow::open(&mut net);
+    let unread = flow.flood(&mut net);
+    assert!(unread <= STREAM_WINDOW as usize + MIB / 2, "{unread}");
+
+    flow.transfer(&mut net, 3 * MIB);
+    let unread = flow.flood(&mut net);
+    assert!((14 * MIB..17 * MIB).contains(&unread), "{unread}");
+
+    flow.read(&mut net);
+    flow.transfer(&mut net, 16 * MIB);
+    assert!(config.memory.lent() <= 8 * MIB, "{:?}", config.memory);
+}
+
+#[test]
+fn six_paused_streams_block_no_other_and_more_stay_within_the_budget() {
+    let config = yamux::Config::default();
+    let mut net = connected_with(&config);
+    let mut flows = [(); 9].map(|()| Flow::open(&mut net));
+    let mut held = 0;
+    for flow in &mut flows[..6] {
+        flow.transfer(&mut net, 2 * MIB);
+        held += flow.flood(&mut net) - config.send_quota;
+    }
+    for flow in &mut flows[6..] {
+        flow.transfer(&mut net, 8 * MIB);
+    }
+
+    for flow in &mut flows[6..] {
+        held += flow.flood(&mut net) - config.send_quota;
+    }
+    assert!((7 * MAX_STREAM_WINDOW as usize..=config.memory_budget).contains(&held), "{held}");
+    assert!(held <= BASE_WINDOW + config.memory.lent() + config.memory.used());
+}
