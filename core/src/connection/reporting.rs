@@ -154,6 +154,10 @@ impl Connection {
             Phase::Open(streams) => streams.session.probe(),
             _ => false,
         };
+        if can_probe && matches!(query, Query::UrgentProbe(_)) {
+            self.watch_probe();
+        }
+
         let Some(reporting) = &mut self.reporting else { return };
         reporting.query = Some(query);
         // Without pings, silence proves nothing, so the peer counts as alive.
@@ -166,7 +170,7 @@ impl Connection {
             return None;
         }
         let reporting = self.reporting.as_mut()?;
-        let Query::Probe(probe) = reporting.query.take()?;
+        let (Query::Probe(probe) | Query::UrgentProbe(probe)) = reporting.query.take()?;
         reporting.probe = probe;
         Some(())
     }

@@ -90,6 +90,18 @@ impl Connection {
         self.watch();
     }
 
+    /// Makes an idle connection silent unless its probe is answered by the next check.
+    pub(super) fn watch_probe(&mut self) {
+        let counts = self.counts();
+        let Some(reporting) = self.reporting.as_mut().filter(|it| it.watchdog.state == State::Idle) else { return };
+        let watchdog = &mut reporting.watchdog;
+        watchdog.state = State::Active;
+        watchdog.checked = counts;
+        watchdog.has_pinged = true;
+        watchdog.quiet_ticks = QUIET_TICKS;
+        self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
+    }
+
     #[cold]
     fn wake_watchdog(&mut self) {
         let counts = self.counts();

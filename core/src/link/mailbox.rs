@@ -165,6 +165,8 @@ pub(crate) enum ConnectionMessage {
 pub(crate) enum Query {
     /// Checks that the peer is alive. A report with this number follows once the peer is heard.
     Probe(u32),
+    /// A probe after which an idle connection soon reports its [`Silence`].
+    UrgentProbe(u32),
 }
 
 impl ToNode {

@@ -214,6 +214,35 @@ impl Node {
         self.relaying.as_ref().is_some_and(|relaying| relaying.pinned.contains_key(peer)) || self.carries_circuits(peer)
     }
 
+    /// The relays through which this node and a peer can reach each other. One can be listed twice.
+    pub(super) fn relays_for(&self, peer: &PeerId) -> Vec<PeerId> {
+        let mut relays = Vec::new();
+        let Some(relaying) = &self.relaying else { return relays };
+        for relay in relaying.pinned.keys() {
+            relays.push(*relay);
+        }
+        for addr in self.book.dial_addrs(peer) {
+            if let Some(relay) = relay_of(addr) {
+                relays.push(relay);
+            }
+        }
+        relays
+    }
+
+    /// The peer of each running attempt that leads through a relay.
+    pub(super) fn attempts_through(&self, relay: PeerId) -> Vec<PeerId> {
+        let mut peers = Vec::new();
+        for (id, target) in &self.attempts {
+            if let Target::Peer(peer) = target
+                && let Some(dial) = self.peers.get(peer).and_then(|peer| peer.dial.as_ref())
+                && dial.attempts().iter().any(|it| it.id == *id && relay_of(&it.candidate.addr) == Some(relay))
+            {
+                peers.push(*peer);
+            }
+        }
+        peers
+    }
+
     pub(super) fn carries_circuits(&self, peer: &PeerId) -> bool {
         self.relaying.as_ref().is_some_and(|relaying| relaying.carried.contains_key(peer))
     }
@@ -268,6 +297,10 @@ struct Relayed {
     circuit: Circuit,
     /// Whether hole punching has been given up.
     is_final: bool,
+}
+
+fn relay_of(circuit: &Multiaddr) -> Option<PeerId> {
+    circuit.relay_addr()?.peer_id()
 }
 
 /// Moves WebSockets and then circuits after the other addresses, but the first of each into the last of the `at_once`

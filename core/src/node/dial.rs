@@ -95,6 +95,7 @@ pub(crate) struct Dial {
     pub(crate) span: Span,
     /// Set for the dial of a [failover](super::failover): how long an attempt can keep further addresses waiting.
     pub(crate) turn: Option<Duration>,
+    has_repeated_circuit: bool,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
     taken: usize,
@@ -144,6 +145,7 @@ impl Dial {
             started: now,
             span: Span::default(),
             turn: None,
+            has_repeated_circuit: false,
             race: Race::new(now, waiting),
             taken,
             failed: Vec::new(),
@@ -196,6 +198,19 @@ impl Dial {
     /// Starts an attempt for an address that was [taken](Self::take_next). The next one can start at `next`.
     pub(crate) fn begin(&mut self, attempt: Attempt, next: Instant) {
         self.race.begin(attempt, next);
+    }
+
+    /// Queues the first failed circuit of a failover again. Returns false for any other address.
+    ///
+    /// A circuit fails when either end replaces its connection to the relay, and then works. The next dial would wait
+    /// for the timeouts of the dead addresses.
+    pub(crate) fn repeat_circuit(&mut self, failed: &Candidate) -> bool {
+        if self.turn.is_none() || self.has_repeated_circuit || !failed.addr.is_circuit() {
+            return false;
+        }
+        self.has_repeated_circuit = true;
+        self.put_back(failed.clone());
+        true
     }
 
     /// Puts back an address that could not be tried now, as the first in the queue.

@@ -205,7 +205,10 @@ impl Node {
     pub(super) fn attempt_failed(&mut self, id: Target, attempt: AttemptId, why: DialFailure) {
         let now = self.now;
         self.attempts.remove(&attempt);
-        if let Some(ended) = self.dial_of(&id).and_then(|dial| dial.end(attempt, now)) {
+        if let Some(dial) = self.dial_of(&id)
+            && let Some(ended) = dial.end(attempt, now)
+            && !dial.repeat_circuit(&ended.candidate)
+        {
             self.note_failure(id, ended.candidate, why);
         }
         self.advance_dial(id);

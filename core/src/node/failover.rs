@@ -18,7 +18,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId, Role,
     connection::{CloseReason, codes},
-    link::{ConnectionMessage, Silence, ToConnection},
+    link::{ConnectionMessage, Query, Silence, ToConnection},
 };
 
 /// The [turn](Failover::turn) of the first dial.
@@ -94,7 +94,21 @@ impl Node {
             let now = self.now;
             peer.failover =
                 Some(Box::new(Failover { deadline: now, old, since: now, stage: Stage::Dialing, dials: 0 }));
+            self.probe_relays(id);
             self.expire_failover(id);
+        }
+    }
+
+    /// Checks the idle connections to relays, which often die together with the direct path that they must replace.
+    fn probe_relays(&mut self, id: PeerId) {
+        for relay in self.relays_for(&id) {
+            let probe = Query::UrgentProbe(self.new_id() as u32);
+            if let [connection] = *self.present(&relay)
+                && let Some(entry) = self.connections.get_mut(&connection).filter(|entry| entry.silence().is_none())
+            {
+                entry.outbox.put(ToConnection(ConnectionMessage::Query(probe)));
+                self.pending_outboxes.insert(connection);
+            }
         }
     }
 
@@ -114,6 +128,7 @@ impl Node {
             Stage::Replaced => {
                 self.end_failover(id);
                 self.abandon(old);
+                self.excuse_dials_through(id);
                 self.settle_failover(id);
             }
         }
@@ -154,6 +169,8 @@ impl Node {
     /// Holds a connection of the failover's dial that has authenticated its peer. False if it need not wait.
     pub(super) fn hold_replacement(&mut self, id: PeerId, new: ConnectionId) -> bool {
         let now = self.now;
+        let circuit_requests = self.attempts_through(id).len();
+        let is_relay = circuit_requests > 0 || self.is_pinned(&id);
         let failover = self.peers.get_mut(&id).and_then(|peer| peer.failover.as_mut());
         let Some(failover) = failover.filter(|it| matches!(it.stage, Stage::Dialing | Stage::Holding)) else {
             return false;
@@ -171,7 +188,9 @@ impl Node {
             Role::Dialer => old.endpoints.remote == new.endpoints.remote,
             Role::Listener => path(old) == path(new),
         };
-        let hold = if old.is_relayed || new.is_relayed || !is_same_addr {
+        // An unused connection to a relay has no stream to save, and other failovers can be waiting for it.
+        let is_unused_relay = is_relay && old.report.as_ref().is_some_and(|it| it.stats.streams <= circuit_requests);
+        let hold = if is_unused_relay || old.is_relayed || new.is_relayed || !is_same_addr {
             now.saturating_duration_since(new.created).clamp(MIN_HOLD, MAX_HOLD)
         } else if now.saturating_duration_since(failover.since) < SAME_ADDR_HOLD {
             SAME_ADDR_HOLD
@@ -226,6 +245,15 @@ impl Node {
         for other in self.peers.get(&id).map(|peer| peer.connections.clone()).unwrap_or_default() {
             if self.connection(&other).is_some_and(|entry| entry.phase == Phase::Upgrading) {
                 self.close_connection(other, codes::connection::NO_ERROR);
+            }
+        }
+    }
+
+    /// Resets the backoff of the peers whose dials fail with the abandoned connection to their relay.
+    fn excuse_dials_through(&mut self, relay: PeerId) {
+        for id in self.attempts_through(relay) {
+            if let Some(peer) = self.peers.get_mut(&id) {
+                peer.waits = 0;
             }
         }
     }
