@@ -44,6 +44,12 @@ impl Connection {
         }
     }
 
+    /// Whether sent data may still wait in the buffers of a slow line.
+    #[doc(hidden)]
+    pub fn may_have_backlog(&self) -> bool {
+        self.streams().is_some_and(|streams| streams.session.may_have_backlog())
+    }
+
     /// Extends the expired deadline of a request, or returns `None` if the request has timed out.
     ///
     /// The deadline is extended if the request or its response may be queued behind other data: the transport has

@@ -77,6 +77,10 @@ impl Transport for Host {
         Some(self.connection(connection)?.stats().bytes_sent)
     }
 
+    fn may_have_backlog(&mut self, connection: ConnectionId) -> bool {
+        self.connection(connection).is_some_and(|connection| connection.may_have_backlog())
+    }
+
     fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
         Some(self.connection(connection)?.protocol_stats())
     }

@@ -57,6 +57,12 @@ pub trait Transport {
         None
     }
 
+    /// Whether those bytes may still wait in the buffers of a slow line.
+    #[doc(hidden)]
+    fn may_have_backlog(&mut self, _connection: ConnectionId) -> bool {
+        false
+    }
+
     /// Calls [`Wish::apply`].
     #[doc(alias = "run_command")]
     fn grant(&mut self, now: Instant, command: &Wish);

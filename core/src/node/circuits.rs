@@ -98,11 +98,17 @@ impl Node {
         };
         let addr = &dial.attempts().iter().find(|attempt| attempt.id == id)?.candidate.addr;
         if !addr.is_circuit() {
-            return self.relaying.as_ref()?.pinned.get(&peer).copied().map(Route::Preferably);
+            return self.pinned_port(&peer).map(Route::Preferably);
         }
         let is_manual =
             if let Target::Addr(_) = target { scope == Scope::Machine } else { self.book.is_manual(&peer, addr) };
         Some(Route::Circuit { peer, scope, is_manual })
+    }
+
+    /// The local port from which a peer is dialed. A replacement inherits it, because later punches rely on it.
+    pub(super) fn pinned_port(&self, peer: &PeerId) -> Option<u16> {
+        let inherited = || self.connection(&self.peers.get(peer)?.failover.as_ref()?.old)?.pinned_port;
+        self.relaying.as_ref()?.pinned.get(peer).copied().or_else(inherited)
     }
 
     /// Exempts a peer from trimming and dials it from the local `port`; `None` undoes it. The caller bounds the pins.

@@ -43,6 +43,8 @@ pub(super) struct Entry {
     pub(super) is_deferred: bool,
     /// Whether the machine has [lost](Node::handle_interfaces) its local address.
     pub(super) has_lost_address: bool,
+    /// The port of its peer's [pin](Node::pin) when it was dialed.
+    pub(super) pinned_port: Option<u16>,
     pub(super) phase: Phase,
     pub(super) outbox: Mailbox<ToConnection>,
     /// Its last report. Boxed, as many connections are never asked for one.
@@ -93,6 +95,7 @@ impl Entry {
             is_admitted: false,
             is_deferred: false,
             has_lost_address: false,
+            pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
             report: None,

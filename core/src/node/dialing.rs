@@ -92,15 +92,15 @@ impl Node {
         let origin = attempt.candidate.origin.clone();
         let websocket = self.dialed_websocket(origin, &mut endpoints);
         let seed = self.seeds.child("dialed");
-        self.add_connection(connection, Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) });
+        let pinned_port = expected.and_then(|peer| self.pinned_port(&peer));
+        self.add_connection(connection, Entry { is_reserved, pinned_port, ..Entry::dialed(owner, id, endpoints) });
         if let Some(peer) = owner {
             self.peer_entry(peer).connections.push(connection);
             self.settle_peer(peer);
         }
 
         let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
-        let is_pinned = expected.is_some_and(|peer| self.is_pinned(&peer));
-        Some(Link { websocket, is_pinned, ..link })
+        Some(Link { websocket, is_pinned: pinned_port.is_some(), ..link })
     }
 
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.

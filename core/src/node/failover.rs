@@ -43,7 +43,7 @@ const PROBE_TIME: Duration = Duration::from_secs(1);
 pub(crate) struct Failover {
     /// When the next step is due.
     pub(super) deadline: Instant,
-    old: ConnectionId,
+    pub(super) old: ConnectionId,
     since: Instant,
     stage: Stage,
     /// Number of dials so far, at most [`MAX_TURNS`].

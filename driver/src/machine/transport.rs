@@ -138,6 +138,11 @@ impl Transport for NodeTransport {
         Some(self.connections.get(&id)?.connection.stats().bytes_sent)
     }
 
+    fn may_have_backlog(&mut self, id: ConnectionId) -> bool {
+        let Some(watched) = self.connections.get(&id) else { return false };
+        watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.may_have_backlog()))
+    }
+
     fn protocol_stats(&mut self, id: ConnectionId) -> Option<Vec<septa_core::connection::ProtocolStats>> {
         self.connections
             .get(&id)?

@@ -124,7 +124,11 @@ impl Conversation {
             (Some(stream), Role::Listener) if self.has_request => cx.transport.bytes_sent(stream.connection),
             _ => None,
         };
-        progress.check(cx.now, moved)
+
+        // Deep buffers take the sender's bytes in steps that can be further apart than the timeout.
+        let is_sending = self.role == Role::Listener && self.has_request;
+        let has_backlog = is_sending && stream.is_some_and(|stream| cx.transport.may_have_backlog(stream.connection));
+        progress.check(cx.now, moved, has_backlog)
     }
 
     /// Holds the stream while a response waits for it. The asking end needs none: its request fails.

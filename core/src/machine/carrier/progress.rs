@@ -26,10 +26,11 @@ impl Progress {
     }
 
     /// Takes the current count of bytes. Returns the time of the next check, or `None` after a timeout.
-    pub(super) fn check(&mut self, now: Instant, moved: Option<u64>) -> Option<Instant> {
+    pub(super) fn check(&mut self, now: Instant, moved: Option<u64>, has_backlog: bool) -> Option<Instant> {
         let before = core::mem::replace(&mut self.moved, moved);
         if now >= self.deadline {
-            if moved?.saturating_sub(before?) < MIN_PROGRESS || self.extensions >= MAX_EXTENSIONS {
+            let is_moving = has_backlog || moved?.saturating_sub(before?) >= MIN_PROGRESS;
+            if !is_moving || self.extensions >= MAX_EXTENSIONS {
                 return None;
             }
             self.extensions = self.extensions.saturating_add(1);
@@ -48,7 +49,7 @@ mod tests {
         for (step, minutes) in [(MIN_PROGRESS - 1, 1), (MIN_PROGRESS, 30)] {
             let (mut progress, mut now) = Progress::new(Instant::EPOCH, Duration::from_secs(60));
             let mut moved = 0;
-            while let Some(next) = progress.check(now, Some(moved)) {
+            while let Some(next) = progress.check(now, Some(moved), false) {
                 now = next;
                 moved += step;
             }
