@@ -179,6 +179,13 @@ impl Relay {
         self.error = Some(error);
     }
 
+    /// Moves the address that has worked to the front. For a name, only its transport is known.
+    pub(super) fn prefer_addr_in_use(&mut self, cx: &Context) {
+        let Some(remote) = cx.direct(&self.id).and_then(|link| link.remote) else { return };
+        let in_use = Some((remote.transport, remote.addr));
+        self.addrs.sort_by_key(|addr| (addr.socket() != in_use, addr.transport() != Some(remote.transport)));
+    }
+
     /// The circuits to announce: through the given addresses, and through the public ones that the relay has named.
     pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
         let is_private = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| !is_public(addr.ip()));

@@ -138,6 +138,7 @@ impl Reservations {
 
         let reservation = reservation.ok_or(Violation)?;
         let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time()).clamp(TERM.0, TERM.1);
+        relay.prefer_addr_in_use(cx);
         let circuits = relay.circuits(&reservation.addrs);
         if relay.reservation.replace(Reservation { circuits, limit, expires: cx.after(term) }).is_none() {
             relay.granted = cx.now;
