@@ -130,6 +130,7 @@ impl Reservations {
             return Err(Violation);
         };
 
+        relay.prefer_addr_in_use(cx);
         cx.streams.then(key, [Step::Close]);
         if status != Status::OK {
             relay.fail(cx, RelayError::Refused(status));
@@ -138,7 +139,6 @@ impl Reservations {
 
         let reservation = reservation.ok_or(Violation)?;
         let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time()).clamp(TERM.0, TERM.1);
-        relay.prefer_addr_in_use(cx);
         let circuits = relay.circuits(&reservation.addrs);
         if relay.reservation.replace(Reservation { circuits, limit, expires: cx.after(term) }).is_none() {
             relay.granted = cx.now;
