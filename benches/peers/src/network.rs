@@ -17,7 +17,7 @@ use libp2p::{
     },
     tcp, yamux,
 };
-use septa_race_scenarios::{Failure, Network, Server, StreamMessages};
+use septa_race_scenarios::{Failure, Network, Server, StreamMessages, local_ip};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::behaviour::{Behaviour, Request};
@@ -61,7 +61,8 @@ impl<const QUIC: bool> Network for RustLibp2p<QUIC> {
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         self.server.set(server).map_err(|_| "this node listens already")?;
         let (reply, answer) = oneshot::channel();
-        let address = if QUIC { "/ip4/127.0.0.1/udp/0/quic-v1" } else { "/ip4/127.0.0.1/tcp/0" };
+        let transport = if QUIC { "udp/0/quic-v1" } else { "tcp/0" };
+        let address = format!("/ip4/{}/{transport}", local_ip());
         self.commands.send(Command::Listen(address.parse()?, reply)).await?;
         answer.await?
     }

@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig, SupportedCipherSuite,
+    ClientConfig, RootCertStore, ServerConfig,
     client::Resumption,
     crypto::{
         CryptoProvider,
-        aws_lc_rs::{cipher_suite, default_provider, kx_group},
+        aws_lc_rs::{default_provider, kx_group},
     },
     pki_types::{CertificateDer, PrivateKeyDer},
     server::{NoServerSessionStorage, WebPkiClientVerifier},
@@ -15,35 +15,9 @@ use rustls::{
 };
 use septa_race_scenarios::Failure;
 
+use crate::profile::Profile;
+
 pub(crate) const SERVER_NAME: &str = "localhost";
-
-/// The choices that distinguish the variants of TLS.
-pub(crate) trait Profile: Send + Sync + 'static {
-    const CLIENT_CERTIFICATE: bool = false;
-
-    fn suite() -> SupportedCipherSuite {
-        cipher_suite::TLS13_AES_128_GCM_SHA256
-    }
-}
-
-pub(crate) struct Aes;
-
-impl Profile for Aes {}
-
-pub(crate) struct ChaCha;
-
-impl Profile for ChaCha {
-    fn suite() -> SupportedCipherSuite {
-        cipher_suite::TLS13_CHACHA20_POLY1305_SHA256
-    }
-}
-
-/// Authenticates both ends, as libp2p does.
-pub(crate) struct Mutual;
-
-impl Profile for Mutual {
-    const CLIENT_CERTIFICATE: bool = true;
-}
 
 /// An ECDSA P-256 certificate that is its own root, with its key.
 ///

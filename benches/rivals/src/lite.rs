@@ -17,7 +17,7 @@ use litep2p::{
     transport::tcp,
     types::{SubstreamId, multiaddr::Multiaddr},
 };
-use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames};
+use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames, local_ip};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 
@@ -42,7 +42,7 @@ impl Network for Lite {
         let (commands, inbox) = mpsc::channel(128);
         let server = Arc::new(OnceLock::new());
         let protocol = Protocol { inbox, server: server.clone(), peer: None, dial: None, opening: HashMap::new() };
-        let listen_addresses = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
+        let listen_addresses = vec![format!("/ip4/{}/tcp/0", local_ip()).parse()?];
         let mut tcp = tcp::config::Config { listen_addresses, reuse_port: false, nodelay: true, ..Default::default() };
         tcp.yamux_config.set_split_send_size(FRAME_LEN);
         let config = ConfigBuilder::new().with_tcp(tcp).with_user_protocol(Box::new(protocol));

@@ -5,6 +5,7 @@
 mod certificate;
 #[cfg(feature = "litep2p")]
 mod lite;
+mod profile;
 mod quic;
 mod tls;
 
@@ -19,11 +20,13 @@ fn main() -> ExitCode {
     match variant.as_str() {
         #[cfg(feature = "litep2p")]
         "litep2p" => node::main::<lite::Lite>(&arguments),
-        "quinn" => node::main::<quic::Quic<false>>(&arguments),
-        "quinn-jumbo" => node::main::<quic::Quic<true>>(&arguments),
-        "rustls-chacha" => node::main::<tls::Tls<certificate::ChaCha>>(&arguments),
-        "rustls-aes" => node::main::<tls::Tls<certificate::Aes>>(&arguments),
-        "rustls-mutual" => node::main::<tls::Tls<certificate::Mutual>>(&arguments),
+        "quinn" => node::main::<quic::Quic<profile::Aes>>(&arguments),
+        "quinn-bbr" => node::main::<quic::Quic<profile::Bbr>>(&arguments),
+        "quinn-jumbo" => node::main::<quic::Quic<profile::Jumbo>>(&arguments),
+        "rustls-chacha" => node::main::<tls::Tls<profile::ChaCha>>(&arguments),
+        "rustls-aes" => node::main::<tls::Tls<profile::Aes>>(&arguments),
+        "rustls-bbr" => node::main::<tls::Tls<profile::Bbr>>(&arguments),
+        "rustls-mutual" => node::main::<tls::Tls<profile::Mutual>>(&arguments),
         _ => {
             println!("error this program was built without a variant '{variant}'");
             ExitCode::FAILURE

@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    marker::PhantomData,
     net::UdpSocket,
     sync::{Arc, OnceLock},
 };
@@ -9,52 +10,60 @@ use std::{
 use quinn::{
     ClientConfig, Connection, ConnectionError, Endpoint, EndpointConfig, Incoming, RecvStream, SendStream,
     ServerConfig, TokioRuntime, TransportConfig,
+    congestion::BbrConfig,
     crypto::rustls::{QuicClientConfig, QuicServerConfig},
 };
-use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames};
+use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames, local_ip};
 use socket2::SockRef;
 use tokio::io::{Join, join};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 
-use crate::certificate::{Aes, Certificate, SERVER_NAME, socket_of};
+use crate::{
+    certificate::{Certificate, SERVER_NAME, socket_of},
+    profile::Profile,
+};
 
 /// quinn passes up to ten datagrams to the kernel at once, and together they must stay below 64 KiB.
 const JUMBO_LEN: u16 = 6500;
 /// With the default size, the kernel drops datagrams in a transfer. It caps this at `net.core.rmem_max`.
 const SOCKET_BUFFER: usize = 4 << 20;
 
-/// An endpoint. With `JUMBO` it uses the large MTU of loopback, as TCP does. Otherwise its datagrams fit Ethernet.
-pub(crate) struct Quic<const JUMBO: bool> {
+pub(crate) struct Quic<P> {
     endpoint: Endpoint,
     client: OnceLock<ClientConfig>,
+    profile: PhantomData<P>,
 }
 
-impl<const JUMBO: bool> Network for Quic<JUMBO> {
+impl<P: Profile> Network for Quic<P> {
     type Connection = Connection;
     type Stream = Compat<Join<RecvStream, SendStream>>;
     type Messages = Framed<Self>;
 
     fn new() -> Result<Self, Failure> {
-        let socket = UdpSocket::bind("127.0.0.1:0")?;
+        let socket = UdpSocket::bind((local_ip(), 0))?;
         SockRef::from(&socket).set_recv_buffer_size(SOCKET_BUFFER)?;
         SockRef::from(&socket).set_send_buffer_size(SOCKET_BUFFER)?;
         let mut config = EndpointConfig::default();
-        if JUMBO {
+        if P::JUMBO {
             config.max_udp_payload_size(JUMBO_LEN)?;
         }
-        Ok(Self { endpoint: Endpoint::new(config, None, socket, Arc::new(TokioRuntime))?, client: OnceLock::new() })
+        Ok(Self {
+            endpoint: Endpoint::new(config, None, socket, Arc::new(TokioRuntime))?,
+            client: OnceLock::new(),
+            profile: PhantomData,
+        })
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         let certificate = Certificate::generate()?;
-        let crypto = QuicServerConfig::try_from(certificate.server_config::<Aes>()?)?;
+        let crypto = QuicServerConfig::try_from(certificate.server_config::<P>()?)?;
         let mut config = ServerConfig::with_crypto(Arc::new(crypto));
-        config.transport_config(transport(JUMBO));
+        config.transport_config(transport::<P>());
         let endpoint = self.endpoint.clone();
         endpoint.set_server_config(Some(config));
         tokio::spawn(async move {
             while let Some(incoming) = endpoint.accept().await {
-                tokio::spawn(serve::<JUMBO>(incoming, server.clone()));
+                tokio::spawn(serve::<P>(incoming, server.clone()));
             }
         });
         Ok(certificate.address(self.endpoint.local_addr()?))
@@ -64,9 +73,9 @@ impl<const JUMBO: bool> Network for Quic<JUMBO> {
         let config = match self.client.get() {
             Some(config) => config,
             None => {
-                let crypto = QuicClientConfig::try_from(Certificate::from_address(address)?.client_config::<Aes>()?)?;
+                let crypto = QuicClientConfig::try_from(Certificate::from_address(address)?.client_config::<P>()?)?;
                 let mut config = ClientConfig::new(Arc::new(crypto));
-                config.transport_config(transport(JUMBO));
+                config.transport_config(transport::<P>());
                 self.client.get_or_init(|| config)
             }
         };
@@ -96,17 +105,20 @@ impl<const JUMBO: bool> Network for Quic<JUMBO> {
     }
 }
 
-fn transport(jumbo: bool) -> Arc<TransportConfig> {
+fn transport<P: Profile>() -> Arc<TransportConfig> {
     let mut config = TransportConfig::default();
     // quinn allocates state for each stream that the peer can open.
     config.max_concurrent_uni_streams(0_u32.into());
-    if jumbo {
+    if P::BBR {
+        config.congestion_controller_factory(Arc::new(BbrConfig::default()));
+    }
+    if P::JUMBO {
         config.initial_mtu(JUMBO_LEN).mtu_discovery_config(None);
     }
     Arc::new(config)
 }
 
-async fn serve<const JUMBO: bool>(incoming: Incoming, server: Arc<Server>) {
+async fn serve<P: Profile>(incoming: Incoming, server: Arc<Server>) {
     let connection = match incoming.await {
         Ok(connection) => connection,
         Err(error) => return server.failed(error),
@@ -116,7 +128,7 @@ async fn serve<const JUMBO: bool>(incoming: Incoming, server: Arc<Server>) {
         match connection.accept_bi().await {
             Ok((send, receive)) => {
                 let server = server.clone();
-                tokio::spawn(async move { server.serve::<Quic<JUMBO>>(join(receive, send).compat()).await });
+                tokio::spawn(async move { server.serve::<Quic<P>>(join(receive, send).compat()).await });
             }
             Err(reason) => break reason,
         }

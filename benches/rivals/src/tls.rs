@@ -6,7 +6,8 @@ use std::{
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
-use septa_race_scenarios::{Failure, Framed, Network, READ_LEN, Scenario, Server, count_frames};
+use septa_race_scenarios::{Failure, Framed, Network, READ_LEN, Scenario, Server, count_frames, local_ip};
+use socket2::SockRef;
 use tokio::{
     io::{AsyncWriteExt as _, BufReader},
     net::{TcpListener, TcpStream},
@@ -14,7 +15,10 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 
-use crate::certificate::{Certificate, Profile, SERVER_NAME, socket_of};
+use crate::{
+    certificate::{Certificate, SERVER_NAME, socket_of},
+    profile::Profile,
+};
 
 type Secured = TlsStream<BufReader<TcpStream>>;
 
@@ -30,25 +34,27 @@ impl<P: Profile> Network for Tls<P> {
     type Stream = Compat<Secured>;
     type Messages = Framed<Self>;
 
+    const MULTIPLEXES: bool = false;
+
     fn new() -> Result<Self, Failure> {
         Ok(Self { read_buffer: 1, connector: OnceLock::new(), profile: PhantomData })
     }
 
     fn for_scenario(scenario: Scenario) -> Result<Self, Failure> {
         // rustls reads in small pieces, so a buffer saves system calls in a transfer. Elsewhere it only costs memory.
-        let transfers = matches!(scenario, Scenario::Bulk | Scenario::Messages | Scenario::Channel);
+        let transfers = matches!(scenario, Scenario::Bulk | Scenario::Messages | Scenario::Channel | Scenario::Upload);
         Ok(Self { read_buffer: if transfers { READ_LEN } else { 1 }, ..Self::new()? })
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         let certificate = Certificate::generate()?;
         let acceptor = TlsAcceptor::from(Arc::new(certificate.server_config::<P>()?));
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = TcpListener::bind((local_ip(), 0)).await?;
         let address = certificate.address(listener.local_addr()?);
         let read_buffer = self.read_buffer;
         tokio::spawn(async move {
             loop {
-                match listener.accept().await.and_then(|(socket, _)| prepare(socket, read_buffer)) {
+                match listener.accept().await.and_then(|(socket, _)| prepare::<P>(socket, read_buffer)) {
                     Ok(socket) => drop(tokio::spawn(serve::<P>(acceptor.clone(), socket, server.clone()))),
                     Err(error) => server.failed(error),
                 }
@@ -66,7 +72,7 @@ impl<P: Profile> Network for Tls<P> {
             }
         };
         let socket = socket_of(address)?;
-        let socket = prepare(TcpStream::connect(socket).await?, self.read_buffer)?;
+        let socket = prepare::<P>(TcpStream::connect(socket).await?, self.read_buffer)?;
         let name = SERVER_NAME.try_into()?;
         Ok(Mutex::new(Some(connector.connect(name, socket).await?.into())))
     }
@@ -96,8 +102,11 @@ fn take(connection: &Mutex<Option<Secured>>) -> Option<Secured> {
     connection.lock().unwrap_or_else(PoisonError::into_inner).take()
 }
 
-fn prepare(socket: TcpStream, read_buffer: usize) -> io::Result<BufReader<TcpStream>> {
+fn prepare<P: Profile>(socket: TcpStream, read_buffer: usize) -> io::Result<BufReader<TcpStream>> {
     socket.set_nodelay(true)?;
+    if P::BBR {
+        SockRef::from(&socket).set_tcp_congestion(b"bbr")?;
+    }
     Ok(BufReader::with_capacity(read_buffer, socket))
 }
 

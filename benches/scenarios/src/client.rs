@@ -16,6 +16,7 @@ use crate::{
     network::{Failure, Network},
     scenario::Scenario,
     server::{ANSWER, ASK, READ_LEN},
+    upload,
 };
 
 /// The number of messages written between two clock reads.
@@ -40,6 +41,8 @@ impl<N: Network> Client<N> {
     pub(crate) async fn warm_up(self: &Arc<Self>, scenario: Scenario, length: Duration) -> Result<(), Failure> {
         match scenario {
             Scenario::Idle => self.connect_and_echo().await,
+            // Its warm-up is on the measured connection, because congestion control must settle.
+            Scenario::Upload => Ok(()),
             _ => self.run(scenario, length / 4).await.map(drop),
         }
     }
@@ -59,6 +62,7 @@ impl<N: Network> Client<N> {
             Scenario::Streams1 => self.streams(1, length).await?,
             Scenario::Streams16 => self.streams(16, length).await?,
             Scenario::Idle => return Ok((Vec::new(), self.idle().await?)),
+            Scenario::Upload => return upload::run(&self.network, &self.address, length).await,
             Scenario::Scale => return Err("scale-dial runs this scenario".into()),
         };
         Ok((results, Vec::new()))

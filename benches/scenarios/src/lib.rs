@@ -15,11 +15,12 @@ pub mod node;
 mod scenario;
 mod server;
 mod statistics;
+mod upload;
 
 pub use framed::{Framed, count_frames};
 pub use measure::{cpu_time, percentile};
 pub use messages::{Messages, StreamMessages};
-pub use network::{Failure, Network};
+pub use network::{Failure, IP_VARIABLE, Network, local_ip};
 pub use scenario::Scenario;
 pub use server::{READ_LEN, ServedConnection, Server, read_to_end};
 pub use statistics::{median, ratios, summary};

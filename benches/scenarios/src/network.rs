@@ -13,6 +13,14 @@ use crate::{
 /// A fatal error of a node, with a human-readable message.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// The environment variable that names the IP of a process at one end of a line.
+pub const IP_VARIABLE: &str = "SEPTA_RACE_IP";
+
+/// Returns the IP to which this process binds its sockets.
+pub fn local_ip() -> String {
+    std::env::var(IP_VARIABLE).unwrap_or_else(|_| "127.0.0.1".to_owned())
+}
+
 /// One node of a variant: it listens or dials.
 ///
 /// Its methods are called on tokio workers. Reads and writes use the `futures-io` traits, which both Septa and
@@ -24,6 +32,9 @@ pub trait Network: Send + Sync + Sized + 'static {
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
     /// A flow of messages. Variants that only carry bytes use [`StreamMessages`](crate::StreamMessages).
     type Messages: Messages;
+
+    /// Whether a connection can have more than one stream.
+    const MULTIPLEXES: bool = true;
 
     /// Creates a node on the current tokio runtime.
     ///
@@ -39,7 +50,7 @@ pub trait Network: Send + Sync + Sized + 'static {
         Self::new()
     }
 
-    /// Listens on a free port of `127.0.0.1` and returns the address for [`dial`](Self::dial).
+    /// Listens on a free port of [`local_ip`] and returns the address for [`dial`](Self::dial).
     ///
     /// Each accepted connection is registered with [`Server::connection`]. Each of its streams is passed to
     /// [`Server::serve`] in a separate task.

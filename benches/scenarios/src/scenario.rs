@@ -25,13 +25,15 @@ pub enum Scenario {
     Streams16,
     /// A thousand connections without streams.
     Idle,
+    /// A first request on a new connection, then small requests beside an upload.
+    Upload,
     /// A chosen number of connections and streams that all send at once. It is not part of [`Self::ALL`].
     Scale,
 }
 
 impl Scenario {
     /// The scenarios of a race, in display order.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Bulk,
         Self::Messages,
         Self::Channel,
@@ -41,6 +43,7 @@ impl Scenario {
         Self::Streams1,
         Self::Streams16,
         Self::Idle,
+        Self::Upload,
     ];
 
     /// Returns the name used on the command line.
@@ -55,6 +58,7 @@ impl Scenario {
             Self::Streams1 => "streams-1",
             Self::Streams16 => "streams-16",
             Self::Idle => "idle",
+            Self::Upload => "upload",
             Self::Scale => "scale",
         }
     }

@@ -10,7 +10,7 @@ use std::{
 
 use futures_util::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::{flows::meter, messages::MESSAGE_LEN, network::Network, scenario::Scenario};
+use crate::{flows::meter, messages::MESSAGE_LEN, network::Network, scenario::Scenario, upload};
 
 /// The maximum number of bytes per read.
 pub const READ_LEN: usize = 64 * 1024;
@@ -26,7 +26,7 @@ pub struct Server {
     open: AtomicU64,
     served: AtomicU64,
     failed: AtomicU64,
-    /// Counted only in [`Scenario::Scale`].
+    /// Counted only in [`Scenario::Scale`] and [`Scenario::Upload`].
     bytes: AtomicU64,
 }
 
@@ -66,6 +66,7 @@ impl Server {
             Scenario::Channel => self.count::<N>(&mut stream).await,
             Scenario::Streams1 | Scenario::Streams16 => self.answer(&mut stream).await,
             Scenario::Scale => meter::<N>(&mut stream, &self.bytes).await,
+            Scenario::Upload => upload::serve::<N>(&mut stream, &self.bytes).await,
             _ => self.echo::<N>(&mut stream).await,
         };
         if let Err(error) = outcome {

@@ -1,9 +1,9 @@
-//! Races Septa against other implementations and plain TCP over loopback, two processes each.
+//! Races Septa against other implementations and plain TCP over loopback or a line, two processes each.
 //!
 //! The `benches/race` script builds the required binaries and starts this program. See `benches/README.md`.
 #![allow(clippy::disallowed_methods, reason = "a benchmark runs threads and reads the clock")]
 
-mod link;
+mod line;
 mod metrics;
 mod noise_loop;
 mod plot;
@@ -22,6 +22,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum as _};
 use septa_race_scenarios::Scenario;
 
 use crate::{
+    line::{Line, LineOptions},
     metrics::metrics,
     process::{Processes, Programs},
     scale::{Axis, Point},
@@ -29,7 +30,7 @@ use crate::{
     variant::Variant,
 };
 
-/// Races Septa against other implementations and plain TCP over loopback
+/// Races Septa against other implementations and plain TCP, over loopback or a line
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -57,9 +58,9 @@ struct Race {
     /// Rounds per variant; variants are compared round by round
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
-    /// Duration of a run, which follows a warm-up of a quarter of that time
-    #[arg(long, default_value_t = 1.0)]
-    seconds: f64,
+    /// Duration of a run, which follows a warm-up of a quarter of that time [default: 1, or 12 on a line]
+    #[arg(long)]
+    seconds: Option<f64>,
     /// Worker threads of each process
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     workers: u32,
@@ -77,7 +78,7 @@ struct Race {
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
     #[command(flatten)]
-    link: link::Link,
+    lines: LineOptions,
     #[command(flatten)]
     programs: Programs,
 }
@@ -100,8 +101,16 @@ fn failed(error: impl std::fmt::Display) -> ExitCode {
 
 impl Race {
     fn run(&self) -> Result<(), Box<dyn Error>> {
-        let processes =
-            Processes::new(self.programs.clone(), self.link, self.workers, Duration::try_from_secs_f64(self.seconds)?)?;
+        let lines = self.lines.chosen();
+        let seconds = self.seconds.unwrap_or(if lines.is_empty() { 1.0 } else { 12.0 });
+        let processes = Processes::new(self.programs.clone(), self.workers, Duration::try_from_secs_f64(seconds)?)?;
+        if !lines.is_empty() {
+            for line in lines {
+                self.race(&processes, Some(line))?;
+            }
+            return Ok(());
+        }
+
         let caption = format!(
             "Medians of {} interleaved rounds; thin lines span all rounds. Two processes over loopback, on {} cores.",
             self.rounds,
@@ -110,7 +119,7 @@ impl Race {
         let picture = if self.scale {
             plot::scale(&self.scale(&processes)?, &caption)
         } else {
-            plot::race(&self.race(&processes)?, &caption)
+            plot::race(&self.race(&processes, None)?, &caption)
         };
         if let Some(file) = &self.plot {
             std::fs::write(file, picture).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
@@ -118,12 +127,10 @@ impl Race {
         Ok(())
     }
 
-    fn race(&self, processes: &Processes) -> Result<Vec<Heat>, Box<dyn Error>> {
+    fn race(&self, processes: &Processes, line: Option<Line>) -> Result<Vec<Heat>, Box<dyn Error>> {
         let mut heats = Vec::new();
-        for scenario in self.chosen(&Scenario::ALL, Scenario::name)? {
+        for scenario in self.scenarios(line)? {
             let variants = self.variants.iter().filter(|variant| variant.runs(scenario));
-            let crosses_link = |variant: &Variant| variant.is_quic() && scenario != Scenario::RoundTripOneProcess;
-            let variants = variants.filter(|variant| self.link.is_loopback() || crosses_link(variant));
             let mut outcomes: Vec<Outcome> =
                 variants.map(|variant| Outcome::new(*variant, metrics(scenario))).collect();
             if outcomes.is_empty() {
@@ -135,15 +142,30 @@ impl Race {
                     outcomes.rotate_left(1);
                 }
                 for outcome in &mut outcomes {
-                    let run = processes.run(outcome.variant, scenario);
+                    let run = processes.run(outcome.variant, scenario, line);
                     outcome.add(&run.map_err(|error| format!("{} {scenario}: {error}", outcome.variant))?);
                 }
             }
             outcomes.sort_by_key(|outcome| self.variants.iter().position(|variant| *variant == outcome.variant));
-            self.print(scenario.name(), &outcomes);
+            match line {
+                Some(line) => self.print(&format!("{scenario}: {line}"), &outcomes),
+                None => self.print(scenario.name(), &outcomes),
+            }
             heats.push((scenario, outcomes));
         }
         Ok(heats)
+    }
+
+    /// Without `--only`, a line has the scenario `upload`, and loopback has all others.
+    fn scenarios(&self, line: Option<Line>) -> Result<Vec<Scenario>, Box<dyn Error>> {
+        let mut scenarios = self.chosen(&Scenario::ALL, Scenario::name)?;
+        if self.only.is_empty() {
+            scenarios.retain(|scenario| (*scenario == Scenario::Upload) == line.is_some());
+        }
+        if line.is_some() {
+            scenarios.retain(|scenario| *scenario != Scenario::RoundTripOneProcess);
+        }
+        Ok(scenarios)
     }
 
     fn scale(&self, processes: &Processes) -> Result<Vec<Point>, Box<dyn Error>> {

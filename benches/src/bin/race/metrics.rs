@@ -47,6 +47,12 @@ const IDLE: &[Metric] = &[
     metric("client KiB each", 2, |run| kib_each(run.client("grown_kib"), run.client("held"))),
     metric("server KiB each", 2, |run| kib_each(run.server("grown_kib"), run.server("open"))),
 ];
+const UPLOAD: &[Metric] = &[
+    metric("Mbit/s", 1, |run| run.client("bytes") * 8.0 / run.client("seconds") / 1e6),
+    metric("round trip p50 ms", 0, |run| run.client("p50_ms")),
+    metric("round trip p90 ms", 0, |run| run.client("p90_ms")),
+    metric("first response ms", 0, |run| run.client("first_ms")),
+];
 /// Memory is that of both processes together.
 pub(crate) const SCALE: &[Metric] = &[
     metric("MB/s", 0, |run| run.client("bytes_per_s") / 1e6),
@@ -65,6 +71,7 @@ pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
         Scenario::Connections => CONNECTIONS,
         Scenario::Streams1 | Scenario::Streams16 => STREAMS,
         Scenario::Idle => IDLE,
+        Scenario::Upload => UPLOAD,
         Scenario::Scale => SCALE,
     }
 }

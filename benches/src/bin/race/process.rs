@@ -14,7 +14,7 @@ use clap::Args;
 use septa_race_scenarios::{Scenario, node::time_limit};
 
 use crate::{
-    link::Link,
+    line::{Line, Place},
     variant::{Program, Variant},
 };
 
@@ -56,20 +56,25 @@ pub(crate) struct Programs {
 pub(crate) struct Processes {
     this: PathBuf,
     programs: Programs,
-    link: Link,
     pub(crate) workers: String,
     pub(crate) length: Duration,
 }
 
 impl Processes {
-    pub(crate) fn new(programs: Programs, link: Link, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
-        Ok(Self { this: std::env::current_exe()?, programs, link, workers: workers.to_string(), length })
+    pub(crate) fn new(programs: Programs, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
+        Ok(Self { this: std::env::current_exe()?, programs, workers: workers.to_string(), length })
     }
 
-    pub(crate) fn run(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
-        let run = match scenario {
-            Scenario::RoundTripOneProcess => self.one(variant, scenario)?,
-            _ => self.two(variant, scenario)?,
+    pub(crate) fn run(&self, variant: Variant, scenario: Scenario, line: Option<Line>) -> Result<Run, Box<dyn Error>> {
+        let run = if let Some(line) = line {
+            // Each run has a new line, so it inherits neither a queue nor what the kernel has learned of the path.
+            let line = Node::start("line", line.command(), self.time_limit())?;
+            line.expect("ready")?;
+            self.two(variant, scenario, Place::Near(line.child.id()), Place::Far(line.child.id()))?
+        } else if scenario == Scenario::RoundTripOneProcess {
+            self.one(variant, scenario)?
+        } else {
+            self.two(variant, scenario, Place::Loopback, Place::Loopback)?
         };
         check(&run, scenario)?;
         Ok(run)
@@ -77,7 +82,8 @@ impl Processes {
 
     fn one(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
         let seconds = self.length.as_secs_f64().to_string();
-        let mut node = self.start("both ends", variant, &["both", scenario.name(), &self.workers, &seconds])?;
+        let mut node =
+            self.start("both ends", Place::Loopback, variant, &["both", scenario.name(), &self.workers, &seconds])?;
         node.expect("ready")?;
         node.order("go")?;
         let run = Run { client: node.results()?, ..Run::default() };
@@ -85,12 +91,12 @@ impl Processes {
         Ok(run)
     }
 
-    fn two(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
+    fn two(&self, variant: Variant, scenario: Scenario, near: Place, far: Place) -> Result<Run, Box<dyn Error>> {
         let seconds = self.length.as_secs_f64().to_string();
-        let mut server = self.start("server", variant, &["serve", scenario.name(), &self.workers])?;
-        let (address, _link) = self.link.to(&server.expect("listening")?)?;
+        let mut server = self.start("server", far, variant, &["serve", scenario.name(), &self.workers])?;
+        let address = server.expect("listening")?;
         let dial = ["dial", scenario.name(), &self.workers, &address, &seconds];
-        let mut client = self.start("client", variant, &dial)?;
+        let mut client = self.start("client", near, variant, &dial)?;
         client.expect("ready")?;
         server.order("mark")?;
         server.expect("marked")?;
@@ -98,6 +104,11 @@ impl Processes {
         let client_results = client.results()?;
         server.order("report")?;
         let run = Run { client: client_results, server: server.results()? };
+        if scenario == Scenario::Upload {
+            // Draining the buffers can take longer than the run. The server goes first, or it would report the cut.
+            drop(server);
+            return Ok(run);
+        }
         client.end()?;
         server.end()?;
         Ok(run)
@@ -106,10 +117,11 @@ impl Processes {
     pub(crate) fn start(
         &self,
         name: &'static str,
+        place: Place,
         variant: Variant,
         arguments: &[&str],
     ) -> Result<Node, Box<dyn Error>> {
-        let mut command = self.command(variant)?;
+        let mut command = self.command(place, variant)?;
         command.args(arguments);
         Node::start(name, command, self.time_limit())
     }
@@ -118,18 +130,18 @@ impl Processes {
         time_limit(self.length)
     }
 
-    fn command(&self, variant: Variant) -> Result<Command, Box<dyn Error>> {
+    fn command(&self, place: Place, variant: Variant) -> Result<Command, Box<dyn Error>> {
         let Programs { rust_libp2p, rivals } = &self.programs;
         let name = variant.to_string();
         let (program, arguments): (_, &[&str]) = match variant.program() {
             Program::This => (&self.this, &["node", &name, "--"]),
             Program::RustLibp2p => (
                 rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?,
-                if variant.is_quic() { &["quic"] } else { &[] },
+                if variant == Variant::RustLibp2pQuic { &["quic"] } else { &[] },
             ),
             Program::Rivals => (rivals.as_ref().ok_or("--rivals must name the program")?, &[&name]),
         };
-        let mut command = Command::new(program);
+        let mut command = place.command(program);
         command.args(arguments);
         Ok(command)
     }

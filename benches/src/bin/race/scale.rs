@@ -7,6 +7,7 @@ use std::{
 };
 
 use crate::{
+    line::Place,
     metrics::SCALE,
     process::{Node, Processes, Run},
     table::Outcome,
@@ -79,10 +80,10 @@ impl Point {
 
 fn run(processes: &Processes, variant: Variant, axis: Axis, count: u32) -> Result<Run, Box<dyn Error>> {
     let [connections, streams] = if axis == Axis::Connections { [count, 1] } else { [1, count] }.map(|n| n.to_string());
-    let mut server = processes.start("server", variant, &["scale-serve", &processes.workers])?;
+    let mut server = processes.start("server", Place::Loopback, variant, &["scale-serve", &processes.workers])?;
     let address = server.expect("listening")?;
     let dial = ["scale-dial", &processes.workers, &address, &connections, &streams];
-    let mut client = processes.start("client", variant, &dial)?;
+    let mut client = processes.start("client", Place::Loopback, variant, &dial)?;
     client.expect("ready")?;
     let empty = sample(&mut client, &mut server)?;
     ask(&mut client, "open")?;

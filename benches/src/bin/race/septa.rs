@@ -7,14 +7,18 @@ use septa_driver::{
     AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Limits, Listener, NodeBuilder, Runtime as _,
     Stream, expected_peer,
 };
-use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages};
-use septa_tokio::{DialSecurity, TokioRuntime};
+use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages, local_ip};
+use septa_tokio::{Congestion, DialSecurity, TokioRuntime};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
 /// What distinguishes a variant of Septa.
 pub(crate) trait Setup: Send + Sync + 'static {
-    const LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
+    const TRANSPORT: &str = "tcp/0";
+
+    fn listen_addr() -> String {
+        format!("/ip4/{}/{}", local_ip(), Self::TRANSPORT)
+    }
 
     fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
         builder
@@ -32,7 +36,7 @@ impl Setup for Defaults {}
 pub(crate) struct OverQuic;
 
 impl Setup for OverQuic {
-    const LISTEN: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
+    const TRANSPORT: &str = "udp/0/quic-v1";
 }
 
 pub(crate) struct WithTls;
@@ -44,6 +48,16 @@ impl Setup for WithTls {
 
     fn node(builder: NodeBuilder) -> NodeBuilder {
         builder.dial_security(DialSecurity::Tls)
+    }
+}
+
+pub(crate) struct WithBbr<S>(PhantomData<S>);
+
+impl<S: Setup> Setup for WithBbr<S> {
+    const TRANSPORT: &str = S::TRANSPORT;
+
+    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
+        builder.congestion(Congestion::Bbr)
     }
 }
 
@@ -82,7 +96,7 @@ impl<S: Setup> Network for Septa<S> {
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = self.0.listen(&S::LISTEN.parse()?).await?;
+        let listener = self.0.listen(&S::listen_addr().parse()?).await?;
         let address = listener.local_addr().with_peer(self.0.peer_id())?;
         tokio::spawn(accept::<S>(listener, server));
         Ok(address.to_string())

@@ -14,7 +14,7 @@ use septa_core::{
     node::{self, Intent, Node},
     noise::Credentials,
 };
-use septa_race_scenarios::{Failure, Messages, Network, Server};
+use septa_race_scenarios::{Failure, Messages, Network, Server, local_ip};
 
 use self::event_loop::{
     EventLoop,
@@ -35,7 +35,7 @@ impl Network for SeptaHost {
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let listener = TcpListener::bind((local_ip(), 0))?;
         let address = Multiaddr::from_socket_addr(listener.local_addr()?);
         let end = End::new(Some(listener))?;
         let address = address.with_peer(end.host.peer_id())?;

@@ -51,7 +51,7 @@ impl Spread {
     }
 }
 
-const NAME_WIDTH: usize = 28;
+const NAME_WIDTH: usize = 36;
 const WIDTH: usize = 28;
 
 /// Prints a table with the median, minimum and maximum over the rounds.

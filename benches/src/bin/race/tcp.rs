@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames};
+use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames, local_ip};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
@@ -15,6 +15,8 @@ impl Network for Tcp {
     type Connection = Mutex<Option<TcpStream>>;
     type Stream = Compat<TcpStream>;
     type Messages = Framed<Self>;
+
+    const MULTIPLEXES: bool = false;
 
     fn new() -> Result<Self, Failure> {
         Ok(Self)
@@ -54,7 +56,7 @@ type Wrap<N> = fn(Compat<TcpStream>) -> <N as Network>::Stream;
 
 /// Listens on a free port, and serves each socket as one stream of `N`.
 pub(crate) async fn listen<N: Network>(server: Arc<Server>, wrap: Wrap<N>) -> Result<String, Failure> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let listener = TcpListener::bind((local_ip(), 0)).await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {
         loop {

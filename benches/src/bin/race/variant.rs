@@ -7,7 +7,7 @@ use septa_race_scenarios::{Scenario, node};
 
 use crate::{
     noise_loop::NoiseLoop,
-    septa::{Defaults, OverQuic, Septa, Setup, WithTls},
+    septa::{Defaults, OverQuic, Septa, Setup, WithBbr, WithTls},
     septa_host::SeptaHost,
     septa_node::SeptaNode,
     tcp::Tcp,
@@ -20,14 +20,18 @@ pub(crate) enum Variant {
     SeptaHost,
     SeptaTls,
     Septa,
+    SeptaBbr,
     SeptaQuic,
+    SeptaQuicBbr,
     RustLibp2p,
     RustLibp2pQuic,
     Litep2p,
     Quinn,
+    QuinnBbr,
     QuinnJumbo,
     RustlsChacha,
     RustlsAes,
+    RustlsBbr,
     RustlsMutual,
     NoiseLoop,
     Tcp,
@@ -42,18 +46,14 @@ pub(crate) enum Program {
 
 impl Variant {
     pub(crate) fn is_septa(self) -> bool {
-        self <= Self::SeptaQuic
-    }
-
-    pub(crate) fn is_quic(self) -> bool {
-        matches!(self, Self::SeptaQuic | Self::RustLibp2pQuic | Self::Quinn | Self::QuinnJumbo)
+        self <= Self::SeptaQuicBbr
     }
 
     pub(crate) fn program(self) -> Program {
         match self {
             Self::RustLibp2p | Self::RustLibp2pQuic => Program::RustLibp2p,
-            Self::Litep2p | Self::Quinn | Self::QuinnJumbo => Program::Rivals,
-            Self::RustlsChacha | Self::RustlsAes | Self::RustlsMutual => Program::Rivals,
+            Self::Litep2p | Self::Quinn | Self::QuinnBbr | Self::QuinnJumbo => Program::Rivals,
+            Self::RustlsChacha | Self::RustlsAes | Self::RustlsBbr | Self::RustlsMutual => Program::Rivals,
             _ => Program::This,
         }
     }
@@ -61,8 +61,11 @@ impl Variant {
     pub(crate) fn runs(self, scenario: Scenario) -> bool {
         match self {
             Self::SeptaBatch | Self::SeptaHost => scenario == Scenario::Channel,
+            Self::SeptaBbr | Self::SeptaQuicBbr | Self::QuinnBbr | Self::RustlsBbr => scenario == Scenario::Upload,
+            // A line is too slow for the cipher to matter.
+            Self::SeptaTls | Self::RustlsChacha | Self::Tcp if scenario == Scenario::Upload => false,
             // It keeps at most two connections to a peer.
-            Self::Litep2p => !matches!(scenario, Scenario::Connections | Scenario::Idle),
+            Self::Litep2p => !matches!(scenario, Scenario::Connections | Scenario::Idle | Scenario::Upload),
             // Elsewhere the datagrams are small anyway.
             Self::QuinnJumbo => matches!(scenario, Scenario::Bulk | Scenario::Channel),
             Self::RustlsChacha | Self::RustlsAes | Self::Tcp => !scenario.needs_streams(),
@@ -79,6 +82,8 @@ impl Variant {
             Self::Septa => Some(run_septa::<Defaults>(arguments)),
             Self::SeptaTls => Some(run_septa::<WithTls>(arguments)),
             Self::SeptaQuic => Some(run_septa::<OverQuic>(arguments)),
+            Self::SeptaBbr => Some(node::main::<Septa<WithBbr<Defaults>>>(arguments)),
+            Self::SeptaQuicBbr => Some(node::main::<Septa<WithBbr<OverQuic>>>(arguments)),
             Self::SeptaBatch => Some(node::main::<SeptaNode<Defaults, true>>(arguments)),
             Self::SeptaHost => Some(node::main::<SeptaHost>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
