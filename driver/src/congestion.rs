@@ -1,6 +1,6 @@
 //! Applies the chosen congestion control to TCP sockets.
 
-use std::{io, sync::Once};
+use std::sync::Once;
 
 use septa_core::{connection::Congestion, log};
 
@@ -17,8 +17,4 @@ pub(crate) fn apply(congestion: Option<Congestion>, socket: &mut Socket, warning
             log!(WARN, "TCP keeps the system's congestion control", cause = cause);
         });
     }
-}
-
-pub(crate) fn unsupported_by_runtime() -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, "this runtime cannot choose it; implement SocketWriter::set_congestion")
 }

@@ -32,9 +32,8 @@ pub struct Limits {
     /// its oldest to a peer with at least two fewer. Stops a crowd from filling memory. Default: 1024.
     pub max_inbound: usize,
     /// Maximum number of running exchanges or dialogues that one peer began. Further streams are reset. Stops one peer
-    /// from occupying the machine. Default: 64.
-    ///
-    /// Over QUIC, further streams wait instead.
+    /// from occupying the machine.
+    /// Over QUIC, further streams wait instead. Default: 64.
     pub max_inbound_per_peer: usize,
     /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
     /// for longer. Default: 30 s.

@@ -42,9 +42,7 @@ pub struct RequestOptions {
     pub max_received_bytes_in_all: usize,
     /// Maximum number of a peer's streams that wait unread, beyond `max_answering`. Further ones are reset. Applies to
     /// [`exchanges`](super::Requests::exchanges) only. Stops a peer from filling memory with streams. A peer with the same
-    /// options never exceeds this: its callers wait instead. Default: 64.
-    ///
-    /// Over QUIC, further streams wait instead.
+    /// options never exceeds this: its callers wait instead. Over QUIC, further streams wait too. Default: 64.
     pub max_waiting_streams: usize,
     /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
     /// without reading any of its response. Applies to [`exchanges`](super::Requests::exchanges) only. Stops a peer that

@@ -4,6 +4,7 @@
 
 mod access;
 mod backlog;
+mod bulk;
 mod config;
 mod delivery;
 mod error;
@@ -29,7 +30,7 @@ mod tests;
 mod transmit;
 
 #[doc(hidden)]
-pub use backlog::MIN_BULK_TRANSMIT;
+pub use bulk::MIN_BULK_TRANSMIT;
 pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
 pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};

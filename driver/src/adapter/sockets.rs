@@ -13,10 +13,7 @@ use septa_core::connection::Congestion;
 use socket2::SockRef;
 
 use super::UnsentLimit;
-use crate::{
-    congestion::unsupported_by_runtime,
-    runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter},
-};
+use crate::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter, congestion_unsupported};
 
 /// Wraps a TCP stream in a [`Socket`]. The stream closes when both halves are dropped.
 ///
@@ -93,7 +90,7 @@ where
     }
 
     fn set_congestion(&mut self, congestion: Congestion) -> io::Result<()> {
-        let socket = self.system_socket.ok_or_else(unsupported_by_runtime)?;
+        let socket = self.system_socket.ok_or_else(congestion_unsupported)?;
         super::set_congestion(socket(&self.stream), congestion)
     }
 

@@ -248,7 +248,7 @@ pub trait SocketWriter: Send {
     /// # Errors
     /// The socket keeps its algorithm, and stays usable. The default is [`Unsupported`](io::ErrorKind::Unsupported).
     fn set_congestion(&mut self, _congestion: Congestion) -> io::Result<()> {
-        Err(crate::congestion::unsupported_by_runtime())
+        Err(congestion_unsupported())
     }
 }
 
@@ -272,4 +272,8 @@ impl fmt::Debug for Socket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Socket").field("local", &self.local).field("remote", &self.remote).finish_non_exhaustive()
     }
+}
+
+pub(crate) fn congestion_unsupported() -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, "this runtime cannot choose it; implement SocketWriter::set_congestion")
 }

@@ -59,7 +59,7 @@ struct Probe {
 }
 
 impl InFlight {
-    pub(super) fn new(rtt: Duration, sent: u64) -> Self {
+    pub(crate) fn new(rtt: Duration, sent: u64) -> Self {
         Self {
             probes: [None; MAX_PROBES],
             last_value: 0,
@@ -75,13 +75,13 @@ impl InFlight {
     }
 
     /// Whether neither data nor a probe can be sent before a pong arrives.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let [oldest, .., newest] = &self.probes;
         newest.is_some() || (self.is_draining() && oldest.is_some())
     }
 
     /// The bytes that are left of the current chunk. `sent` is the total.
-    pub(super) fn room(&self, sent: u64) -> usize {
+    pub(crate) fn room(&self, sent: u64) -> usize {
         if self.is_full() || self.is_draining() {
             return 0;
         }
@@ -89,7 +89,7 @@ impl InFlight {
     }
 
     /// Ends the current chunk, and returns the value of its probe. `None` if it [is full](Self::is_full).
-    pub(super) fn send_probe(&mut self, now: Instant, sent: u64) -> Option<u32> {
+    pub(crate) fn send_probe(&mut self, now: Instant, sent: u64) -> Option<u32> {
         if self.is_full() {
             return None;
         }
@@ -114,7 +114,7 @@ impl InFlight {
     }
 
     /// Handles a pong, which also confirms the earlier probes. Returns false if it answers none.
-    pub(super) fn handle_pong(&mut self, now: Instant, value: u32) -> bool {
+    pub(crate) fn handle_pong(&mut self, now: Instant, value: u32) -> bool {
         let Some(probe) = self.probes.iter().flatten().find(|probe| probe.value == value).copied() else {
             return false;
         };

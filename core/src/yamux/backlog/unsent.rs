@@ -13,7 +13,7 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// A little less than the usual TCP segment. Writes are multiples of it, so that their last packet is nearly full.
 const SEGMENT: u32 = 1400;
 /// The mark while the line's rate is unknown.
-pub(super) const INITIAL_MARK: u32 = 16 * 1024;
+pub(crate) const INITIAL_MARK: u32 = 16 * 1024;
 /// Linux's default maximum for a whole send buffer.
 const MAX_MARK: u32 = 4 * 1024 * 1024;
 const WRITES_PER_MARK: u32 = 4;
@@ -47,27 +47,27 @@ impl Period {
 }
 
 impl Unsent {
-    pub(super) fn new(now: Instant, sent: u64) -> Self {
+    pub(crate) fn new(now: Instant, sent: u64) -> Self {
         Self { mark: INITIAL_MARK, is_mark_changed: false, has_filled: false, period: Period::new(now, sent) }
     }
 
-    pub(super) fn take_changed_mark(&mut self) -> Option<u32> {
+    pub(crate) fn take_changed_mark(&mut self) -> Option<u32> {
         let is_changed = core::mem::take(&mut self.is_mark_changed);
         is_changed.then_some(self.mark)
     }
 
-    pub(super) fn max_transmit(&self) -> Option<usize> {
+    pub(crate) fn max_transmit(&self) -> Option<usize> {
         self.has_filled.then_some(write_len(self.mark) as usize)
     }
 
     /// Handles a socket that has made room after it was full for the time `blocked`.
-    pub(super) fn handle_unblocked(&mut self, blocked: Duration) {
+    pub(crate) fn handle_unblocked(&mut self, blocked: Duration) {
         self.period.blocked = self.period.blocked.saturating_add(blocked);
         self.period.wakeups = self.period.wakeups.saturating_add(1);
     }
 
     /// Raises the mark as soon as the rate shows it, and lowers it at the end of a period. `sent` is the total.
-    pub(super) fn adjust(&mut self, now: Instant, sent: u64) {
+    pub(crate) fn adjust(&mut self, now: Instant, sent: u64) {
         let elapsed = now.saturating_duration_since(self.period.start);
         let bytes = sent.saturating_sub(self.period.sent_before);
         let by_rate = scale(bytes, elapsed.max(PERIOD), TARGET_DELAY);
