@@ -253,7 +253,9 @@ impl Host {
     /// Pass in a datagram that a UDP socket has received from `ip` and `port`, at `local_ip` if you know that.
     #[pyo3(signature = (socket, ip, port, data, local_ip = None))]
     fn udp_recv(&self, socket: u64, ip: &str, port: u16, data: &[u8], local_ip: Option<&str>) -> PyResult<()> {
-        self.timed(|host, now| host.udp_recv_at(now, socket, address(ip, port)?, local_ip.map(parse_ip).transpose()?, data))
+        self.timed(|host, now| {
+            host.udp_recv_at(now, socket, address(ip, port)?, local_ip.map(parse_ip).transpose()?, data)
+        })
     }
 
     /// Return the IP address from which the last `SendUdp` must leave, or None if the system chooses.
