@@ -192,7 +192,8 @@ impl Relay {
         let for_pages = |addr: &&Multiaddr| addr.location().is_some_and(|it| it.transport.is_websocket());
         let websocket = named.iter().filter(for_pages).filter(|it| !is_private(it)).max_by_key(|it| it.transport());
         let first = self.addrs.first();
-        let first_ip = first.and_then(leading_ip);
+        // A relay without a public address names its end of the connection, and that of a WebSocket as plain TCP.
+        let first_ip = first.filter(|addr| !for_pages(addr)).and_then(leading_ip);
         let is_usable =
             |addr: &&Multiaddr| addr.socket().is_some() && (!is_private(addr) || leading_ip(addr) == first_ip);
         let mut others: Vec<Multiaddr> = self.addrs.iter().skip(1).cloned().collect();
