@@ -125,18 +125,22 @@ impl Strike<'_> {
             return Vec::new();
         }
         let looks = REPORT_TIMEOUT.as_millis() / 20;
+        // The victim dials beside a silent connection. That dial can time out before the connection is reported.
+        let is_second_dial =
+            |reason: &CloseReason| matches!(reason, CloseReason::UpgradeTimeout) && !self.attack.expectation.is(reason);
+        let mut reasons = Vec::new();
         for look in 0..looks {
             // An authenticated attacker is usually reported with its peer ID. It waits before it takes reasons without
             // one, and leaves them to attackers that were not authenticated.
             let is_stranger = self.attack.is_early() || look > looks / 2;
             let wanted = |reason: &CloseReason| is_stranger && self.attack.expectation.is(reason);
-            let reasons = self.siege.take_reasons(self.victim, peer, &wanted);
-            if !reasons.is_empty() {
-                return reasons;
+            reasons.extend(self.siege.take_reasons(self.victim, peer, &wanted));
+            if !reasons.iter().all(is_second_dial) {
+                break;
             }
             self.runtime.sleep(Duration::from_millis(20)).await;
         }
-        Vec::new()
+        reasons
     }
 
     fn judge(&self, seen: &Seen, reasons: &[CloseReason]) {
