@@ -241,6 +241,7 @@ async fn attack(siege: Arc<Siege>, nodes: usize, identity: Arc<Identity>, boot: 
         let (siege, own, identity, journal) = (siege.clone(), runtime.clone(), identity.clone(), journal.clone());
         let strike = async move {
             let _active = siege.begin();
+            let stale_at = own.now().saturating_add(Duration::from_secs(1));
             // One attack at a time: a victim reports why it closed a peer's connection, but not which connection.
             while siege.is_busy[place].swap(true, Ordering::Relaxed) {
                 if siege.is_over() {
@@ -248,10 +249,13 @@ async fn attack(siege: Arc<Siege>, nodes: usize, identity: Arc<Identity>, boot: 
                 }
                 own.sleep(Duration::from_millis(10)).await;
             }
-            let victim = Victim { place, role: Role::Dialer };
-            let attack = siege.next(victim.role);
-            let strike = Strike { siege: &siege, victim, runtime: &*own, identity: &identity, attack };
-            strike.run(socket, &*journal).await;
+            // A victim that has dialed beside a silent connection can have given up since.
+            if own.now() < stale_at {
+                let victim = Victim { place, role: Role::Dialer };
+                let attack = siege.next(victim.role);
+                let strike = Strike { siege: &siege, victim, runtime: &*own, identity: &identity, attack };
+                strike.run(socket, &*journal).await;
+            }
             siege.is_busy[place].store(false, Ordering::Relaxed);
         };
         runtime.spawn("listening attacker", Box::pin(strike));
