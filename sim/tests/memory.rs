@@ -16,8 +16,8 @@ use septa_sim::{
 /// What a node may hold.
 const NODE: isize = 16 * 1024;
 /// What a connection between two nodes may hold, both of its ends and the network between them. Each end also has a
-/// pointer to the framing of a WebSocket.
-const CONNECTION: isize = 6 * 1024 + 2 * 8;
+/// pointer to the framing of a WebSocket, and state for noticing a silent path.
+const CONNECTION: isize = 6 * 1024 + 2 * 96;
 /// What all share: buffers in which they read and seal. A world of a thousand nodes must do without it.
 const SHARED: isize = 512 * 1024;
 
