@@ -69,7 +69,8 @@ impl quic::Pending for Accepting {
     fn start(mut self: Box<Self>, now: Instant, setup: Setup<'_>) -> Result<Box<dyn quic::Connection>, CloseReason> {
         let (shared, incoming) = (self.shared.clone(), self.incoming.take().ok_or(CloseReason::Io)?);
         let starter = Starter::new(shared.tls.clone(), setup.expected, setup.seed);
-        let (mut config, congestion) = ((*shared.server).clone(), Congestion::new(setup.congestion));
+        let mut config = (*shared.server).clone();
+        let congestion = Congestion::new(setup.congestion);
         (config.crypto, config.transport) = (starter.clone(), config::transport(setup.config, congestion.clone()));
         let (is_unproven, mut reply, mut state) = (!incoming.remote_address_validated(), Vec::new(), shared.lock());
         match state.quinn.accept(incoming, shared.clock.to_std(now), &mut reply, Some(Arc::new(config))) {

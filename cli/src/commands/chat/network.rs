@@ -126,7 +126,8 @@ impl Network {
     /// Returns the addresses at which the chat can be reached now, those through relays first.
     async fn addresses(&self) -> Vec<Multiaddr> {
         let relayed = self.node.relay_addrs().now_or_never().and_then(Result::ok).unwrap_or_default();
-        let (own, ips) = (all_addresses(&self.node).await, self.ips().await);
+        let own = all_addresses(&self.node).await;
+        let ips = self.ips().await;
         // A listener outlasts its address.
         let is_current = |ip: IpAddr| ip.is_loopback() || ips.as_ref().is_none_or(|ips| ips.contains(&ip));
         let mapped = self.node.mapped_addrs().await.unwrap_or_default();

@@ -53,7 +53,9 @@ impl Network {
 
     /// Resets every connection.
     pub(crate) fn reset_all(&self) {
-        self.directions(|_| true).iter().for_each(|way| way.with(|pipe| pipe.reset_at_once(self.now())));
+        for way in self.directions(|_| true).iter() {
+            way.with(|pipe| pipe.reset_at_once(self.now()));
+        }
     }
 
     /// Blocks the directions of a fault, including dials, until [`resume`](Self::resume) is called.
@@ -71,7 +73,9 @@ impl Network {
         });
         if was_stalled.is_some() {
             let directions = self.directions(|(from, to)| stall.cuts_tcp(from, to));
-            directions.iter().for_each(|way| way.with(|pipe| pipe.resume(Some(stall.why), self.now())));
+            for way in directions.iter() {
+                way.with(|pipe| pipe.resume(Some(stall.why), self.now()));
+            }
             self.wake_held_dials();
         }
     }
@@ -91,7 +95,9 @@ impl Network {
 
     /// Cancels everything that faults were still to do to connections.
     pub(crate) fn cancel_faults(&self) {
-        self.directions(|_| true).iter().for_each(|way| way.with(Pipe::cancel_faults));
+        for way in self.directions(|_| true).iter() {
+            way.with(Pipe::cancel_faults);
+        }
     }
 
     /// Lets a dial pass in these directions, or wakes it when it can ask again.
@@ -103,7 +109,9 @@ impl Network {
                 |stall: &Stall| Some((stall.why.kind, *ways.iter().find(|way| stall.cuts_tcp(way.0, way.1))?));
             let mut held_by = state.stalls.iter().filter_map(cut_way).peekable();
             if held_by.peek().is_none() && !state.is_cut {
-                held.place.take().into_iter().for_each(|place| drop(state.held_dials.remove(&place)));
+                if let Some(place) = held.place.take() {
+                    state.held_dials.remove(&place);
+                }
                 return Poll::Ready(());
             }
             held_by

@@ -9,7 +9,6 @@ use crate::{
     nat::{Router, addresses::Owner},
     pipe::StallId,
     plan::{Fault, PathFault},
-    socket::Direction,
 };
 
 impl Network {
@@ -77,7 +76,9 @@ impl Network {
             Owner::Router(router) => self.restart_router(router),
             Owner::Host(host) => {
                 let outputs = self.directions(|(from, to)| from == host && to != host);
-                outputs.iter().for_each(Direction::silence_connection);
+                for output in outputs.iter() {
+                    output.silence_connection();
+                }
                 !outputs.is_empty()
             }
         }
