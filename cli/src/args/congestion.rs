@@ -3,13 +3,12 @@
 use clap::Args;
 use septa_core::connection::Congestion;
 
-pub(super) const HELP: &str =
-    "Congestion control for sending: bbr, which fills a lossy line, or cubic. Default: cubic; over TCP, the system's";
+use super::node::CONGESTION_HELP;
 
 /// The option of each networked command that reads no settings.
 #[derive(Args, Debug)]
 pub(crate) struct CongestionArgs {
-    #[arg(long = "congestion", id = "congestion", value_name = "NAME", value_parser = parse, help = HELP)]
+    #[arg(long = "congestion", id = "congestion", value_name = "NAME", value_parser = parse, help = CONGESTION_HELP)]
     pub(crate) chosen: Option<Congestion>,
 }
 

@@ -16,6 +16,9 @@ pub(crate) struct Setting {
 /// The value of a setting whose flag needs none.
 const SWITCH: &str = "BOOL";
 
+pub(super) const CONGESTION_HELP: &str =
+    "Congestion control for sending: bbr, which fills a lossy line, or cubic. Default: cubic; over TCP, the system's";
+
 impl Setting {
     pub(crate) fn is_switch(&self) -> bool {
         self.value_name == SWITCH
@@ -49,7 +52,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("trusted-proxy", "NETWORK", "Believe X-Forwarded-For on WebSockets from this IP or network; can be repeated"),
     one("tls-cert", "FILE", "The certificate chain for listening on wss://, in PEM. A renewed one is picked up"),
     one("tls-key", "FILE", "The private key of --tls-cert, in PEM. Default: the same file"),
-    one("congestion", "NAME", super::congestion::HELP),
+    one("congestion", "NAME", CONGESTION_HELP),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one(
         "socket",

@@ -60,7 +60,7 @@ pub(crate) struct HomeArgs {
     /// A file with the settings of septa node. Default: SEPTA_CONFIG.
     #[arg(long, value_name = "FILE")]
     config: Option<OsString>,
-    #[arg(long, value_name = "NAME", help = super::congestion::HELP)]
+    #[arg(long, value_name = "NAME", help = super::node::CONGESTION_HELP)]
     congestion: Option<OsString>,
     /// Give up after waiting this long for other nodes.
     #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
