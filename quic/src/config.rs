@@ -20,6 +20,7 @@ use crate::{
     congestion::Congestion,
     handshake::Starter,
     keys::{ResetKey, TokenKey},
+    send_window,
 };
 
 /// Maximum number of first packets that wait for the scheduler's verdict; further ones are dropped. Stops a flood from
@@ -31,10 +32,6 @@ const MAX_INCOMING_LEN: u64 = 16 * 1024;
 const MAX_KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The first packet is repeated after three times this. The usual second would outlast a hole punch.
 const INITIAL_RTT: Duration = Duration::from_millis(100);
-/// Bytes that quinn can hold for sending beyond twice the congestion window. More would only delay urgent streams.
-pub(crate) const SEND_MARGIN: u64 = 128 * 1024;
-/// Maximum number of unacknowledged bytes of a connection. Stops a peer that inflates the congestion window.
-pub(crate) const MAX_SEND_WINDOW: u64 = MAX_STREAM_WINDOW as u64;
 
 const CONNECTION_ID_LEN: usize = 8;
 const VERSION: u32 = 1;
@@ -58,7 +55,7 @@ pub(crate) fn transport(limits: &yamux::Config, congestion: Arc<Congestion>) -> 
         .datagram_receive_buffer_size(None)
         .stream_receive_window(limits.max_window.min(MAX_STREAM_WINDOW).into())
         .receive_window(VarInt::from_u32(BASE_WINDOW as u32))
-        .send_window(SEND_MARGIN)
+        .send_window(send_window::MARGIN)
         .keep_alive_interval(keep_alive.map(|pings| pings.interval.min(MAX_KEEP_ALIVE)))
         .max_idle_timeout(keep_alive.and_then(|pings| pings.interval.saturating_add(pings.timeout).try_into().ok()))
         .initial_rtt(INITIAL_RTT)

@@ -18,12 +18,12 @@ use septa_core::{
 };
 
 use crate::{
-    config::{MAX_SEND_WINDOW, SEND_MARGIN},
     congestion::Congestion,
     endpoint::Shared,
     handshake::Starter,
     migration::Migration,
     reassembly::Reassembly,
+    send_window::{self, SendWindow},
     source::Source,
     stream_credit::StreamCredit,
 };
@@ -40,6 +40,7 @@ pub(crate) struct Connection {
     quinn: quinn_proto::Connection,
     starter: Arc<Starter>,
     congestion: Arc<Congestion>,
+    send_window: SendWindow,
     reassembly: Reassembly,
     /// Whether it counts among the handshakes whose address may be forged.
     is_unproven: bool,
@@ -74,6 +75,7 @@ impl Connection {
             quinn,
             starter,
             congestion,
+            send_window: SendWindow::default(),
             reassembly: Reassembly::new(),
             is_unproven,
             migration,
@@ -111,10 +113,6 @@ impl Connection {
         }
     }
 
-    fn send_window(&self) -> u64 {
-        self.quinn.congestion_state().window().saturating_mul(2).saturating_add(SEND_MARGIN).min(MAX_SEND_WINDOW)
-    }
-
     fn secured(&mut self) -> Event {
         if std::mem::take(&mut self.is_unproven) {
             self.shared.lock().unproven.prove(self.quinn.remote_address().ip());
@@ -145,7 +143,7 @@ impl quic::Connection for Connection {
             source.after_receive(&self.quinn);
         }
 
-        self.quinn.set_send_window(self.send_window());
+        send_window::update(&mut self.quinn);
         self.is_alone |= self.quinn.is_closed() && self.quinn.stats().frame_rx.connection_close > 0;
         self.settle();
         queue.len
@@ -290,8 +288,7 @@ impl quic::Connection for Connection {
     }
 
     fn write(&mut self, id: u64, data: &mut Bytes) {
-        // An event follows each error that matters.
-        let _ = self.quinn.send_stream(stream_id(id)).write_chunks(std::slice::from_mut(data));
+        self.send_window.write(&mut self.quinn, stream_id(id), data);
     }
 
     fn finish(&mut self, id: u64) {
@@ -316,11 +313,7 @@ impl quic::Connection for Connection {
     }
 
     fn is_acknowledged(&mut self, unfinished: u64) -> bool {
-        // quinn does not tell what it holds. With a send window of one byte, it takes a write only if that is nothing.
-        self.quinn.set_send_window(1);
-        let is_empty = self.quinn.send_stream(stream_id(unfinished)).write(&[]).is_ok();
-        self.quinn.set_send_window(self.send_window());
-        is_empty
+        send_window::is_empty(&mut self.quinn, stream_id(unfinished))
     }
 }
 

@@ -13,6 +13,7 @@ mod migration;
 mod pending;
 mod reassembly;
 mod routes;
+mod send_window;
 mod source;
 mod stream_credit;
 #[cfg(any(test, feature = "testing"))]

@@ -1,6 +1,7 @@
 //! Hosts in memory, at the limits of an endpoint.
 
 mod migration;
+mod send_window;
 mod streams;
 mod windows;
 
