@@ -43,8 +43,8 @@ impl Connection {
         self.reason.is_none() && matches!(&self.phase, Phase::Open(streams) if streams.draining.is_none())
     }
 
-    /// Whether this end can open streams: true from [`Event::Open`](super::Event::Open) until the connection is closing or
-    /// [retiring](Self::retire).
+    /// Whether this end can open streams: true from [`Event::Open`](super::Event::Open) until the connection is
+    /// closing or [retiring](Self::retire).
     pub fn takes_streams(&self) -> bool {
         self.is_open() && matches!(&self.phase, Phase::Open(streams) if streams.retiring.is_none())
     }
@@ -75,7 +75,8 @@ impl Connection {
         self.streams()?.session.rtt()
     }
 
-    /// When the last authenticated bytes arrived, or when the connection opened. `None` before [`Event::Open`](super::Event::Open).
+    /// When the last authenticated bytes arrived, or when the connection opened. `None` before
+    /// [`Event::Open`](super::Event::Open).
     pub fn last_received(&self) -> Option<Instant> {
         Some(self.streams()?.session.last_received())
     }
@@ -86,8 +87,9 @@ impl Connection {
         self.counters.stats(session.map(Mux::stream_count), session.and_then(Mux::yamux).map(yamux::Session::stats))
     }
 
-    /// Traffic of the streams by protocol, for the first [`MAX_COUNTED_PROTOCOLS`](super::MAX_COUNTED_PROTOCOLS) protocols. Excludes streams of the
-    /// connection itself, such as that of the application handshake. Looks at every live stream.
+    /// Traffic of the streams by protocol, for the first [`MAX_COUNTED_PROTOCOLS`](super::MAX_COUNTED_PROTOCOLS)
+    /// protocols. Excludes streams of the connection itself, such as that of the application handshake. Looks at every
+    /// live stream.
     pub fn protocol_stats(&self) -> Vec<ProtocolStats> {
         self.streams().map_or_else(Vec::new, Streams::protocol_stats)
     }
