@@ -291,6 +291,13 @@ impl quic::Connection for Connection {
         self.send_window.write(&mut self.quinn, stream_id(id), data);
     }
 
+    fn write_small(&mut self, id: u64, data: &mut Bytes) {
+        self.write(id, data);
+        if !data.is_empty() {
+            self.send_window.write_beyond(&mut self.quinn, stream_id(id), data);
+        }
+    }
+
     fn finish(&mut self, id: u64) {
         let _ = self.quinn.send_stream(stream_id(id)).finish();
     }

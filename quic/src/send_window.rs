@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, slice};
 
 use bytes::Bytes;
-use quinn_proto::{Connection, StreamId, WriteError};
+use quinn_proto::{Connection, StreamId};
 use septa_core::quic::MAX_STREAM_WINDOW;
 
 /// Bytes that quinn can hold beyond twice the congestion window. More would only delay urgent streams.
@@ -25,16 +25,15 @@ pub(crate) struct SendWindow {
 }
 
 impl SendWindow {
-    /// Passes as much of `data` to quinn as is allowed. An event follows each error that matters.
+    /// Passes as much of `data` to quinn as fits the window. An event follows each error that matters.
     pub(crate) fn write(&mut self, quinn: &mut Connection, id: StreamId, data: &mut Bytes) {
-        match quinn.send_stream(id).write_chunks(slice::from_mut(data)) {
-            Ok(_) => self.excess.clear(),
-            Err(WriteError::Blocked) => self.write_beyond(quinn, id, data),
-            Err(_) => {}
+        if quinn.send_stream(id).write_chunks(slice::from_mut(data)).is_ok() {
+            self.excess.clear();
         }
     }
 
-    fn write_beyond(&mut self, quinn: &mut Connection, id: StreamId, data: &mut Bytes) {
+    /// Passes `data` although the window is full, if it is short enough.
+    pub(crate) fn write_beyond(&mut self, quinn: &mut Connection, id: StreamId, data: &mut Bytes) {
         let excess = self.excess.get(&id).copied().unwrap_or(0);
         if excess + data.len() > MAX_EXCESS || (excess == 0 && self.excess.len() == MAX_EXCEEDING) {
             return;

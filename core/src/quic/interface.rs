@@ -116,6 +116,11 @@ pub trait Connection: Send + Sync {
     fn read(&mut self, id: u64, max: usize, take: &mut dyn FnMut(&[u8])) -> Read;
     /// Takes from the front of `data`. If it takes nothing, [`Event::Writable`] or [`Event::Stopped`] follows.
     fn write(&mut self, id: u64, data: &mut Bytes);
+
+    /// Like [`write`](Self::write), for a stream with little output, which should not wait for room behind bulk data.
+    fn write_small(&mut self, id: u64, data: &mut Bytes) {
+        self.write(id, data);
+    }
     /// Ends the output after the written data.
     fn finish(&mut self, id: u64);
     /// Aborts the output.

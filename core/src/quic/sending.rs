@@ -17,6 +17,8 @@ use crate::{
 
 /// The most bytes that a stream passes to the library in one turn.
 const TURN_LEN: usize = 64 * 1024;
+/// A stream that has queued more than this sends bulk data.
+const MAX_SMALL_LEN: usize = 4 * 1024;
 
 impl Session {
     pub(crate) fn write(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
@@ -150,7 +152,12 @@ impl Session {
                 stream.head = stream.send.take_chunk(TURN_LEN, &mut self.spares).unwrap_or_default();
             }
             if let before @ 1.. = stream.head.len() {
-                self.quic.write(to_wire(id), &mut stream.head);
+                if stream.queued() <= MAX_SMALL_LEN {
+                    self.quic.write_small(to_wire(id), &mut stream.head);
+                } else {
+                    self.quic.write(to_wire(id), &mut stream.head);
+                }
+
                 // A blocked stream keeps its turn, and so is the first when there is room again.
                 let taken @ 1.. = before.saturating_sub(stream.head.len()) else { continue };
                 stream.stats.bytes_sent = stream.stats.bytes_sent.saturating_add(taken as u64);
