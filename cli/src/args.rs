@@ -1,37 +1,42 @@
 //! The command line.
 
 pub(crate) mod address;
+mod chat;
 pub(crate) mod congestion;
 mod control;
 mod dht;
+mod dial;
 mod help;
+mod keys;
+mod listen;
 mod monitor;
 mod nick;
 mod node;
 mod packages;
 pub(crate) mod quantity;
 mod relay;
+mod sim;
 mod ssh;
 mod transfer;
 pub(crate) mod websocket;
 
 use std::{
     ffi::{OsStr, OsString},
-    num::NonZeroUsize,
-    ops::Range,
-    path::PathBuf,
     time::Duration,
 };
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use septa_core::connection::{Congestion, DialSecurity};
-use septa_core::{Multiaddr, ProtocolId};
+use septa_core::{ProtocolId, connection::Congestion};
 
 use crate::escape;
+pub(crate) use chat::{CHAT_TOPIC, ChatArgs};
 use congestion::CongestionArgs;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
+pub(crate) use dial::{DialArgs, Security};
+pub(crate) use keys::{IdCommand, KeyCommand};
+pub(crate) use listen::ListenArgs;
 pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
@@ -40,11 +45,9 @@ pub(crate) use packages::{
     version,
 };
 pub(crate) use relay::{PortMap, RelayArgs, Relays};
+pub(crate) use sim::SimArgs;
 pub(crate) use ssh::SshArgs;
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
-
-/// The topic of `chat` without `--topic`.
-pub(crate) const CHAT_TOPIC: &str = "septa-chat";
 
 const AFTER_HELP: &str = "\
 septa help COMMAND describes a command and its options.
@@ -200,219 +203,6 @@ impl Command {
     }
 }
 
-/// Arguments of `sim`.
-#[derive(Args, Debug)]
-pub(crate) struct SimArgs {
-    /// Run this scenario; can be repeated. Default: all.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) scenario: Vec<String>,
-    /// Number of hosts; at most 1000 or six times the default, whichever is more. Default: set by the scenario.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=65_535))]
-    pub(crate) nodes: Option<u32>,
-    /// The seeds, from A up to but not including B.
-    #[arg(long, value_name = "A..B", default_value = "0..20", value_parser = seeds)]
-    pub(crate) seeds: Range<u64>,
-    /// Run only the I-th of N equal parts of the seeds, counted from 0, so that N machines can share them.
-    #[arg(long, value_name = "I/N", value_parser = shard)]
-    pub(crate) shard: Option<(u64, u64)>,
-    /// Start no new seeds after this time. All scenarios share it.
-    #[arg(long, value_name = "MINUTES", value_parser = quantity::minutes)]
-    pub(crate) minutes: Option<Duration>,
-    /// Number of parallel runs; does not change results. Default: the number of cores.
-    #[arg(long, value_name = "N")]
-    pub(crate) threads: Option<NonZeroUsize>,
-    /// Write the timeline of the first failed run, or else of the first run, as an HTML page.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) report: Option<PathBuf>,
-    /// Write every event of the first failed run, or else of the first run, one per line and with traffic decrypted.
-    /// Writes up to 1 GiB.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) export: Option<PathBuf>,
-    /// Run this plan instead of seeds.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "nodes", "seeds", "shard", "minutes"])]
-    pub(crate) plan: Option<PathBuf>,
-    /// Write the plan of the first seed that fails, shrunk as far as possible, to this file.
-    #[arg(long, value_name = "FILE", conflicts_with = "plan")]
-    pub(crate) save_plan: Option<PathBuf>,
-    /// Print the names of the scenarios and run nothing.
-    #[arg(long)]
-    pub(crate) list: bool,
-}
-
-/// Commands for identity files.
-#[derive(Subcommand, Debug)]
-pub(crate) enum IdCommand {
-    /// Create an Ed25519 identity; an existing file is never overwritten.
-    New {
-        /// File to write, readable by its owner only.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
-    },
-    /// Import an Ed25519 private key: libp2p, IPFS, PKCS#8, OpenSSH, or a 32-byte seed (raw or hex).
-    Import {
-        /// File with the key, or - for standard input. It is not changed.
-        file: PathBuf,
-        /// Identity file to write, readable by its owner only.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
-    },
-    /// Print the peer ID of an identity file.
-    Show {
-        /// The identity file.
-        file: PathBuf,
-    },
-}
-
-/// Commands for cluster keys.
-#[derive(Subcommand, Debug)]
-pub(crate) enum KeyCommand {
-    /// Create a random key; an existing file is never overwritten.
-    New {
-        /// File to write, readable by its owner only.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
-    },
-}
-
-/// Arguments of `listen`.
-#[derive(Args, Debug)]
-pub(crate) struct ListenArgs {
-    /// Address to listen on; can be repeated. Default: 127.0.0.1:0; with --relay or --port-map 0.0.0.0:0; else none if
-    /// --peer is given.
-    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen)]
-    pub(crate) listen: Vec<Multiaddr>,
-    #[command(flatten)]
-    pub(crate) websocket: websocket::WebSocketArgs,
-    /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.
-    ///
-    /// A lost connection is redialed after 1 s, backing off to 5 minutes. Each change of the peer's state is printed:
-    /// as text on a terminal, otherwise as a line of JSON, even without --json.
-    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::of_peer)]
-    pub(crate) peer: Vec<Multiaddr>,
-    #[command(flatten)]
-    pub(crate) relays: Relays,
-    #[command(flatten)]
-    pub(crate) port_map: PortMap,
-    /// Store known peers in this file, so that later runs reconnect without --peer.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) book: Option<PathBuf>,
-    /// The identity file. Default: a new identity for this run.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) identity: Option<PathBuf>,
-    /// Append the keys of every connection to this file, to decrypt a packet capture. Anyone who has the file can read
-    /// everything that the connections carried.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) keylog: Option<PathBuf>,
-    /// Echo every stream of this protocol; can be repeated.
-    #[arg(long, value_name = "PROTOCOL")]
-    pub(crate) echo: Vec<ProtocolId>,
-    /// Serve the perf protocol, which lets every peer use as much bandwidth as it likes.
-    #[arg(long)]
-    pub(crate) perf: bool,
-    /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
-    #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
-    pub(crate) timeout: Option<Duration>,
-    #[command(flatten)]
-    pub(crate) monitor: MonitorArgs,
-    #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
-}
-
-/// Arguments of `chat`.
-#[derive(Args, Debug)]
-pub(crate) struct ChatArgs {
-    /// The address of a participant, as a multiaddr or HOST:PORT. Without /p2p/PEER_ID, any peer there is accepted.
-    #[arg(value_delimiter = ',', value_parser = address::of_anyone)]
-    pub(crate) address: Vec<Multiaddr>,
-    /// The gossipsub topic.
-    #[arg(long, default_value = CHAT_TOPIC, value_parser = topic)]
-    pub(crate) topic: String,
-    /// Your name. Default: your login name.
-    #[arg(long, value_parser = nick)]
-    pub(crate) nick: Option<String>,
-    /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
-    ///
-    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
-    #[arg(long, value_name = "ADDRESS")]
-    #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
-    pub(crate) listen: Vec<address::Binding>,
-    #[command(flatten)]
-    pub(crate) websocket: websocket::WebSocketArgs,
-    #[command(flatten)]
-    pub(crate) relays: Relays,
-    #[command(flatten)]
-    pub(crate) port_map: PortMap,
-    /// Neither search the local network nor announce this node there.
-    #[arg(long)]
-    pub(crate) no_mdns: bool,
-    /// The identity file, which keeps the tag after your nick the same. Default: a new identity for this run.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) identity: Option<PathBuf>,
-    /// Append the keys of every connection to this file, to decrypt a packet capture.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) keylog: Option<PathBuf>,
-    /// Give up if a line from a pipe finds no peer within this time, or the last one is not confirmed.
-    #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
-    pub(crate) timeout: Duration,
-    #[command(flatten)]
-    pub(crate) ssh: SshArgs,
-    #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
-}
-
-/// Arguments of every command that dials.
-#[derive(Args, Debug)]
-pub(crate) struct DialArgs {
-    /// The peer's address, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3Koo..., or with /udp/4001/quic-v1 for QUIC.
-    #[arg(value_parser = address::of_peer)]
-    pub(crate) address: Multiaddr,
-    /// Accept any peer at the address. Required if the address has no /p2p part. An impostor then goes undetected.
-    #[arg(long)]
-    pub(crate) any_peer: bool,
-    /// The identity file. Default: a new identity for this run.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) identity: Option<PathBuf>,
-    /// Append the keys of every connection to this file, to decrypt a packet capture. Anyone who has the file can read
-    /// everything that the connections carried.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) keylog: Option<PathBuf>,
-    /// The security protocol to propose over TCP. TLS is faster between processors with AES instructions.
-    #[arg(long, value_enum, default_value_t, ignore_case = true, conflicts_with = "keylog")]
-    pub(crate) security: Security,
-    /// Give up after this time, and print what was measured. Default: 30 s; for `ping`, 30 s for the connection and for
-    /// each ping.
-    #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
-    pub(crate) timeout: Option<Duration>,
-    #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
-}
-
-/// The values of `--security`.
-#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
-pub(crate) enum Security {
-    #[default]
-    Noise,
-    Tls,
-    TlsOrNoise,
-}
-
-impl From<Security> for DialSecurity {
-    fn from(security: Security) -> Self {
-        match security {
-            Security::Noise => Self::Noise,
-            Security::Tls => Self::Tls,
-            Security::TlsOrNoise => Self::TlsOrNoise,
-        }
-    }
-}
-
-impl DialArgs {
-    /// The given timeout, or the default.
-    pub(crate) fn timeout(&self) -> Duration {
-        self.timeout.unwrap_or(Duration::from_secs(30))
-    }
-}
-
 /// Parses the command line. Prints help and errors itself, and then ends the process.
 pub(crate) fn parse() -> Cli {
     let columns = ::console::Term::stdout().size_checked().map_or(80, |(_, columns)| columns.into());
@@ -449,30 +239,11 @@ fn is_flag(word: &OsStr) -> bool {
     word.as_encoded_bytes().starts_with(b"-")
 }
 
-/// Parses the topic of a chat. The limit leaves room for the suffix of its second topic.
-fn topic(text: &str) -> Result<String, &'static str> {
-    (1..=200).contains(&text.len()).then(|| text.to_owned()).ok_or("a topic has 1 to 200 bytes")
-}
-
-/// Parses a range such as `0..20`.
-fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let ends = text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
-    let range = ends.map(|(from, to)| from..to).filter(|range: &Range<u64>| !range.is_empty());
-    range.ok_or_else(|| "write two numbers such as 0..20, the second larger than the first".to_owned())
-}
-
-/// Parses a shard such as `0/4`.
-fn shard(text: &str) -> Result<(u64, u64), String> {
-    let numbers = text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
-    let shard = numbers.filter(|(index, of): &(u64, u64)| index < of);
-    shard.ok_or_else(|| "write two numbers such as 0/4, the first from 0 and smaller than the second".to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
 
-    use super::{Cli, rejoined, seeds, shard};
+    use super::{Cli, rejoined};
 
     #[test]
     fn the_commands_of_the_kubernetes_manifest_parse() {
@@ -493,23 +264,6 @@ mod tests {
             ("--count 2 4001 3 s", "--count|2|4001|3|s"),
         ] {
             assert_eq!(rejoined(typed.split(' ').map(Into::into)), values.split('|').collect::<Vec<_>>());
-        }
-    }
-
-    #[test]
-    fn seeds_are_a_range_that_is_not_empty() {
-        assert_eq!(seeds("3..7"), Ok(3..7));
-        for bad in ["", "3", "3..3", "7..3", "..7", "3..", "a..b", "-1..3", "3...7"] {
-            assert!(seeds(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn a_shard_is_one_of_some() {
-        assert_eq!(shard("0/1"), Ok((0, 1)));
-        assert_eq!(shard("3/4"), Ok((3, 4)));
-        for bad in ["", "4/4", "0/0", "1", "/4", "1/", "-1/4"] {
-            assert!(shard(bad).is_err(), "{bad}");
         }
     }
 }
