@@ -19,6 +19,15 @@ groups:
           summary: "A listener, the storage or a task of {{ $labels.instance }} has failed."
           runbook: docs/cli/runbook.md#the-node-is-unhealthy
 
+      # Raise the threshold if your certificates last for months. Those of six days are renewed with two days left.
+      - alert: SeptaCertificateExpires
+        expr: septa_certificate_expires_in_seconds < 86400
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} is not valid, or expires within a day."
+          runbook: docs/cli/runbook.md#the-certificate-expires
+
       - alert: SeptaClusterProblem
         expr: septa_cluster_problems > 0
         for: 5m

@@ -76,7 +76,7 @@ fn a_renewed_certificate_is_picked_up_and_half_of_one_is_not() {
 }
 
 #[test]
-fn an_invalid_certificate_shows_in_the_log_the_health_and_the_metrics() {
+fn an_invalid_certificate_is_reported_and_fails_no_liveness_probe() {
     let folder = Folder::for_sockets("wss-dates");
     let cert = folder.file("crt");
     let key = fixture("first.key");
@@ -85,12 +85,12 @@ fn an_invalid_certificate_shows_in_the_log_the_health_and_the_metrics() {
     let args = ["--listen", "wss://localhost:0", "--tls-cert", &cert, "--tls-key", &key, "--http", "0"];
     let node = Node::start(&folder, "node", &args);
     node.after("is not valid yet");
-    page(&node, "/health", "503", "is not valid yet");
+    page(&node, "/health", "200", "is not valid yet");
     page(&node, "/metrics", "200", "\nsepta_certificate_expires_in_seconds 0");
 
     fs::copy(fixture("first.crt"), &cert).unwrap();
     node.after("recovered");
-    page(&node, "/health", "200", "certificate_expires_in");
+    page(&node, "/health", "200", "\"error\":null");
 
     fs::copy(fixture("future.crt"), &cert).unwrap();
     eventually("a warning", || {

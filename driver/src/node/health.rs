@@ -46,7 +46,10 @@ pub struct Health {
     /// Two relays see different ports for one port of this node, so most hole punches fail. It does not affect
     /// `is_healthy`.
     pub symmetric_nat: bool,
-    /// Time until the certificate of `/tls/ws` expires. While it is not valid, this is zero and its listeners fail.
+    /// Time until the certificate of `/tls/ws` expires. While it is not valid, this is zero, and the `error` of those
+    /// listeners has the cause.
+    ///
+    /// Does not affect `is_healthy`: a liveness probe would restart a node that then cannot listen.
     pub certificate_expires_in: Option<Duration>,
 }
 
@@ -82,7 +85,7 @@ impl Node {
                 && storage_error.is_none()
                 && storing_for.is_none_or(|time| time < MAX_STORE_TIME)
                 && panicked_tasks == 0
-                && listeners.iter().all(|listener| listener.is_listening && listener.error.is_none());
+                && state.listeners.iter().all(|listener| listener.is_listening() && listener.trouble().is_none());
             let event_loop_lag = state.lag.worst(now).max(late_now.unwrap_or_default());
             let limits_near = state.core.limits_near();
             Health {

@@ -125,7 +125,10 @@ impl Load {
             eventually("three members", || Some(count()).filter(|count| *count == 3).ok_or("fewer"));
         }
         let mut relay = command(&["relay", "--http", "0", "--identity", &folder.identity("relay.id")]);
-        let relay = Process::spawn(folder, "relay", relay.args(ANY_PORT));
+        relay.args(ANY_PORT).args(["--listen", "wss://127.0.0.1:0"]);
+        relay.arg("--tls-cert").arg(super::path("cli/tests/certificates/first.crt"));
+        relay.arg("--tls-key").arg(super::path("cli/tests/certificates/first.key"));
+        let relay = Process::spawn(folder, "relay", &mut relay);
 
         let runtime = Runtime::new().unwrap();
         let applications = run(&runtime, async {

@@ -27,6 +27,7 @@ const ONCE: &str = "0x18 50x11";
 const FAULTS: &[(&str, &[Series])] = &[
     ("SeptaNodeDown", &[("up", ONE, "1x9 0x20"), ("septa_connections", NONE, "0x9 stale")]),
     ("SeptaUnhealthy", &[("septa_healthy", ONE, NONE)]),
+    ("SeptaCertificateExpires", &[("septa_certificate_expires_in_seconds", "172800x30", NONE)]),
     ("SeptaClusterProblem", &[("septa_cluster_problems", "0x27 1 1 1", ONE)]),
     ("SeptaClusterSplit", &[("septa_members", "2x30", ONE), ("septa_members{instance!=\"\"}", "2x30", ONE)]),
     ("SeptaMembersLost", &[("septa_members_lost_total", ONE, "0x24 1x5")]),
