@@ -100,6 +100,23 @@ fn an_invalid_certificate_is_reported_and_fails_no_liveness_probe() {
 }
 
 #[test]
+fn a_node_serves_while_a_read_of_its_certificate_hangs() {
+    let folder = Folder::for_sockets("wss-hanging");
+    let cert = folder.file("crt");
+    let key = fixture("first.key");
+    fs::copy(fixture("first.crt"), &cert).unwrap();
+    let node = Node::start(&folder, "node", &["--listen", "wss://localhost:0", "--tls-cert", &cert, "--tls-key", &key]);
+
+    fs::remove_file(&cert).unwrap();
+    let status = std::process::Command::new("mkfifo").arg(&cert).status().unwrap();
+    assert!(status.success());
+    // This returns once the node has opened the pipe, in which it then waits for data.
+    let _writer = fs::File::options().write(true).open(&cert).unwrap();
+
+    assert_eq!(trusting("first.crt", &["ping", &node.address, "--count", "1"]), Ok(()));
+}
+
+#[test]
 fn a_setting_that_cannot_work_stops_the_start() {
     let (cert, key, wss) = (fixture("first.crt"), fixture("first.key"), "--listen=wss://127.0.0.1:0");
     for (args, cause) in [

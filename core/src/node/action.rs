@@ -154,7 +154,7 @@ pub enum Event {
     /// A component of the node stopped working.
     ///
     /// Emitted on the first failure, not on every retry. [`Recovered`](Self::Recovered) follows when the component
-    /// works again. Emitted by drivers, not by the core.
+    /// works again.
     Failing {
         /// The component.
         component: Component,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The certificate is polled, because its files can change and the wall clock can jump.
-const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a node whose connections frame WebSockets themselves.
 #[derive(Default, Debug)]

@@ -19,4 +19,4 @@ pub use error::Error;
 #[doc(hidden)]
 pub use framing::Remote;
 pub(crate) use framing::{End, Framing, Setup};
-pub use tls::{Tls, TlsSession};
+pub use tls::{SpawnBlocking, Tls, TlsSession};

@@ -1,6 +1,6 @@
 //! The interface to the web's TLS, which needs certificate authorities, files and a clock.
 
-use alloc::{boxed::Box, string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use core::{fmt, time::Duration};
 
 use crate::Instant;
@@ -20,12 +20,20 @@ pub trait Tls: fmt::Debug + Send + Sync {
 
     /// Returns the time until that certificate expires, or why dialers refuse it now.
     ///
-    /// A node that listens on `/tls/ws` asks every 5 s, and reports [`Component::Certificate`](crate::node::Component).
+    /// A node that listens on `/tls/ws` asks every second, and reports [`Component::Certificate`](crate::node::Component).
     /// It stops at `None`, which is the default.
     fn certificate_expires_in(&self, _now: Instant) -> Option<Result<Duration, String>> {
         None
     }
+
+    /// Offers a way to run blocking work. An async node calls the methods that take `now` under its locks.
+    #[doc(hidden)]
+    fn set_spawn_blocking(&self, _spawn: SpawnBlocking) {}
 }
+
+/// Starts blocking work on a thread where it delays no task.
+#[doc(hidden)]
+pub type SpawnBlocking = Arc<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 
 /// One TLS session, without I/O.
 pub trait TlsSession: Send + Sync {

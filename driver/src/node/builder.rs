@@ -319,6 +319,10 @@ impl NodeBuilder {
             core.enable_quic();
         }
 
+        if let Some(tls) = endpoint.websocket.tls() {
+            let runtime = runtime.clone();
+            tls.set_spawn_blocking(Arc::new(move |work| runtime.spawn_blocking(work)));
+        }
         core.enable_websocket(endpoint.websocket.clone());
         core.enable_circuits();
         core.report_failed_handshakes();

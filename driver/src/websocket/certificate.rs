@@ -4,7 +4,7 @@ use std::{
     fs::File,
     io::Read,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
 
@@ -13,26 +13,34 @@ use rustls::{
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
 };
-use septa_core::{Instant, log, node::WallTime, tls::ChainEntry};
+use septa_core::{Instant, log, node::WallTime, tls::ChainEntry, websocket::SpawnBlocking};
 use zeroize::Zeroizing;
 
 use super::expiry::Expiry;
 
-/// The files are read again for a handshake or a check, at most this often. Stops strangers from keeping the disk busy.
+/// The files are read again for a handshake at most this often. Stops strangers from keeping the disk busy.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum length of a PEM file that is read. Stops a wrong path, such as a device, from filling memory.
 const MAX_PEM: u64 = 1 << 20;
 
 type Pem = Zeroizing<String>;
 
+/// The files are read without the lock, so a disk that hangs delays only the thread that reads.
 pub(super) struct Certificate {
     chain: PathBuf,
     key: PathBuf,
+    state: Mutex<State>,
+}
+
+pub(super) struct State {
     /// The last pair that has worked. A renewal replaces two files, one after the other.
     loaded: Option<Loaded>,
     /// Why the files do not work now.
     error: Option<String>,
     next_reload: Instant,
+    /// Alive while a reload waits or runs. Stops a disk that hangs from using up the runtime's threads.
+    running_reload: Weak<()>,
+    pub(super) spawn_blocking: Option<SpawnBlocking>,
     pub(super) report: fn(Result<(), &str>),
     pub(super) warn: fn(&str),
 }
@@ -47,54 +55,74 @@ struct Loaded {
 
 impl Certificate {
     pub(super) fn new(chain: PathBuf, key: PathBuf) -> Self {
-        Self {
-            chain,
-            key,
+        let state = State {
             loaded: None,
             error: None,
             next_reload: Instant::EPOCH,
+            running_reload: Weak::new(),
+            spawn_blocking: None,
             report: log_reload,
             warn: log_expiry,
-        }
+        };
+        Self { chain, key, state: Mutex::new(state) }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the configuration for a handshake.
-    pub(super) fn current(&mut self, now: Instant) -> Result<Arc<ServerConfig>, String> {
-        Ok(self.refresh(now)?.config.clone())
+    pub(super) fn current(self: &Arc<Self>, now: Instant) -> Result<Arc<ServerConfig>, String> {
+        let is_due = now >= self.lock().next_reload;
+        if is_due {
+            self.start_reload(now);
+        }
+        Ok(self.lock().in_use()?.config.clone())
     }
 
     /// Returns the time until dialers refuse the certificate, or why they do now.
-    pub(super) fn expires_in(&mut self, now: Instant) -> Result<Duration, String> {
-        self.refresh(now)?.expiry.time_left(wall_time())
+    pub(super) fn expires_in(self: &Arc<Self>, now: Instant) -> Result<Duration, String> {
+        self.start_reload(now);
+        self.lock().in_use()?.expiry.time_left(wall_time())
     }
 
-    /// Follows the files, and warns of a near expiry.
-    fn refresh(&mut self, now: Instant) -> Result<&Loaded, String> {
-        if now >= self.next_reload {
-            self.next_reload = now.saturating_add(RELOAD_INTERVAL);
-            let outcome = self.load();
-            if outcome == Ok(true) || outcome.as_ref().err() != self.error.as_ref() {
-                (self.report)(outcome.as_ref().map(drop).map_err(String::as_str));
-            }
-            self.error = outcome.err();
+    /// Reloads in the background if that is possible, and otherwise at once.
+    fn start_reload(self: &Arc<Self>, now: Instant) {
+        let mut state = self.lock();
+        if state.running_reload.strong_count() > 0 {
+            return;
         }
+        let running = Arc::new(());
+        state.running_reload = Arc::downgrade(&running);
+        state.next_reload = now.saturating_add(RELOAD_INTERVAL);
+        let spawn_blocking = state.spawn_blocking.clone();
+        drop(state);
 
-        let loaded = self.loaded.as_mut().ok_or_else(|| self.error.clone().unwrap_or_default())?;
-        let time = wall_time();
-        if loaded.expiry.time_left(time).is_ok()
-            && let Some(warning) = loaded.expiry.poll_warning(time, loaded.is_renewal)
-        {
-            (self.warn)(&warning);
+        let Some(spawn_blocking) = spawn_blocking else { return self.reload() };
+        let certificate = self.clone();
+        spawn_blocking(Box::new(move || {
+            certificate.reload();
+            drop(running);
+        }));
+    }
+
+    /// Reads the files, and reports a change.
+    fn reload(&self) {
+        let outcome = self.load();
+
+        let mut state = self.lock();
+        if outcome == Ok(true) || outcome.as_ref().err() != state.error.as_ref() {
+            (state.report)(outcome.as_ref().map(drop).map_err(String::as_str));
         }
-        Ok(loaded)
+        state.error = outcome.err();
     }
 
     /// Reads the files. Returns whether they have changed.
-    pub(super) fn load(&mut self) -> Result<bool, String> {
+    pub(super) fn load(&self) -> Result<bool, String> {
         let pems = [read(&self.chain)?, read(&self.key)?];
         let chain_file = self.chain.display();
         let key_file = self.key.display();
-        if self.loaded.as_ref().is_some_and(|loaded| loaded.pems == pems) {
+        if self.lock().loaded.as_ref().is_some_and(|loaded| loaded.pems == pems) {
             return Ok(false);
         }
 
@@ -121,7 +149,9 @@ impl Certificate {
             }
             error => format!("cannot use {chain_file} with {key_file}: {error}"),
         })?;
-        self.loaded = Some(Loaded { pems, config: Arc::new(config), expiry, is_renewal: self.loaded.is_some() });
+
+        let mut state = self.lock();
+        state.loaded = Some(Loaded { pems, config: Arc::new(config), expiry, is_renewal: state.loaded.is_some() });
         Ok(true)
     }
 
@@ -132,11 +162,25 @@ impl Certificate {
 
         let now = wall_time();
         let has_expired = entries.first().is_some_and(|leaf| leaf.not_after < now);
-        let has_valid_chain = self.loaded.as_ref().is_some_and(|loaded| loaded.expiry.time_left(now).is_ok());
+        let has_valid_chain = self.lock().loaded.as_ref().is_some_and(|loaded| loaded.expiry.time_left(now).is_ok());
         match expiry.time_left(now) {
             Err(cause) if has_expired || has_valid_chain => Err(cause),
             _ => Ok(expiry),
         }
+    }
+}
+
+impl State {
+    /// Returns the pair in use, and warns if it expires soon.
+    fn in_use(&mut self) -> Result<&Loaded, String> {
+        let loaded = self.loaded.as_mut().ok_or_else(|| self.error.clone().unwrap_or_default())?;
+        let time = wall_time();
+        if loaded.expiry.time_left(time).is_ok()
+            && let Some(warning) = loaded.expiry.poll_warning(time, loaded.is_renewal)
+        {
+            (self.warn)(&warning);
+        }
+        Ok(loaded)
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     fmt,
     io::{Read, Write},
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -14,7 +14,7 @@ use rustls::{
 };
 use septa_core::{
     Instant,
-    websocket::{Tls, TlsSession},
+    websocket::{SpawnBlocking, Tls, TlsSession},
 };
 
 use super::certificate::Certificate;
@@ -29,13 +29,14 @@ const MAX_UNSENT: usize = 256 * 1024;
 #[derive(Default)]
 pub struct SystemTls {
     client: OnceLock<Arc<ClientConfig>>,
-    certificate: Option<Mutex<Certificate>>,
+    certificate: Option<Arc<Certificate>>,
 }
 
 impl SystemTls {
     /// Can also listen, with the certificate chain and the private key in these files. They can be the same.
     ///
     /// New connections use a renewed certificate within a second. While the files are unusable, the last one stays.
+    /// An async node reads them again in the background, and a `Host` on its own thread.
     pub fn with_certificate(chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         Self { certificate: Some(Certificate::new(chain.into(), key.into()).into()), ..Self::default() }
     }
@@ -45,8 +46,8 @@ impl SystemTls {
     /// It runs under a lock, so it must not call the node.
     #[must_use]
     pub fn on_reload(self, report: fn(Result<(), &str>)) -> Self {
-        if let Ok(mut certificate) = self.certificate() {
-            certificate.report = report;
+        if let Some(certificate) = &self.certificate {
+            certificate.lock().report = report;
         }
         self
     }
@@ -56,15 +57,14 @@ impl SystemTls {
     /// After the first renewal, it also waits for the last quarter of a certificate's life. It must not call the node.
     #[must_use]
     pub fn on_expiring(self, warn: fn(&str)) -> Self {
-        if let Ok(mut certificate) = self.certificate() {
-            certificate.warn = warn;
+        if let Some(certificate) = &self.certificate {
+            certificate.lock().warn = warn;
         }
         self
     }
 
-    fn certificate(&self) -> Result<MutexGuard<'_, Certificate>, String> {
-        let certificate = self.certificate.as_ref().ok_or("no certificate was given")?;
-        Ok(certificate.lock().unwrap_or_else(PoisonError::into_inner))
+    fn certificate(&self) -> Result<&Arc<Certificate>, &'static str> {
+        self.certificate.as_ref().ok_or("no certificate was given")
     }
 }
 
@@ -84,7 +84,13 @@ impl Tls for SystemTls {
     }
 
     fn certificate_expires_in(&self, now: Instant) -> Option<Result<Duration, String>> {
-        Some(self.certificate().ok()?.expires_in(now))
+        Some(self.certificate.as_ref()?.expires_in(now))
+    }
+
+    fn set_spawn_blocking(&self, spawn: SpawnBlocking) {
+        if let Some(certificate) = &self.certificate {
+            certificate.lock().spawn_blocking = Some(spawn);
+        }
     }
 }
 

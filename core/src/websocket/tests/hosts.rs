@@ -205,7 +205,7 @@ fn an_idle_host_reports_the_expiry_and_the_renewal_of_its_certificate_once() {
     let mut net = net(Config::default().with_tls(Arc::new(LateRenewal)), &["/tls/ws"]);
     let host = &mut net.hosts[0];
     let mut events = Vec::new();
-    for _ in 0..20 {
+    for _ in 0..60 {
         let now = host.poll_timeout().unwrap();
         host.handle_timeout(now);
         while let Some(output) = host.poll(now, &mut [0; 64]) {
