@@ -9,6 +9,7 @@ use core::time::Duration;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role, SeedStream,
     machine::{Arrival, Wish},
+    multiaddr::Transport,
     node::{MAX_PUNCH_ADDRS, Path, Scope},
     protocol::identify::RemoteInfo,
 };
@@ -62,6 +63,8 @@ pub(crate) struct PeerLink {
     pub(crate) local: Option<Socket>,
     /// `None` on a circuit.
     pub(crate) remote: Option<Socket>,
+    /// The true transport. `local` and `remote` have TCP in place of a WebSocket, as a NAT sees them.
+    transport: Option<Transport>,
     pub(crate) scope: Scope,
     /// `None` until the peer has identified itself.
     pub(crate) claims: Option<Claims>,
@@ -94,6 +97,7 @@ impl PeerLink {
             path: connection_info.path,
             local,
             remote,
+            transport: connection_info.remote.transport(),
             scope: connection_info.scope(),
             claims: None,
             has_spoiled_punch: false,
@@ -127,6 +131,16 @@ impl PeerLink {
             is_autonat_server: info.protocols.contains(&DIAL_REQUEST),
             punches: info.protocols.contains(&DCUTR),
         });
+    }
+
+    /// The local end, with the transport that a dial of it needs.
+    pub(crate) fn dialable_local(&self) -> Option<Socket> {
+        Some(Socket { transport: self.transport?, addr: self.local?.addr })
+    }
+
+    /// The remote end, with the transport that a dial of it needs.
+    pub(crate) fn dialable_remote(&self) -> Option<Socket> {
+        Some(Socket { transport: self.transport?, addr: self.remote?.addr })
     }
 
     pub(crate) fn observed(&self) -> Option<Socket> {

@@ -181,7 +181,7 @@ impl Relay {
 
     /// Moves the address that has worked to the front. For a name, only its transport is known.
     pub(super) fn prefer_addr_in_use(&mut self, cx: &Context) {
-        let Some(remote) = cx.direct(&self.id).and_then(|link| link.remote) else { return };
+        let Some(remote) = cx.direct(&self.id).and_then(|link| link.dialable_remote()) else { return };
         let in_use = Some((remote.transport, remote.addr));
         self.addrs.sort_by_key(|addr| (addr.socket() != in_use, addr.transport() != Some(remote.transport)));
     }
@@ -192,7 +192,7 @@ impl Relay {
         let for_pages = |addr: &&Multiaddr| addr.location().is_some_and(|it| it.transport.is_websocket());
         let websocket = named.iter().filter(for_pages).filter(|it| !is_private(it)).max_by_key(|it| it.transport());
         let first = self.addrs.first();
-        // A relay without a public address names its end of the connection, and that of a WebSocket as plain TCP.
+        // The private end of a WebSocket can be meant only for a proxy, and older relays name it as plain TCP.
         let first_ip = first.filter(|addr| !for_pages(addr)).and_then(leading_ip);
         let is_usable =
             |addr: &&Multiaddr| addr.socket().is_some() && (!is_private(addr) || leading_ip(addr) == first_ip);

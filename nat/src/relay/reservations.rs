@@ -99,7 +99,7 @@ impl Reservations {
         }
 
         // Only an address that this node has dialed is known to work.
-        let dialed = link.remote.filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
+        let dialed = link.dialable_remote().filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
         let has_room = self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND;
         if self.finds_relays && needs_relays && has_room && link.claims.as_ref().is_some_and(|claims| claims.is_relay) {
             let addr = dialed.and_then(|remote| remote.to_multiaddr().with_peer(peer).ok());

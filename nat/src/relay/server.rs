@@ -170,7 +170,7 @@ impl Server {
         // rust-libp2p refuses a reservation without an address.
         let (mut addrs, _) = own.public();
         if addrs.is_empty()
-            && let Some(local) = link.and_then(|link| link.local)
+            && let Some(local) = link.and_then(|link| link.dialable_local())
         {
             let others = own.own().into_iter().filter(|it| it.ip() == local.ip() && it.transport != local.transport);
             addrs.push(local.to_multiaddr());

@@ -6,6 +6,7 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use septa_core::{
     Instant, Multiaddr, Role, Seed,
     machine::Arrival,
+    multiaddr::Transport,
     node::{self, Action, AttemptId, DialFailure, Node, Path, Scope},
     protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received, RemoteInfo},
     testing::swarm::peer_id,
@@ -48,6 +49,7 @@ pub(crate) struct Remote {
     pub(crate) role: Role,
     pub(crate) addr: SocketAddr,
     pub(crate) local: SocketAddr,
+    pub(crate) transport: Transport,
     pub(crate) path: Path,
     pub(crate) info: Option<Info>,
 }
@@ -55,7 +57,15 @@ pub(crate) struct Remote {
 impl Remote {
     /// A peer that the node has dialed at its public address, and that has not identified itself.
     pub(crate) fn dialed(peer: usize) -> Self {
-        Self { peer, role: Role::Dialer, addr: public_addr(peer), local: HOME, path: Path::Direct, info: None }
+        Self {
+            peer,
+            role: Role::Dialer,
+            addr: public_addr(peer),
+            local: HOME,
+            transport: Transport::Tcp,
+            path: Path::Direct,
+            info: None,
+        }
     }
 
     /// A peer that has dialed the node from its public address, and has not identified itself.
@@ -64,7 +74,7 @@ impl Remote {
     }
 
     pub(super) fn arrival(&self) -> Arrival {
-        let [local, remote] = [self.local, self.addr].map(Multiaddr::from_socket_addr);
+        let [local, remote] = [self.local, self.addr].map(|end| self.transport.at(end));
         Arrival::new(peer_id(self.peer), self.role, remote, [0; 32], self.remote_info()).with_path(local, self.path)
     }
 

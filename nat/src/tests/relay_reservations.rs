@@ -3,11 +3,11 @@
 use alloc::{format, vec};
 
 use bytes::Bytes;
-use septa_core::{node::Scope, testing::swarm::peer_id};
+use septa_core::{multiaddr::Transport, node::Scope, testing::swarm::peer_id};
 
 use super::{HOUR, LIMIT, TICK, addr, multi, secs, server};
 use crate::{
-    Config, RelayConfig,
+    RelayConfig,
     relay::{
         HOP,
         wire::{Answer, Hop, Reservation, Status},
@@ -45,10 +45,15 @@ fn a_reservation_names_its_end_the_relays_address_and_the_limit() {
 
 #[test]
 fn a_relay_without_a_public_address_names_the_one_that_was_dialed() {
-    let mut relay = Harness::new(Config { serve_relay: Some(RelayConfig::default()), ..Config::default() }, &[HOME]);
-    relay.connect(&Remote::accepted(1));
-    let hop = relay.request(1, &Hop::Reserve);
-    assert_eq!(relay.answer(hop).reservation.unwrap().addrs, [multi(HOME).with_peer(peer_id(0)).unwrap()]);
+    for transport in [Transport::Tcp, Transport::Quic, Transport::WebSocket, Transport::SecureWebSocket] {
+        let listener = [transport.at(HOME)];
+        let mut relay = server(RelayConfig::default());
+        relay.call(|nat, now| nat.set_listen_addrs(now, &listener));
+        relay.connect(&Remote { transport, ..Remote::accepted(1) });
+
+        let hop = relay.request(1, &Hop::Reserve);
+        assert_eq!(relay.answer(hop).reservation.unwrap().addrs, listener.map(|it| it.with_peer(peer_id(0)).unwrap()));
+    }
 }
 
 #[test]

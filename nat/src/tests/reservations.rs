@@ -225,6 +225,19 @@ fn a_peer_is_taken_as_a_relay_only_if_it_serves_hop_and_was_dialed_at_a_public_a
 }
 
 #[test]
+fn a_relay_that_was_reached_by_websocket_is_announced_so() {
+    let transport = Transport::WebSocket;
+    let websocket = transport.at(public_addr(1)).with_peer(peer_id(1)).unwrap();
+    for listed in [Vec::new(), vec![relay_addr(1), websocket.clone()]] {
+        let mut node = node(Config { relays: Some(listed), ..Config::default() });
+        node.connect(&Remote { transport, ..Remote::dialed(1) }.serving(HOP));
+        let request = only(node.take_opened());
+        grant_with(&mut node, request, START.as_secs() + 3600, Vec::new());
+        assert_eq!(node.nat.relay_addrs()[0].relay_addr().as_ref(), Some(&websocket));
+    }
+}
+
+#[test]
 fn a_node_that_wants_no_relays_or_needs_none_takes_no_peer_as_one() {
     let public = Harness::new(Config { relays: Some(Vec::new()), ..Config::default() }, &[OUTSIDE]);
     for mut node in [node(Config::default()), public] {
