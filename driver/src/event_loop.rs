@@ -132,6 +132,9 @@ impl EventLoop {
             if let Some(port_map) = &mut self.port_map {
                 port_map.turn(cx, &*self.runtime, host);
                 if port_map.mapper.is_shut_down() {
+                    if let Some(failure) = port_map.take_failure() {
+                        return Poll::Ready(Event::Node(failure));
+                    }
                     self.port_map = None;
                     return Poll::Ready(Event::ShutDown);
                 }

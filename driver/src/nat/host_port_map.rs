@@ -2,8 +2,15 @@
 
 use std::task::Context;
 
-use septa_core::{Host, host::Running};
-use septa_nat::{Nat, port_map::PortMapper};
+use septa_core::{
+    Host,
+    host::Running,
+    node::{self, Component},
+};
+use septa_nat::{
+    Nat,
+    port_map::{Event, PortMapper},
+};
 
 use super::router_io::RouterIo;
 use crate::runtime::Runtime;
@@ -17,6 +24,15 @@ pub(crate) struct HostPortMap {
 impl HostPortMap {
     pub(crate) fn new(runtime: &dyn Runtime, nat: Running<Nat>) -> Self {
         Self { mapper: PortMapper::new(runtime.seed()), nat, io: RouterIo::Closed }
+    }
+
+    /// Returns the failure of the removal, once. The host has shut down by then, and cannot report it.
+    pub(crate) fn take_failure(&mut self) -> Option<node::Event> {
+        loop {
+            if let Event::Failing(error) = self.mapper.poll_event()? {
+                return Some(node::Event::Failing { component: Component::PortMapping, cause: error.to_string() });
+            }
+        }
     }
 
     /// Gives the machine and its socket a turn. Wakes the task if they need another.

@@ -96,7 +96,11 @@ impl Task {
             self.io.carry_out(&**runtime, action);
         }
         let has_progressed = self.io.poll(cx, mapper, now).is_ready();
-        let is_done = mapper.is_shut_down() || deadline.is_some_and(|deadline| deadline <= now);
+        if deadline.is_some_and(|deadline| deadline <= now) {
+            // Ends the removal early, so that the mappings which remain are reported.
+            mapper.handle_timeout(now.saturating_add(REMOVAL_TIMEOUT));
+        }
+        let is_done = mapper.is_shut_down();
         let next_stage = if must_remove { deadline } else { removal };
         self.timer.reset(mapper.poll_timeout().into_iter().chain(next_stage).min());
         drop(state);

@@ -18,10 +18,13 @@ impl PortMapper {
     ///
     /// The host's [announced](Host::announce) addresses count as the listeners. `nat` announces and tests the mapped
     /// ones. A failure and a recovery become events of the node.
+    ///
+    /// A host that shuts down reports no failures, so [`poll_event`](Self::poll_event) then has that of the removal.
     pub fn poll_on(&mut self, host: &mut Host, nat: Running<Nat>, now: Instant) -> Option<Action> {
         self.set_listen_addrs(now, host.listen_addrs());
 
-        while let Some(event) = self.poll_event() {
+        while !host.is_shutting_down() {
+            let Some(event) = self.poll_event() else { break };
             let component = Component::PortMapping;
             match event {
                 Event::Mapped(addrs) => host[nat].set_mapped_addrs(now, &addrs),

@@ -19,6 +19,14 @@ pub enum PortMapError {
     /// The search has found no router.
     #[error("no router responds to UPnP or NAT-PMP (turn one of them on in the router's settings, or use a relay)")]
     NoRouter,
+    /// The search has found no router, and the system has named no gateway. NAT-PMP was tried at this address.
+    #[error(
+        "no router responds to UPnP; the gateway is unknown, so NAT-PMP was tried only at {0} (turn UPnP on in the router's settings, or use a relay)"
+    )]
+    UnknownGateway(Ipv4Addr),
+    /// The router refuses even to name its external address.
+    #[error("the router does not allow port mapping (allow it in the router's settings, or use a relay)")]
+    NotAllowed,
     /// A request has failed for this reason, without a valid response.
     #[error("a request to the router has failed: {0}")]
     Failed(String),

@@ -12,6 +12,7 @@ const VERSION: u8 = 0;
 const RESPONSE: u8 = 128;
 /// The result with which a router responds that has only PCP, the successor.
 const UNSUPPORTED_VERSION: u16 = 1;
+pub(super) const NOT_AUTHORIZED: u16 = 2;
 
 /// Encodes a request. A check is sent as a renewal.
 pub(super) fn encode(request: Request) -> Vec<u8> {

@@ -28,6 +28,7 @@ const SERVICE_TYPES: [&str; 3] = [
 
 /// `OnlyPermanentLeasesSupported`, and `InvalidArgs`, which some routers send in its place.
 pub(super) const LEASE_ERRORS: [u16; 2] = [725, 402];
+pub(super) const NOT_AUTHORIZED: u16 = 606;
 const NO_SUCH_ENTRY: u16 = 714;
 
 /// Returns the URL of the description, if `message` is a router's response to the search.

@@ -98,3 +98,21 @@ fn a_body_ends_with_its_length_its_last_chunk_or_the_connection() {
         assert!((0..input.len()).all(|len| http::decode(&input[..len], false).is_none()));
     }
 }
+
+#[test]
+fn a_failed_search_admits_that_the_gateway_was_a_guess() {
+    let mut home = searching(None);
+    home.pass(3);
+    assert_eq!(home.mapper.mapped_addrs(), Some(Err(PortMapError::UnknownGateway(GATEWAY))));
+}
+
+#[test]
+fn a_router_whose_service_is_turned_off_is_not_called_offline() {
+    for (code, error) in [(2, PortMapError::NotAllowed), (3, PortMapError::NoExternalIp)] {
+        let mut home = Home::new(false);
+        home.listen(&["/ip4/0.0.0.0/tcp/4001"]);
+        while home.step(|response| response[3] = code) {}
+        home.pass(3);
+        assert_eq!(home.mapper.mapped_addrs(), Some(Err(error)));
+    }
+}

@@ -37,7 +37,7 @@ use crate::{
     args::{self, ChatArgs, Relays},
     context::Context,
     failure::Failure,
-    own_sockets, signals,
+    own_sockets, port_map, signals,
 };
 use network::Network;
 use person::{Outlet, Person};
@@ -75,7 +75,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     };
     own_sockets::listen(&node, &args.listen).await?.into_iter().for_each(listening);
     args.relays.reserve(&node).await?.into_iter().for_each(listening);
-    let mapped = node.mapped_addrs().await.unwrap_or_default();
+    let mapped = port_map::addresses(&node).await?;
     for address in &mapped {
         listening(address.clone());
     }

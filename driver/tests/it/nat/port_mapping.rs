@@ -1,6 +1,11 @@
 //! Nodes and hosts that ask their routers to forward ports.
 
-use septa_core::{Identity, multiaddr::Transport, node::Component};
+use septa_core::{
+    Identity, PeerId,
+    host::{self, Running},
+    multiaddr::Transport,
+    node::Component,
+};
 use septa_driver::{
     contract::Embedded,
     nat::{PortMapError, Reachability, Reason, RelayConfig},
@@ -9,6 +14,23 @@ use septa_driver::{
 use septa_nat::{Config, Nat};
 
 use super::{HOME, Internet, PORT, SECOND, SYMMETRIC, tcp, waiting};
+
+/// Starts a host, and lets it map its port.
+async fn start_host(internet: &Internet) -> (Embedded, Running<Nat>, PeerId) {
+    let runtime = internet.add_host();
+    let identity = Identity::generate(runtime.seed());
+    let id = identity.peer_id();
+    let nat = Nat::new(Config::default(), id, runtime.seed(), runtime.now(), runtime.unix_time()).unwrap();
+    let embedded = Embedded::start(runtime, identity, PORT).await;
+    let nat = embedded.with(|host, now, _| nat.run_on(host, now).unwrap());
+    embedded.map_ports(nat);
+    internet.sleep(SECOND).await;
+    (embedded, nat, id)
+}
+
+fn not_removed() -> Event {
+    Event::Failing { component: Component::PortMapping, cause: PortMapError::NotRemoved(PORT).to_string() }
+}
 
 #[test]
 fn strangers_reach_the_mapped_ports_and_autonat_confirms_them() {
@@ -58,6 +80,7 @@ fn a_late_router_is_reported_once_and_a_restart_is_repaired() {
         let start = internet.now();
         home.shutdown(SECOND).await;
         assert_eq!(internet.since(start), SECOND);
+        assert_eq!(waiting(&mut events), [not_removed()]);
     });
 }
 
@@ -71,21 +94,13 @@ fn a_port_is_free_for_a_neighbour_after_a_host_a_node_or_a_listener_has_ended() 
             neighbour
         };
 
-        let runtime = internet.add_host();
-        let identity = Identity::generate(runtime.seed());
-        let id = identity.peer_id();
-        let nat = Nat::new(Config::default(), id, runtime.seed(), runtime.now(), runtime.unix_time()).unwrap();
-        let embedded = Embedded::start(runtime, identity, PORT).await;
-        let nat = embedded.with(|host, now, _| nat.run_on(host, now).unwrap());
-        embedded.map_ports(nat);
-        internet.sleep(SECOND).await;
-
+        let (embedded, nat, id) = start_host(internet).await;
         let addrs = vec![tcp(router.ip()).with_peer(id).unwrap()];
         let reachability = embedded.with(|host, _, _| host[nat].reachability());
         assert_eq!(reachability, Some(Reachability::Public { addrs, reason: Reason::PortMapped }));
         embedded.with(|host, now, _| host.shutdown(now));
         internet.sleep(SECOND).await;
-        assert_eq!(embedded.with(|_, _, events| events.pop()), Some(septa_core::host::Event::ShutDown));
+        assert_eq!(embedded.with(|_, _, events| events.pop()), Some(host::Event::ShutDown));
 
         start_neighbour().await.shutdown(30 * SECOND).await;
 
@@ -93,5 +108,19 @@ fn a_port_is_free_for_a_neighbour_after_a_host_a_node_or_a_listener_has_ended() 
         third.stop_listening(&third.listen_addrs()[0]);
         assert_eq!(third.mapped_addrs().await, Err(PortMapError::NoListener));
         start_neighbour().await;
+    });
+}
+
+#[test]
+fn a_host_reports_a_mapping_that_its_shutdown_leaves_behind() {
+    Internet::run(async |internet| {
+        let router = internet.add_router(HOME, &[internet.next_host()]);
+        let (embedded, ..) = start_host(internet).await;
+        internet.set_port_mapping(router, false);
+
+        embedded.with(|host, now, _| host.shutdown(now));
+        internet.sleep(3 * SECOND).await;
+        let events = embedded.with(|_, _, events| std::mem::take(events));
+        assert_eq!(events, [host::Event::Node(not_removed()), host::Event::ShutDown]);
     });
 }

@@ -77,6 +77,9 @@ impl PortMapper {
             (ExternalIp, Response::ExternalIp(ip)) if !ip.is_unspecified() => {
                 self.fail_step(PortMapError::DoubleNat(ip));
             }
+            (ExternalIp, Refused(nat_pmp::NOT_AUTHORIZED | upnp::NOT_AUTHORIZED)) => {
+                self.fail_step(PortMapError::NotAllowed);
+            }
             (ExternalIp, _) => self.fail_step(PortMapError::NoExternalIp),
 
             // The mapping may belong to another of the router's services.

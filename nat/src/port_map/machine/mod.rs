@@ -244,7 +244,7 @@ impl PortMapper {
             _ if self.shutdown_deadline.is_some_and(|deadline| deadline <= now) => self.end_round(),
             _ if !self.exchange.has_timed_out(now) => self.exchange.resend_if_due(now),
             Step::FindRoute => self.fail_round(PortMapError::NoRoute("the lookup has timed out".into())),
-            Step::Search => self.fail_round(PortMapError::NoRouter),
+            Step::Search => self.fail_search(),
             _ => self.fail_step(PortMapError::Failed("it did not respond in time".into())),
         }
     }

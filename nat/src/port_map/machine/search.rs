@@ -15,7 +15,7 @@ impl PortMapper {
             return self.use_router(Router::Upnp(service));
         }
         let Some(route) = self.route.filter(|_| self.round.tried.len() < MAX_RESPONDERS) else {
-            return self.fail_round(PortMapError::NoRouter);
+            return self.fail_search();
         };
 
         let send = |to, data| Action::Send { local: route.local, to, data };
@@ -52,6 +52,13 @@ impl PortMapper {
         self.router = Some(router);
         self.round.error = None;
         self.next_request();
+    }
+
+    pub(super) fn fail_search(&mut self) {
+        self.fail_round(match self.route {
+            Some(route) if route.gateway.is_none() => PortMapError::UnknownGateway(route.likely_gateway()),
+            _ => PortMapError::NoRouter,
+        });
     }
 
     /// Gives up the current responder or service.
