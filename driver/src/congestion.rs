@@ -1,20 +1,24 @@
 //! Applies the chosen congestion control to TCP sockets.
 
-use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use septa_core::{connection::Congestion, log};
+use septa_core::{
+    connection::Congestion,
+    log,
+    node::{Component, Event},
+};
 
 use crate::runtime::Socket;
 
-/// Sets the algorithm of a connected socket. A refusal is logged once for each `warning`, and is no failure.
+/// Sets the algorithm of a connected socket. Logs the first refusal, and returns its event. The socket stays usable.
 ///
 /// Before the socket has connected, Linux would replace the algorithm with that of the route.
-pub(crate) fn apply(congestion: Option<Congestion>, socket: &mut Socket, warning: &Once) {
-    if let Some(congestion) = congestion
-        && let Err(cause) = socket.writer.set_congestion(congestion)
-    {
-        warning.call_once(|| {
-            log!(WARN, "TCP keeps the system's congestion control", cause = cause);
-        });
+pub(crate) fn apply(congestion: Option<Congestion>, socket: &mut Socket, was_refused: &AtomicBool) -> Option<Event> {
+    let cause = socket.writer.set_congestion(congestion?).err()?;
+    if was_refused.swap(true, Ordering::Relaxed) {
+        return None;
     }
+
+    log!(WARN, "TCP keeps the system's congestion control", cause = cause);
+    Some(Event::Failing { component: Component::Congestion, cause: cause.to_string() })
 }

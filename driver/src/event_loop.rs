@@ -6,7 +6,7 @@ use std::{
     future::poll_fn,
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::{Arc, Once},
+    sync::{Arc, atomic::AtomicBool},
     task::{Context, Poll},
     time::Duration,
 };
@@ -50,7 +50,7 @@ pub struct EventLoop {
     buffer: Vec<u8>,
     /// Turns since the task last yielded.
     turns: u32,
-    congestion_warning: Once,
+    congestion_refused: AtomicBool,
 }
 
 struct Open {
@@ -78,7 +78,7 @@ impl EventLoop {
             timer,
             buffer: vec![0; TRANSMIT_BUFFER],
             turns: 0,
-            congestion_warning: Once::new(),
+            congestion_refused: AtomicBool::new(false),
         }
     }
 
@@ -253,7 +253,11 @@ impl EventLoop {
             match acceptor.poll_accept(cx) {
                 Poll::Ready(Ok(mut socket)) => {
                     if let Ok(id) = host.handle_accepted(now, endpoints(&socket)) {
-                        congestion::apply(host.congestion(), &mut socket, &self.congestion_warning);
+                        if let Some(refusal) =
+                            congestion::apply(host.congestion(), &mut socket, &self.congestion_refused)
+                        {
+                            host.report(refusal);
+                        }
                         self.sockets.insert(id, socket.into());
                     }
                     is_busy = true;
@@ -279,7 +283,9 @@ impl EventLoop {
             match outcome {
                 Ok(mut socket) => {
                     host.handle_connected(now, *id, endpoints(&socket));
-                    congestion::apply(host.congestion(), &mut socket, &self.congestion_warning);
+                    if let Some(refusal) = congestion::apply(host.congestion(), &mut socket, &self.congestion_refused) {
+                        host.report(refusal);
+                    }
                     self.sockets.insert(*id, socket.into());
                 }
                 Err(error) => host.handle_dial_failed(now, *id, connect_failure(&error)),

@@ -93,6 +93,8 @@ async fn report_discovery(mut events: Subscription, has_addresses: bool) -> Infa
     let matters = |component: &Component| has_addresses || *component != Component::Bootstrap;
     while let Some(event) = events.next().await {
         match event {
+            // The log prints this for every command.
+            Event::Failing { component: Component::Congestion, .. } => {}
             Event::Failing { component, cause } if matters(&component) => {
                 warn(format_args!("{component} does not work: {cause}"))
             }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
 use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
     FileStorage, Node, nat,
-    node::{Event, InboundStream, IncomingStreams, Recollection, Subscription},
+    node::{Component, Event, InboundStream, IncomingStreams, Recollection, Subscription},
     storage::StorageError,
 };
 use serde_json::json;
@@ -172,6 +172,8 @@ async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, outpu
             }
             // The log has its own record of these.
             Event::Failing { .. } | Event::Recovered { .. } if log::line::is_json() => {}
+            // The log prints this for every command.
+            Event::Failing { component: Component::Congestion, .. } => {}
             Event::Failing { component, cause } => warn(format_args!("{component} does not work: {cause}")),
             Event::Recovered { component } => warn(format_args!("{component} works again")),
             Event::Denied { remote, reason, .. } => refused(&format!("{remote}: {reason}"), output),

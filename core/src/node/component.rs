@@ -22,6 +22,9 @@ pub enum Component {
     PortMapping,
     /// The certificate of the listeners on `/tls/ws`. It fails while it has expired or is not valid yet.
     Certificate,
+    /// The chosen congestion control of TCP. It fails at the first socket for which the system refuses it, and does not
+    /// recover. Connections work with the system's algorithm.
+    Congestion,
 }
 
 impl fmt::Display for Component {
@@ -34,6 +37,7 @@ impl fmt::Display for Component {
             Self::Relay(relay) => write!(f, "the relay {relay}"),
             Self::PortMapping => f.write_str("port mapping"),
             Self::Certificate => f.write_str("the certificate"),
+            Self::Congestion => f.write_str("the chosen congestion control of TCP"),
         }
     }
 }

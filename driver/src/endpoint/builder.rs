@@ -119,7 +119,7 @@ impl EndpointBuilder {
     /// Chooses the congestion control with which the endpoint sends, over TCP and QUIC.
     ///
     /// [`Congestion::Bbr`] fills a line that loses packets. If the system refuses the choice, TCP keeps the system's
-    /// algorithm, and one warning is logged. Default: none.
+    /// algorithm, and the feature `tracing` logs one warning. Default: none.
     #[must_use]
     pub fn congestion(mut self, congestion: Congestion) -> Self {
         self.congestion = Some(congestion);

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, Once, PoisonError, Weak},
+    sync::{Arc, Mutex, PoisonError, Weak, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -49,7 +49,7 @@ pub(crate) struct EndpointInner {
     pub(super) ports: Option<Ports>,
     pub(crate) websocket: websocket::Config,
     pub(super) congestion: Option<Congestion>,
-    congestion_warning: Once,
+    congestion_refused: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -91,7 +91,7 @@ impl EndpointInner {
             ports,
             websocket,
             congestion: None,
-            congestion_warning: Once::new(),
+            congestion_refused: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }
@@ -173,8 +173,11 @@ impl EndpointInner {
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        if let Wire::Stream(socket, _) = &mut socket {
-            congestion::apply(self.congestion, socket, &self.congestion_warning);
+        if let Wire::Stream(socket, _) = &mut socket
+            && let Some(refusal) = congestion::apply(self.congestion, socket, &self.congestion_refused)
+            && let Origin::Node(node, _) = &origin
+        {
+            node.report(&refusal);
         }
 
         let key = slot.id;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use septa_core::{
     ConnectionId, Instant, Multiaddr,
-    node::{Circuit, Path},
+    node::{Circuit, Event, Path},
 };
 
 use super::{inner::Slot, listener::Upgrade};
@@ -20,6 +20,9 @@ pub(crate) trait Supervisor: Send + Sync {
 
     /// Handles the results of an operation on a connection. The streams of services are already being answered.
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report);
+
+    /// Passes an event to the application.
+    fn report(&self, event: &Event);
 }
 
 /// Whether a listener accepts connections.

@@ -213,7 +213,7 @@ impl NodeBuilder {
     /// Chooses the congestion control with which the node sends, over TCP and QUIC.
     ///
     /// [`Congestion::Bbr`] fills a line that loses packets. If the system refuses the choice, TCP keeps the system's
-    /// algorithm, and one warning is logged. Default: none.
+    /// algorithm, and the node reports one [`Event::Failing`](super::Event::Failing). Default: none.
     #[must_use]
     pub fn congestion(mut self, congestion: Congestion) -> Self {
         self.endpoint = self.endpoint.congestion(congestion);

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use septa_core::{ConnectionId, Multiaddr, multiaddr::Transport, node::Component};
+use septa_core::{
+    ConnectionId, Multiaddr,
+    multiaddr::Transport,
+    node::{Component, Event},
+};
 
 use super::shared::NodeShared;
 use crate::{
@@ -37,6 +41,10 @@ impl Supervisor for NodeShared {
             ListenerStatus::Failing(cause) => self.component_fails(&listener, cause),
             ListenerStatus::Closed => self.component_ended(&listener),
         }
+    }
+
+    fn report(&self, event: &Event) {
+        self.announce(event);
     }
 
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report) {

@@ -3,8 +3,11 @@
 import logging
 import socket
 from asyncio.trsock import TransportSocket
+from contextlib import suppress
 
 log = logging.getLogger("septa")
+
+MAX_NAME_LEN = 16
 
 
 class Congestion:
@@ -33,6 +36,10 @@ class Congestion:
         except FileNotFoundError:
             return f"the kernel has not loaded {name}; use QUIC, or as root run `modprobe tcp_{name}` and {allow}"
         except PermissionError:
+            # A route that locks its algorithm refuses even that one.
+            with suppress(OSError):
+                if tcp.getsockopt(socket.IPPROTO_TCP, option, MAX_NAME_LEN).split(b"\0")[0] == name.encode():
+                    return None
             unlock = "remove any `congctl lock` from the route"
             return f"the kernel does not permit {name}; use QUIC, or as root {allow} and {unlock}"
         except OSError as error:

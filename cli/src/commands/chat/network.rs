@@ -112,6 +112,8 @@ impl Network {
                     "other guests cannot reach you through the relay, so you can lose them when your host leaves: {cause}"
                 ))
             }
+            // The log prints this for every command.
+            Event::Failing { component: Component::Congestion, .. } => None,
             Event::Failing { component, cause } => Some(format!("{component} does not work: {cause}")),
             Event::Recovered { component } => Some(format!("{component} works again")),
             _ => None,

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod clocks;
+mod congestion;
 mod connecting;
 mod events;
 mod guard;
