@@ -107,6 +107,7 @@ fn delays(fault: &Fault) -> bool {
             | Fault::ClockDrift { .. }
             | Fault::LateTimers { .. }
             | Fault::Udp { .. }
+            | Fault::Path { .. }
     )
 }
 
