@@ -47,6 +47,9 @@ use crate::{
 /// A request waits until the peer is connected; nothing here dials. Late and duplicate responses are dropped and
 /// counted. An application that only sends requests need not take any: peers' requests then wait, within the limits,
 /// until the peers give up.
+///
+/// The requests of one name share a stream, so a short one waits until the long ones before it are sent. It passes
+/// those of another name.
 #[doc(alias("request-response", "request_response", "rpc"))]
 pub struct Requests {
     setup: Setup,
