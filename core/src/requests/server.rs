@@ -1,16 +1,18 @@
 //! The answering side: reads peers' requests, lends them to the application, and writes its responses.
 
+mod streams;
+
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::{mem, task::Poll, time::Duration};
+use core::mem;
 
 use super::{
     error::RespondError,
     event::{Event, InboundId, Request},
     fault::Fault,
-    setup::{CHUNKS_PER_TURN, Setup},
+    setup::Setup,
 };
 use crate::{
     ConnectionId, Instant, PeerId,
@@ -18,22 +20,14 @@ use crate::{
         Payload,
         rpc::{
             AnswerError, RequestId, ServerStats,
-            answering::{Ending, Mode, Offer, Permit, RequestStream, Scheduler, Step, Wake},
+            answering::{Mode, RequestStream, Scheduler, Wake},
         },
-        transmit::Source,
     },
-    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Deadlines, Hold, InboundLimits, Io, UniqueQueue, Verdict, report_loss},
+    machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
-    node::UndeliveredCause,
     stream_id::StreamId,
-    time::earlier,
     trace::Span,
 };
-
-/// How long a peer can go without reading the last responses of a stream that has ended. Stops it from keeping them in
-/// memory. During a shutdown, the limit of the shutdown applies instead.
-const LINGER: Duration = Duration::from_secs(10);
 
 /// The reason sent for a request that the application has not answered.
 #[doc(hidden)]
@@ -260,213 +254,6 @@ impl Server {
         self.streams.is_empty() && self.parked.is_empty()
     }
 
-    pub(super) fn handle_ready(&mut self, stream: StreamId) -> bool {
-        let is_read = self.streams.contains_key(&stream);
-        if is_read {
-            self.due.push(stream);
-        }
-        is_read || self.parked.contains(&stream)
-    }
-
-    pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
-        // Before the rate, so that a stream counts only once however long it waits.
-        if self.scheduler.is_full(&peer) && io.transport.defer(stream) {
-            return;
-        }
-
-        let not_before = match self.limits.filter(|_| self.mode == Mode::Exchange).map(|it| io.admit(it, peer)) {
-            None | Some(Verdict::Admit) => None,
-            Some(Verdict::Delay(until)) => Some(until),
-            Some(Verdict::Refuse(excess)) => return io.transport.release(stream, Some(excess.code())),
-        };
-        let (offer, lost) = self.scheduler.offer(peer, stream, |parked| io.transport.poll_lost(*parked).is_ready());
-        for stream in lost {
-            self.parked.remove(&stream);
-            io.transport.release(stream, None);
-        }
-        match offer {
-            Offer::Granted(permit, stream) => self.admit(io, setup, permit, stream, not_before),
-            Offer::Parked => _ = self.parked.insert(stream),
-            Offer::Refused(_) if self.scheduler.is_closed() => io.transport.release(stream, Some(NO_ERROR)),
-            Offer::Refused(_) => io.transport.release(stream, Some(RESOURCE_LIMIT)),
-        }
-    }
-
-    /// Gives each stream that is due one turn.
-    pub(super) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
-        for (from, fault) in self.faults.drain(..) {
-            fault.report(io, from, &setup.protocol);
-        }
-        while let Some(stream) = self.deadlines.pop_due(io.now) {
-            self.due.push(stream);
-        }
-        for _ in 0..self.due.len() {
-            let Some(stream) = self.due.pop() else { break };
-            if self.parked.remove(&stream) {
-                io.transport.release(stream, None);
-            } else if let Some(ending) = self.carry(io, stream) {
-                self.end(io, setup, stream, ending);
-            }
-            if let Some(inbound) = self.streams.get_mut(&stream) {
-                inbound.has_response &= inbound.requests.wants_transmit();
-                inbound.hold.set(io.transport, stream, inbound.has_response);
-            }
-        }
-        while let Some((permit, stream)) = self.scheduler.next_unparked() {
-            self.parked.remove(&stream);
-            self.admit(io, setup, permit, stream, None);
-        }
-    }
-
-    /// Gives up every stream. The responses that the streams have taken are still sent.
-    pub(super) fn release_all(&mut self, io: &mut Io<'_>, setup: &Setup) {
-        for stream in mem::take(&mut self.parked) {
-            io.transport.release(stream, None);
-        }
-        for stream in self.streams.keys().copied().collect::<Vec<_>>() {
-            // Without a length, the peer would take the part that was written for the whole response.
-            if setup.has_length_prefix || self.streams.get(&stream).is_some_and(|to| !to.requests.wants_transmit()) {
-                io.transport.finish(stream);
-            }
-            self.remove(io, setup, stream, None, UndeliveredCause::Stopped);
-        }
-    }
-
-    fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId, not_before: Option<Instant>) {
-        let store = |mut requests: RequestStream| {
-            requests.set_max_response_len(setup.max_response_len);
-            if setup.tracing.is_some() {
-                requests.accept_contexts();
-            }
-
-            self.streams.insert(
-                stream,
-                Inbound {
-                    requests,
-                    awaited: BTreeMap::new(),
-                    flush_until: None,
-                    not_before,
-                    hold: Hold::default(),
-                    has_response: false,
-                    refusal_code: NO_ERROR,
-                },
-            );
-            stream
-        };
-
-        let Some(admitted) = self.scheduler.admit(permit, stream.connection, io.now, store) else {
-            return io.transport.release(stream, None);
-        };
-
-        if let Some(replaced) = admitted.replaced {
-            self.with(replaced, |requests, wake| requests.end(Ending::Lost, wake));
-        }
-        io.transport.set_priority(stream, setup.options.priority);
-        self.due.push(stream);
-    }
-
-    /// Writes responses and reads requests. Returns how the stream ends, once it does.
-    fn carry(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<Ending> {
-        if let Some(ending) = self.streams.get(&stream)?.requests.ending() {
-            return Some(ending);
-        }
-        for _ in 0..CHUNKS_PER_TURN {
-            let not_before = self.limits.and_then(|limits| self.check_rates(io, limits, stream));
-            let read = match self.with(stream, |requests, _| write(io, requests, stream))? {
-                Step::End(ending) => return Some(ending),
-                Step::Read if not_before.is_none() => io.transport.poll_read_chunk(stream),
-                Step::Wait if io.transport.poll_lost(stream).is_ready() => return Some(Ending::Lost),
-                Step::Read | Step::Wait => Poll::Pending,
-            };
-            match read {
-                Poll::Ready(Ok(Some(mut chunk))) => self.with(stream, |requests, _| requests.handle_chunk(&mut chunk)),
-                Poll::Ready(Ok(None)) => self.with(stream, |requests, _| requests.handle_eof()),
-                Poll::Ready(Err(_)) => return Some(Ending::Lost),
-                Poll::Pending => {
-                    let deadline = self.streams.get(&stream)?.requests.poll_timeout();
-                    if deadline.is_none_or(|deadline| io.now < deadline) {
-                        self.deadlines.update(stream, earlier(deadline, not_before));
-                        return None;
-                    }
-                    self.with(stream, |requests, _| requests.handle_timeout(io.now))
-                }
-            };
-        }
-        self.due.push(stream);
-        None
-    }
-
-    /// Admits or refuses the new requests of a multiplexed stream. Returns until when a stream must not be read.
-    fn check_rates(&mut self, io: &mut Io<'_>, limits: InboundLimits, stream: StreamId) -> Option<Instant> {
-        loop {
-            let inbound = self.streams.get_mut(&stream)?;
-            if !inbound.requests.has_unchecked() {
-                return inbound.not_before.filter(|until| io.now < *until);
-            }
-            let verdict = io.admit(limits, inbound.requests.key().peer());
-            if let Verdict::Delay(until) = verdict {
-                inbound.not_before = Some(until);
-            }
-            self.with(stream, |requests, _| match verdict {
-                Verdict::Admit | Verdict::Delay(_) => requests.pass(),
-                Verdict::Refuse(excess) => requests.turn_away(excess.reason()),
-            });
-        }
-    }
-
-    fn end(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, ending: Ending) {
-        if self.streams.get(&stream).is_some_and(|inbound| inbound.flush_until.is_none()) {
-            self.with(stream, |requests, wake| requests.end(ending, wake));
-        }
-        let Some(inbound) = self.streams.get_mut(&stream) else { return };
-        let reset = match ending {
-            Ending::Finished | Ending::Closed => {
-                // A stream that takes one byte has made progress.
-                if inbound.requests.write_up_to(io.transport, stream, 1).is_ready() || io.transport.is_shutting_down() {
-                    inbound.flush_until = None;
-                }
-                let until = *inbound.flush_until.get_or_insert(io.now.saturating_add(LINGER));
-                match inbound.requests.write_to(io.transport, stream) {
-                    Poll::Ready(Ok(())) => io.transport.finish(stream),
-                    Poll::Pending if io.now < until => return self.deadlines.set(stream, until),
-                    _ => {}
-                }
-                None
-            }
-            Ending::Lost => None,
-            Ending::Refused => Some(inbound.refusal_code),
-            Ending::Violation => Some(PROTOCOL_VIOLATION),
-            Ending::TooLong => {
-                let from = (inbound.requests.key().peer(), stream.connection);
-                io.report_too_long(from, &setup.protocol, setup.options.config.max_message_len);
-                Some(PROTOCOL_VIOLATION)
-            }
-        };
-        let is_late = matches!(ending, Ending::Closed | Ending::Refused) && io.transport.poll_lost(stream).is_pending();
-        let cause = if is_late { UndeliveredCause::NotTaken } else { UndeliveredCause::Broken };
-        self.remove(io, setup, stream, reset, cause);
-    }
-
-    /// Gives up a stream. Responses that it has not taken are reported with `cause`.
-    fn remove(
-        &mut self,
-        io: &mut Io<'_>,
-        setup: &Setup,
-        stream: StreamId,
-        reset: Option<u32>,
-        cause: UndeliveredCause,
-    ) {
-        io.transport.release(stream, reset);
-        self.deadlines.stop(stream);
-        if let Some(inbound) = self.streams.remove(&stream) {
-            self.scheduler.remove(&inbound.requests.key());
-            if inbound.has_response && inbound.requests.wants_transmit() {
-                report_loss(io.transport, Some(inbound.requests.key().peer()), Some(&setup.protocol), 0, cause);
-            }
-        }
-        self.resume_stalled();
-    }
-
     /// Changes a stream, and resumes those for which that has made room.
     fn with<T>(
         &mut self,
@@ -523,15 +310,3 @@ impl Inbound {
 }
 
 fn unchanged(_: &mut RequestStream, _: &mut dyn FnMut(Wake)) {}
-
-/// Writes as much as the stream accepts, and returns the next step.
-fn write(io: &mut Io<'_>, requests: &mut RequestStream, stream: StreamId) -> Step {
-    if let Some(ending) = requests.ending() {
-        return Step::End(ending);
-    }
-    match requests.write_to(io.transport, stream) {
-        Poll::Ready(Ok(())) => requests.next_step(None),
-        Poll::Ready(Err(_)) => Step::End(Ending::Lost),
-        Poll::Pending => requests.next_step(Some(io.now)),
-    }
-}
