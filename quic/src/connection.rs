@@ -287,6 +287,10 @@ impl quic::Connection for Connection {
         self.reassembly.read(&mut self.quinn, stream_id(id), max, take)
     }
 
+    fn withhold(&mut self, id: u64, len: u32) {
+        self.starter.withheld.set(id, len);
+    }
+
     fn write(&mut self, id: u64, data: &mut Bytes) {
         self.send_window.write(&mut self.quinn, stream_id(id), data);
     }

@@ -16,7 +16,10 @@ use septa_tls::{
     quic::{Handshake, initial_keys, parts},
 };
 
-use crate::{initial_window, keys};
+use crate::{
+    keys,
+    stream_windows::{self, Withheld},
+};
 
 /// Starts the handshake of one connection.
 pub(crate) struct Starter {
@@ -25,11 +28,13 @@ pub(crate) struct Starter {
     seed: Mutex<Seed>,
     /// Why the handshake has failed at this end. quinn would keep only a text.
     pub(crate) failure: OnceLock<tls::Error>,
+    /// Shared with the keys that the handshake yields.
+    pub(crate) withheld: Arc<Withheld>,
 }
 
 impl Starter {
     pub(crate) fn new(tls: Arc<Tls>, expected: ExpectedPeer, seed: Seed) -> Arc<Self> {
-        Arc::new(Self { tls, expected, seed: Mutex::new(seed), failure: OnceLock::new() })
+        Arc::new(Self { tls, expected, seed: Mutex::new(seed), failure: OnceLock::new(), withheld: Arc::default() })
     }
 
     fn provider(&self) -> &Arc<dyn Provider> {
@@ -39,7 +44,7 @@ impl Starter {
     fn start(self: Arc<Self>, role: Role, parameters: &TransportParameters) -> Box<Session> {
         let (seed, mut encoded) = (self.seed.lock().unwrap_or_else(PoisonError::into_inner).child("tls"), Vec::new());
         parameters.write(&mut encoded);
-        initial_window::lower(&mut encoded);
+        stream_windows::lower_initial(&mut encoded);
         let handshake = Handshake::start(&self.tls, role, self.expected, encoded, seed);
         Box::new(Session { starter: self, role, handshake })
     }
@@ -59,7 +64,7 @@ impl crypto::ClientConfig for Starter {
 // The endpoint lets only version 1 get here.
 impl crypto::ServerConfig for Starter {
     fn initial_keys(&self, _version: u32, id: &ConnectionId) -> Result<Keys, UnsupportedVersion> {
-        Ok(keys::of_packets(initial_keys(self.provider(), Role::Listener, id)))
+        Ok(keys::of_packets(initial_keys(self.provider(), Role::Listener, id), &self.withheld))
     }
 
     fn retry_tag(&self, _version: u32, first: &ConnectionId, packet: &[u8]) -> [u8; 16] {
@@ -80,7 +85,7 @@ struct Session {
 
 impl crypto::Session for Session {
     fn initial_keys(&self, id: &ConnectionId, _: Side) -> Keys {
-        keys::of_packets(initial_keys(self.starter.provider(), self.role, id))
+        keys::of_packets(initial_keys(self.starter.provider(), self.role, id), &self.starter.withheld)
     }
 
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
@@ -120,11 +125,11 @@ impl crypto::Session for Session {
     }
 
     fn write_handshake(&mut self, out: &mut Vec<u8>) -> Option<Keys> {
-        self.handshake.as_mut().ok()?.write(out).map(keys::of_packets)
+        self.handshake.as_mut().ok()?.write(out).map(|new| keys::of_packets(new, &self.starter.withheld))
     }
 
     fn next_1rtt_keys(&mut self) -> Option<KeyPair<Box<dyn crypto::PacketKey>>> {
-        self.handshake.as_mut().ok()?.next_keys().map(keys::of_payloads)
+        self.handshake.as_mut().ok()?.next_keys().map(|new| keys::of_payloads(new, &self.starter.withheld))
     }
 
     fn is_valid_retry(&self, first: &ConnectionId, header: &[u8], payload: &[u8]) -> bool {

@@ -14,6 +14,8 @@ use septa_tls::quic as tls;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
+use crate::stream_windows::Withheld;
+
 /// The fixed key and nonce of a Retry packet's tag (RFC 9001, section 5.8).
 const RETRY_KEY: u128 = 0xbe0c_690b_9f66_575a_1d76_6b54_e368_c84e;
 const RETRY_NONCE: [u8; 12] = [0x46, 0x15, 0x99, 0xd3, 0x5d, 0x63, 0x2b, 0xf2, 0x23, 0x98, 0x25, 0xbb];
@@ -24,15 +26,16 @@ pub(crate) fn retry_tag(provider: &dyn Provider, first: &[u8], packet: &[&[u8]])
     provider.aes_128_gcm(&RETRY_KEY.to_be_bytes()).seal_in_place(&RETRY_NONCE, &covered, &mut [])
 }
 
-pub(crate) fn of_packets(tls::Keys { local, remote }: tls::Keys) -> crypto::Keys {
+pub(crate) fn of_packets(tls::Keys { local, remote }: tls::Keys, withheld: &Arc<Withheld>) -> crypto::Keys {
     crypto::Keys {
         header: KeyPair { local: Box::new(HeaderKey(local.header)), remote: Box::new(HeaderKey(remote.header)) },
-        packet: of_payloads(tls::PacketKeySet { local: local.packet, remote: remote.packet }),
+        packet: of_payloads(tls::PacketKeySet { local: local.packet, remote: remote.packet }, withheld),
     }
 }
 
-pub(crate) fn of_payloads(keys: tls::PacketKeySet) -> KeyPair<Box<dyn crypto::PacketKey>> {
-    KeyPair { local: Box::new(PacketKey(keys.local)), remote: Box::new(PacketKey(keys.remote)) }
+pub(crate) fn of_payloads(keys: tls::PacketKeySet, withheld: &Arc<Withheld>) -> KeyPair<Box<dyn crypto::PacketKey>> {
+    let wrap = |key| Box::new(PacketKey { key, withheld: withheld.clone() });
+    KeyPair { local: wrap(keys.local), remote: wrap(keys.remote) }
 }
 
 struct HeaderKey(Box<dyn tls::HeaderProtectionKey>);
@@ -63,13 +66,18 @@ impl crypto::HeaderKey for HeaderKey {
     }
 }
 
-struct PacketKey(Box<dyn tls::PacketKey>);
+struct PacketKey {
+    key: Box<dyn tls::PacketKey>,
+    /// Encryption is the only step at which quinn shows the frames that it sends.
+    withheld: Arc<Withheld>,
+}
 
 impl crypto::PacketKey for PacketKey {
     fn encrypt(&self, number: u64, packet: &mut [u8], header_len: usize) {
         let (header, rest) = packet.split_at_mut(header_len);
         let Some((payload, room)) = rest.split_last_chunk_mut::<TAG_LEN>() else { return };
-        match self.0.encrypt_in_place(number, header, payload) {
+        self.withheld.lower(payload);
+        match self.key.encrypt_in_place(number, header, payload) {
             Ok(tag) => room.copy_from_slice(tag.as_ref()),
             // Plaintext must never leave.
             Err(_) => payload.fill(0),
@@ -77,7 +85,7 @@ impl crypto::PacketKey for PacketKey {
     }
 
     fn decrypt(&self, number: u64, header: &[u8], payload: &mut BytesMut) -> Result<(), CryptoError> {
-        let len = self.0.decrypt_in_place(number, header, payload).map_err(|_| CryptoError)?.len();
+        let len = self.key.decrypt_in_place(number, header, payload).map_err(|_| CryptoError)?.len();
         payload.truncate(len);
         Ok(())
     }
@@ -87,11 +95,11 @@ impl crypto::PacketKey for PacketKey {
     }
 
     fn confidentiality_limit(&self) -> u64 {
-        self.0.confidentiality_limit()
+        self.key.confidentiality_limit()
     }
 
     fn integrity_limit(&self) -> u64 {
-        self.0.integrity_limit()
+        self.key.integrity_limit()
     }
 }
 

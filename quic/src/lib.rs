@@ -7,7 +7,6 @@ mod congestion;
 mod connection;
 mod endpoint;
 mod handshake;
-mod initial_window;
 mod keys;
 mod migration;
 mod pending;
@@ -16,6 +15,7 @@ mod routes;
 mod send_window;
 mod source;
 mod stream_credit;
+mod stream_windows;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]

@@ -25,7 +25,7 @@ const MAX_ORDERED_WINDOW: usize = BASE_WINDOW + STREAM_WINDOW as usize;
 /// The input of one connection.
 pub(crate) struct Reassembly {
     window: usize,
-    /// The streams that have their full window.
+    /// The streams whose window can have grown.
     streams: BTreeMap<StreamId, Stream>,
     /// The data of all streams that was set aside.
     runs: Runs,

@@ -114,6 +114,8 @@ pub trait Connection: Send + Sync {
     fn grant_stream(&mut self);
     /// Passes at most `max` received bytes to `take`.
     fn read(&mut self, id: u64, max: usize, take: &mut dyn FnMut(&[u8])) -> Read;
+    /// Makes further credit of a stream `len` bytes less than its full window. This is kept until it is set to zero.
+    fn withhold(&mut self, id: u64, len: u32);
     /// Takes from the front of `data`. If it takes nothing, [`Event::Writable`] or [`Event::Stopped`] follows.
     fn write(&mut self, id: u64, data: &mut Bytes);
 

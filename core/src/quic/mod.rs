@@ -14,4 +14,4 @@ mod window;
 pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, closeness, destination};
 pub use interface::{Connection, Endpoint, EndpointEvent, Event, Path, Pending, Read, Setup, Status};
 pub(crate) use session::Session;
-pub use window::{BASE_WINDOW, MAX_STREAM_WINDOW, STREAM_WINDOW};
+pub use window::{BASE_WINDOW, MAX_STREAM_WINDOW, MIN_STREAM_WINDOW, STREAM_WINDOW};

@@ -57,9 +57,15 @@ impl Session {
             self.last_input = self.now;
         }
 
-        let lag = if next == Read::More { self.window.of_stream(stream.stats.bytes_received) } else { 0 };
-        self.window.lagging = self.window.lagging.saturating_sub(stream.lag).saturating_add(lag);
-        stream.lag = lag;
+        self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
+        let withheld = stream.window.withheld;
+        let credit = self.window.update_stream(&mut stream.window, stream.stats.bytes_received, taken);
+        if stream.window.withheld != withheld {
+            self.quic.withhold(to_wire(id), stream.window.withheld);
+        }
+        stream.lag = if next == Read::More { credit } else { 0 };
+        self.window.lagging = self.window.lagging.saturating_add(stream.lag);
+
         self.account.recount(occupied, stream.recv.capacity());
         if !self.is_over {
             let window = self.window.update(self.now, taken, self.quic.set_aside(), &mut self.account);

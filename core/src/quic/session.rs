@@ -306,6 +306,9 @@ impl Session {
         self.ready.remove(&stream.place(id));
         self.account.recount(stream.recv.capacity(), 0);
         self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
+        if stream.window.withheld > 0 {
+            self.quic.withhold(to_wire(id), 0);
+        }
 
         if stream.is_inbound {
             self.quic.grant_stream();

@@ -5,6 +5,7 @@ use core::mem;
 
 use bytes::Bytes;
 
+use super::window::StreamWindow;
 use crate::{
     buf::{ChunkQueue, SendQueue},
     yamux::{Event, Priority, Purpose, StreamId, StreamStats, WriteError},
@@ -27,7 +28,8 @@ pub(super) struct Stream {
     pub(super) is_inbound: bool,
     pub(super) recv: ChunkQueue,
     pub(super) input: Input,
-    /// The stream's window while the library may have input that did not fit `recv`, and otherwise zero.
+    pub(super) window: StreamWindow,
+    /// The stream's credit while the library may have input that did not fit `recv`, and otherwise zero.
     pub(super) lag: usize,
     /// Set once the application reads no further: the code for the peer, and the bytes dropped since.
     pub(super) stopped: Option<(u32, usize)>,

@@ -1,10 +1,10 @@
-//! Streams with their full window.
+//! Streams whose windows grow.
 
 use std::sync::Arc;
 
 use septa_core::{
     connection::{Config, StreamId},
-    quic::{BASE_WINDOW, MAX_STREAM_WINDOW, STREAM_WINDOW},
+    quic::{BASE_WINDOW, STREAM_WINDOW},
     yamux,
 };
 
@@ -81,7 +81,7 @@ fn connected_with(yamux: &yamux::Config) -> Net {
 }
 
 #[test]
-fn only_a_stream_that_is_read_gets_the_full_window() {
+fn a_window_grows_only_as_far_as_the_line_needs() {
     let config = yamux::Config::default();
     let mut net = connected_with(&config);
     let mut flow = Flow::open(&mut net);
@@ -90,7 +90,7 @@ fn only_a_stream_that_is_read_gets_the_full_window() {
 
     flow.transfer(&mut net, 3 * MIB);
     let unread = flow.flood(&mut net);
-    assert!((14 * MIB..17 * MIB).contains(&unread), "{unread}");
+    assert!((2 * MIB..6 * MIB).contains(&unread), "{unread}");
 
     flow.read(&mut net);
     flow.transfer(&mut net, 16 * MIB);
@@ -98,22 +98,29 @@ fn only_a_stream_that_is_read_gets_the_full_window() {
 }
 
 #[test]
-fn six_paused_streams_block_no_other_and_more_stay_within_the_budget() {
-    let config = yamux::Config::default();
-    let mut net = connected_with(&config);
-    let mut flows = [(); 9].map(|()| Flow::open(&mut net));
-    let mut held = 0;
-    for flow in &mut flows[..6] {
+fn thirty_paused_streams_block_no_other() {
+    let mut net = connected_with(&yamux::Config::default());
+    for _ in 0..30 {
+        let mut flow = Flow::open(&mut net);
         flow.transfer(&mut net, 2 * MIB);
-        held += flow.flood(&mut net) - config.send_quota;
+        flow.flood(&mut net);
     }
-    for flow in &mut flows[6..] {
-        flow.transfer(&mut net, 8 * MIB);
+    Flow::open(&mut net).transfer(&mut net, 16 * MIB);
+}
+
+#[test]
+fn paused_streams_stay_within_the_budget() {
+    let config = yamux::Config { memory_budget: 12 * MIB, ..Default::default() };
+    let mut net = connected_with(&config);
+    let mut flows = [(); 6].map(|()| Flow::open(&mut net));
+    for flow in &mut flows {
+        flow.transfer(&mut net, 2 * MIB);
     }
 
-    for flow in &mut flows[6..] {
+    let mut held = 0;
+    for flow in &mut flows {
         held += flow.flood(&mut net) - config.send_quota;
     }
-    assert!((7 * MAX_STREAM_WINDOW as usize..=config.memory_budget).contains(&held), "{held}");
+    assert!((8 * MIB..=config.memory_budget).contains(&held), "{held}");
     assert!(held <= BASE_WINDOW + config.memory.lent() + config.memory.used());
 }
