@@ -30,14 +30,17 @@ pub(super) struct Udp {
 }
 
 impl Host {
-    /// Adds a UDP socket, or replaces the one with its address. For `septa-quic`.
+    /// Adds a UDP socket. One that was added before keeps its connections, and only starts or stops listening.
     #[doc(hidden)]
     pub fn add_udp_socket(&mut self, endpoint: Box<dyn Endpoint>, listens: bool) {
-        endpoint.set_listening(listens);
         self.node_mut().enable_quic();
 
         let sockets = &mut self.udp.get_or_insert_default().sockets;
-        sockets.retain(|(other, _)| other.socket() != endpoint.socket());
+        let endpoint = match sockets.iter().position(|(known, _)| known.socket() == endpoint.socket()) {
+            Some(index) => sockets.remove(index).0,
+            None => endpoint,
+        };
+        endpoint.set_listening(listens);
         sockets.push((endpoint, listens));
     }
 

@@ -19,11 +19,12 @@ pub struct InboundLimits {
     pub(super) total: Option<Rate>,
     pub(super) max_lag: Option<Duration>,
     pub(super) reports: bool,
+    pub(super) waits: bool,
 }
 
 impl Default for InboundLimits {
     fn default() -> Self {
-        Self { per_peer: None, total: None, max_lag: None, reports: true }
+        Self { per_peer: None, total: None, max_lag: None, reports: true, waits: false }
     }
 }
 
@@ -61,11 +62,22 @@ impl InboundLimits {
         Self { reports: is_reported, ..self }
     }
 
+    /// Sets whether an exchange or dialogue over QUIC waits at these limits, and is neither refused nor reported.
+    ///
+    /// The peer then loses no request, but learns of an overload only by its timeout. Default: false.
+    #[must_use]
+    #[doc(alias = "backpressure")]
+    pub fn waits(self, waits: bool) -> Self {
+        Self { waits, ..self }
+    }
+
     /// Returns the limits of a machine with this priority. `None` if nothing is limited.
     #[inline]
     pub(crate) fn resolve(self, priority: Priority) -> Option<Self> {
         let max_lag = self.max_lag.or((priority == Priority::Low).then_some(LOW_PRIORITY_LAG));
         let per_peer = self.per_peer.or(self.total);
-        (per_peer.is_some() || max_lag.is_some()).then_some(Self { per_peer, max_lag, ..self })
+        // A priority alone is no choice to lose requests.
+        let waits = self.waits || (per_peer.is_none() && self.max_lag.is_none());
+        (per_peer.is_some() || max_lag.is_some()).then_some(Self { per_peer, max_lag, waits, ..self })
     }
 }

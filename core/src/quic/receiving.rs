@@ -16,7 +16,7 @@ use crate::{
 
 /// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
 const QUEUE_LEN: usize = INITIAL_WINDOW as usize;
-/// How long waiting streams can keep all others of their connection from receiving.
+/// How long waiting streams can keep the streams for whose end they wait from receiving.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
 impl Session {
@@ -130,19 +130,30 @@ impl Session {
 
     /// Whether an unread stream can wait for its reader: the peer has opened it, and has not reset it.
     ///
-    /// It cannot if its data fills the connection's window, so that the streams for whose end it waits have stalled.
-    pub(crate) fn can_wait(&self, id: StreamId) -> bool {
+    /// In a deadlock, it cannot if its data holds credit of the connection.
+    pub(crate) fn can_wait(&self, id: StreamId, is_deadlock: bool) -> bool {
         let Some(stream) = self.streams.get(&id) else { return false };
-        let is_stalled = self.window.is_exhausted() && self.last_input.saturating_add(MAX_STALL) <= self.now;
-        let blocks_others = is_stalled && stream.is_lagging();
+        let blocks_others = is_deadlock && stream.is_lagging();
         stream.is_inbound && !matches!(stream.input, Input::Reset(_)) && !blocks_others
     }
 
-    /// Whether an inbound stream has had no data yet, while others had some in the last `period`.
+    /// Whether unread data has blocked the connection for [`MAX_STALL`].
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.window.is_exhausted() && self.last_input.saturating_add(MAX_STALL) <= self.now
+    }
+
+    /// The streams whose reader has taken all input, and has asked for more.
+    pub(crate) fn awaiting_input(&self) -> impl Iterator<Item = StreamId> {
+        self.streams.iter().filter(|(_, stream)| stream.read_armed && stream.input == Input::Open).map(|(id, _)| *id)
+    }
+
+    /// Whether the peer may have been unable to send the first bytes of its stream in the last `period`.
+    ///
+    /// They can be queued after the data of other streams, or lack the connection's credit.
     pub(crate) fn may_be_delayed(&self, id: StreamId, period: Duration) -> bool {
-        let is_empty =
-            self.streams.get(&id).is_some_and(|stream| stream.is_inbound && stream.stats.bytes_received == 0);
-        is_empty && self.now < self.last_input.saturating_add(period)
+        let Some(stream) = self.streams.get(&id).filter(|stream| stream.is_inbound) else { return false };
+        let is_overtaken = stream.stats.bytes_received == 0 && self.now < self.last_input.saturating_add(period);
+        is_overtaken || self.window.is_exhausted()
     }
 
     pub(crate) fn stop(&mut self, id: StreamId, code: u32) {

@@ -49,7 +49,7 @@ impl Protocol for Transfers {
 
     /// More than any line carries in pieces. It stops a flood of requests that cost no upload.
     fn inbound_limits(&self) -> InboundLimits {
-        InboundLimits::default().per_peer(Rate::per_second(50_000)).total(Rate::per_second(200_000))
+        InboundLimits::default().per_peer(Rate::per_second(50_000)).total(Rate::per_second(200_000)).waits(true)
     }
 
     fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {

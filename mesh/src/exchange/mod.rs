@@ -163,7 +163,7 @@ impl Protocol for PeerExchange {
 
     /// A peer that behaves asks once in some seconds.
     fn inbound_limits(&self) -> InboundLimits {
-        InboundLimits::default().per_peer(Rate::per_second(100)).total(Rate::per_second(10_000))
+        InboundLimits::default().per_peer(Rate::per_second(100)).total(Rate::per_second(10_000)).waits(true)
     }
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {

@@ -93,7 +93,7 @@ impl Kademlia {
             has_refused: false,
             commands: VecDeque::new(),
             events: VecDeque::new(),
-            inbound_limits: InboundLimits::default().per_peer(PEER_RATE).total(TOTAL_RATE),
+            inbound_limits: InboundLimits::default().per_peer(PEER_RATE).total(TOTAL_RATE).waits(true),
             lookups: Tally::default(),
             lookup_times: Histogram::default(),
             requests_served: 0,
@@ -109,6 +109,7 @@ impl Kademlia {
     /// Limits how fast peers can ask this server.
     ///
     /// Default: 500 requests a second for each peer after a burst of 20,000, and 10,000 for all after one of 100,000.
+    /// Over QUIC, further ones [wait](InboundLimits::waits).
     pub fn set_inbound_limits(&mut self, limits: InboundLimits) {
         self.inbound_limits = limits;
     }

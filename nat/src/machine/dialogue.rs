@@ -163,7 +163,7 @@ impl Protocol for Nat {
     /// A relay asks on behalf of strangers, who must not be able to get it banned here.
     fn inbound_limits(&self) -> InboundLimits {
         let limits = InboundLimits::default().per_peer(Rate::per_second(200)).total(Rate::per_second(10_000));
-        limits.reports(!self.served.contains(&STOP))
+        limits.waits(true).reports(!self.served.contains(&STOP))
     }
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {

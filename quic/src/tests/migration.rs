@@ -222,3 +222,35 @@ fn only_a_socket_that_does_not_fragment_discovers_the_mtu() {
         assert_eq!(dialer.longest, longest);
     }
 }
+
+#[test]
+fn a_socket_that_begins_to_listen_keeps_its_connections() {
+    let mut net = Net::new(3, &Config::default(), &real());
+    let mut quic = Quic::new(Arc::new(septa_tls::testing::tls(1, real())), Seed::from_bytes([1; 32]));
+    quic.dial_from(&mut net.hosts[0], socket(0));
+    connect(&mut net, 0, 1);
+    let id = stream(&mut net);
+
+    quic.listen(&mut net.hosts[0], socket(0));
+    net.connection(1, 0).unwrap().stream(id).write(b"back").unwrap();
+    assert!(net.run(SECOND, |net| net.connection(0, 1).unwrap().stream(id).read(&mut [0; 9]) == Ok(4)));
+    connect(&mut net, 2, 0);
+}
+
+#[test]
+fn a_forged_source_is_not_flooded() {
+    let (mut net, id) = sending();
+    net.step();
+    net.in_flight.truncate(1);
+    net.in_flight[0].from = socket(9);
+    let received = net.in_flight[0].data.len();
+    net.connection(1, 0).unwrap().stream(id).write(&vec![0; 100_000]).unwrap();
+
+    let mut sent = 0;
+    for _ in 0..500 {
+        net.step();
+        sent += net.in_flight.drain(..).filter(|it| it.to == socket(9)).map(|it| it.data.len()).sum::<usize>();
+    }
+    // quinn completes the datagram that reaches the limit.
+    assert!((1..=3 * received + MAX_DATAGRAM_LEN).contains(&sent), "{sent} for {received}");
+}

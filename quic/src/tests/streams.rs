@@ -64,12 +64,36 @@ fn a_deferred_stream_is_accepted_again_until_the_peer_resets_it() {
 }
 
 #[test]
-fn a_stream_cannot_wait_for_ever_if_its_data_blocks_the_others() {
-    for (window_loans, can_wait) in [(0, false), (MemoryLimits::default().window_loans, true)] {
+fn deferred_streams_are_accepted_in_order_and_before_new_ones() {
+    let mut net = connected(&Config::default());
+    let mut opened = Vec::new();
+    for _ in 0..50 {
+        opened.push(open(&mut net, 0).unwrap());
+        net.step();
+        let far = net.connection(1, 0).unwrap();
+        while let Some(id) = far.accept() {
+            let is_deferred = far.stream(id).defer();
+            assert!(is_deferred);
+        }
+    }
+
+    settle(&mut net);
+    let far = net.connection(1, 0).unwrap();
+    assert_eq!(Vec::from_iter(std::iter::from_fn(|| far.accept())), opened);
+}
+
+#[test]
+fn a_stream_can_wait_unless_its_data_starves_a_reader() {
+    let plenty = MemoryLimits::default().window_loans;
+    for (window_loans, is_reading, can_wait) in [(0, true, false), (0, false, true), (plenty, true, true)] {
         let memory = MemoryPool::new(MemoryLimits { window_loans, ..MemoryLimits::default() });
         let yamux = Arc::new(yamux::Config { memory, ..Default::default() });
         let mut net = connected(&Config { yamux, ..Config::default() });
+        let running = stream(&mut net);
+        net.connection(0, 1).unwrap().stream(running).write(b"x").unwrap();
         let (id, _) = release_full_stream(&mut net);
+        while is_reading && net.connection(1, 0).unwrap().stream(running).read(&mut [0; 9]).is_ok() {}
+
         net.run(15 * SECOND, |_| false);
         assert_eq!(net.connection(1, 0).unwrap().stream(id).defer(), can_wait);
     }

@@ -16,6 +16,7 @@ mod partitions;
 mod paths;
 mod quic;
 mod quic_changes;
+mod quic_streams;
 mod recording;
 mod simulation;
 mod suite;

@@ -1,15 +1,14 @@
-//! Nodes on QUIC that move, listen late, or get more streams than they have room for.
+//! Nodes on QUIC that move or listen late.
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use septa_core::{Identity, Multiaddr, ProtocolId, multiaddr::Transport::Quic, node::Intent};
-use septa_driver::{Node, NodeBuilder, nat::RelayConfig, node::NodeLimits, requests::RequestOptions};
+use septa_core::{Identity, Multiaddr, multiaddr::Transport::Quic, node::Intent};
+use septa_driver::{Node, NodeBuilder, nat::RelayConfig};
 use septa_sim::{LinkOptions, NatOptions, Simulation, plan::Plan};
 
 const SECOND: Duration = Duration::from_secs(1);
-const ECHO: ProtocolId = ProtocolId::from_static("/echo/1");
 
-fn node(simulation: &Simulation, number: u8, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Node {
+pub(crate) fn node(simulation: &Simulation, number: u8, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Node {
     let builder = configure(Node::builder(Identity::from_ed25519_seed([number; 32])));
     builder.build(simulation.host(&format!("node {number}"))).unwrap()
 }
@@ -19,7 +18,7 @@ fn listen(simulation: &Simulation, node: &Node, port: u16) -> Multiaddr {
 }
 
 /// Starts the first host, and returns its public address.
-fn server(configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> (Simulation, Node, Multiaddr) {
+pub(crate) fn server(configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> (Simulation, Node, Multiaddr) {
     let simulation = Simulation::new(1);
     simulation.set_link(LinkOptions { latency: Duration::from_millis(5), ..LinkOptions::default() });
     let ip = simulation.make_public(1);
@@ -97,52 +96,4 @@ fn a_persistent_peer_is_dialed_from_a_listener_that_follows_the_build() {
     listen(&simulation, &client, 4002);
     simulation.run_for(SECOND).unwrap();
     assert_eq!(port(&seen_at(&server, &client)), 4002);
-}
-
-/// Sends 200 framed requests, each on its own stream. Only after a pause does `serve` begin to echo them.
-fn assert_all_echoed(simulation: &Simulation, addr: &Multiaddr, serve: impl Future<Output = ()> + Send + 'static) {
-    simulation.make_public(2);
-    let client = node(simulation, 2, |node| node);
-    let connection = simulation.block_on(client.connect_to(addr)).unwrap().unwrap();
-    let requests = async {
-        let mut streams = Vec::new();
-        for _ in 0..200 {
-            let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
-            stream.send(b"\x02hi").await.unwrap();
-            stream.finish().unwrap();
-            streams.push(stream);
-        }
-
-        simulation.sleep(SECOND).await;
-        simulation.spawn("server", serve);
-        for mut stream in streams {
-            assert_eq!(&stream.read_all(9).await.unwrap()[..], b"\x02hi");
-        }
-    };
-    simulation.block_on(requests).unwrap();
-}
-
-#[test]
-fn streams_beyond_the_accept_queue_wait() {
-    let limits = NodeLimits { max_waiting_streams_per_connection: 4, ..NodeLimits::default() };
-    let (simulation, server, addr) = server(|node| node.limits(limits));
-    let mut incoming = server.accept(ECHO).unwrap();
-    assert_all_echoed(&simulation, &addr, async move {
-        while let Some(mut inbound) = incoming.next().await {
-            let request = inbound.stream.read_all(9).await.unwrap();
-            inbound.stream.send(&request).await.unwrap();
-            inbound.stream.finish().unwrap();
-        }
-    });
-}
-
-#[test]
-fn exchanges_beyond_the_limit_of_a_peer_wait() {
-    let (simulation, server, addr) = server(|node| node);
-    let requests = server.exchanges(ECHO, RequestOptions::default()).unwrap();
-    assert_all_echoed(&simulation, &addr, async move {
-        while let Some(request) = requests.next().await {
-            request.respond("hi").unwrap();
-        }
-    });
 }

@@ -161,7 +161,7 @@ impl Streams {
         Some((entry.peer, entry.is_sent_on))
     }
 
-    /// Starts reading a stream that a peer opened. False if it was reset instead.
+    /// Starts reading a stream that a peer opened. False if it was deferred or reset instead.
     pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) -> bool {
         let code = match self.begin_reading(io, peer, stream, Opener::Remote) {
             Ok(inbox) => {
@@ -176,6 +176,10 @@ impl Streams {
                 return true;
             }
             Err(AddError::Closed) => NO_ERROR,
+            // Its sender has sent no message yet. It reports this cause, and tries again.
+            Err(AddError::Full) if setup.mode == Mode::Named => RESOURCE_LIMIT,
+            // Over QUIC, a duplicate is no violation: a stream can overtake the end of the previous one.
+            Err(_) if io.transport.defer(stream) => return false,
             Err(AddError::Duplicate) => PROTOCOL_VIOLATION,
             Err(AddError::Full) => RESOURCE_LIMIT,
         };

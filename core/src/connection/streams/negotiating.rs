@@ -95,7 +95,7 @@ impl Streams {
             }
 
             cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
-            return self.offer(id, cx.events);
+            return self.offer_in_order(id, cx.events);
         }
 
         if core::mem::take(&mut entry.finish_when_agreed) {

@@ -9,13 +9,13 @@ use super::schedule::Deadlines;
 use crate::{
     Instant, PeerId,
     connection::codes::stream::{RATE_LIMITED, RESOURCE_LIMIT},
-    machine::{InboundLimits, Wish},
+    machine::{InboundLimits, Transport, Wish},
     metrics::Tally,
     node::{Misbehaviour, Rate},
 };
 
 /// Longest delay of a request that comes too early. It bounds the requests that a peer has beyond its rate.
-const MAX_DELAY: Duration = Duration::from_millis(100);
+pub(super) const MAX_DELAY: Duration = Duration::from_millis(100);
 /// A peer that has used fewer of its tokens than this can use the reserve of the total rate.
 const QUIET_TOKENS: u32 = 8;
 /// Time between two reports of a peer. Refusals that end within it are not reported.
@@ -25,6 +25,9 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of peers in each table. Stops a flood of identities from filling memory. At the limit, the entry that
 /// would expire first is dropped.
 const MAX_PEERS: usize = 4096;
+
+/// Makes a request wait in place of a refusal. Returns false if it cannot.
+pub(super) type Wait<'a> = &'a dyn Fn(&mut dyn Transport) -> bool;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Verdict {
@@ -78,6 +81,29 @@ impl Admission {
     }
 
     /// Decides on a request, by limits that are [resolved](InboundLimits::resolve).
+    ///
+    /// `None` if it was not admitted and `wait` has returned true. It must then be offered again.
+    pub(super) fn admit_or_wait(
+        &mut self,
+        now: Instant,
+        limits: InboundLimits,
+        peer: PeerId,
+        transport: &mut dyn Transport,
+        wait: Wait<'_>,
+    ) -> Option<Verdict> {
+        let mut report = None;
+        let verdict = self.admit(now, limits, peer, |wish| report = Some(wish.clone()));
+        if matches!(verdict, Verdict::Refuse(_)) && limits.waits && wait(transport) {
+            return None;
+        }
+
+        if let Some(report) = report {
+            transport.grant(now, &report);
+        }
+        Some(verdict)
+    }
+
+    /// Decides on a request that cannot wait.
     pub(super) fn admit(
         &mut self,
         now: Instant,

@@ -9,7 +9,7 @@ use core::{
 use bytes::Bytes;
 
 use super::{
-    admission::{Excess, Verdict},
+    admission::{Excess, MAX_DELAY, Verdict},
     delivery::Hold,
     form::Context,
     inbound::Inbound,
@@ -19,6 +19,7 @@ use crate::{
     Instant, PeerId, ProtocolId, Role,
     channel::message::{MessageReader, grow},
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
+    multiaddr::Transport::Quic,
     stream_id::StreamId,
 };
 
@@ -50,6 +51,8 @@ pub(super) struct Conversation {
     pub(super) has_received: bool,
     /// Whether a message has arrived in any turn. The first was admitted with the stream.
     has_request: bool,
+    /// A further request on the stream, which waits at the inbound limits.
+    unadmitted: Option<Bytes>,
     /// The end of a delay for the peer's rate.
     pub(super) not_before: Option<Instant>,
     /// Whether the machine has asked for a handover, which can have to wait for room.
@@ -87,6 +90,7 @@ impl Conversation {
             is_negotiated: false,
             has_received: false,
             has_request: false,
+            unadmitted: None,
             not_before: None,
             hands_over: false,
             is_flushing: false,
@@ -173,19 +177,27 @@ impl Conversation {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
-                    let message = ready!(match &mut self.reader {
-                        Some(reader) => reader.poll(cx.transport, stream, self.role),
-                        None => inbound.poll_exact(cx.transport, &mut cx.shared.buffers),
+                    let message = ready!(match (self.unadmitted.take(), &mut self.reader) {
+                        (Some(message), _) => Poll::Ready(Ok(message)),
+                        (None, Some(reader)) => reader.poll(cx.transport, stream, self.role),
+                        (None, None) => inbound.poll_exact(cx.transport, &mut cx.shared.buffers),
                     })?;
-                    self.has_received = true;
+
                     let is_reused = self.role == Role::Listener && cx.shared.limits.reuse_inbound;
                     if mem::replace(&mut self.has_request, true) && is_reused {
-                        match cx.admit(machine, self.peer) {
-                            Verdict::Admit => {}
-                            Verdict::Delay(until) => self.not_before = Some(until),
-                            Verdict::Refuse(excess) => return Poll::Ready(Ok(Turn::Refused(excess))),
+                        match cx.admit(machine, self.peer, &|transport| is_over_quic(transport, stream)) {
+                            Some(Verdict::Admit) => {}
+                            Some(Verdict::Delay(until)) => self.not_before = Some(until),
+                            Some(Verdict::Refuse(excess)) => return Poll::Ready(Ok(Turn::Refused(excess))),
+                            None => {
+                                self.unadmitted = Some(message);
+                                self.not_before = Some(cx.after(MAX_DELAY));
+                                break;
+                            }
                         }
                     }
+
+                    self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                     if self.not_before.is_some() {
                         break;
@@ -272,4 +284,8 @@ impl Reader {
             }
         }
     }
+}
+
+fn is_over_quic(transport: &mut dyn Transport, stream: StreamId) -> bool {
+    transport.arrival(stream.connection).is_some_and(|arrival| matches!(arrival.remote.socket(), Some((Quic, _))))
 }

@@ -23,6 +23,9 @@ use crate::{
     time::earlier,
 };
 
+/// The dialogues that a peer over QUIC can begin while others hold half of `max_inbound`. Keeps room for further peers.
+const CROWDED_SHARE: usize = 4;
+
 /// Every table is bounded by `max_outbound` plus `max_inbound`.
 #[derive(Default)]
 pub(super) struct Dialogues {
@@ -171,10 +174,12 @@ impl Dialogues {
 
         // Before the rate, so that a stream counts only once however long it waits.
         let room = self.room_for(&cx.shared.limits, &peer);
-        if matches!(room, Room::Full) && cx.transport.defer(stream) {
+        if self.should_wait(&cx.shared.limits, &peer, &room) && cx.transport.defer(stream) {
             return;
         }
-        let not_before = match cx.admit(machine, peer) {
+
+        let Some(verdict) = cx.admit(machine, peer, &|transport| transport.defer(stream)) else { return };
+        let not_before = match verdict {
             Verdict::Admit => None,
             Verdict::Delay(until) => Some(until),
             Verdict::Refuse(excess) => return cx.transport.release(stream, Some(excess.code())),
@@ -205,6 +210,19 @@ impl Dialogues {
         }
         let most = self.inbound.values().max_by_key(|held| held.len()).filter(|held| held.len() > wanted);
         most.and_then(BTreeSet::first).copied().map_or(Room::Full, Room::HeldBy)
+    }
+
+    /// Whether a new stream of `peer` should wait if it can, so that no running dialogue has to be evicted.
+    ///
+    /// A peer's first one does not wait for a place that it can take. Otherwise a crowd could lock it out.
+    fn should_wait(&self, limits: &Limits, peer: &PeerId, room: &Room) -> bool {
+        let own = self.inbound.get(peer).map_or(0, BTreeSet::len);
+        let of_others = self.running.len().saturating_sub(self.outbound).saturating_sub(own);
+        match room {
+            Room::Free => own >= CROWDED_SHARE && of_others >= limits.max_inbound / 2,
+            Room::HeldBy(_) => own > 0,
+            Room::Full => true,
+        }
     }
 
     /// Gives a dialogue its turn, and opens its stream first if necessary.

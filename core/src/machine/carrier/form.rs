@@ -12,7 +12,7 @@ use core::{
 
 use bytes::Bytes;
 
-use super::admission::{Admission, Verdict};
+use super::admission::{Admission, Verdict, Wait};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
@@ -154,14 +154,11 @@ impl<E> Context<'_, E> {
         *polls <= MAX_POLLS
     }
 
-    /// Decides on a request of a peer.
+    /// Decides on a request of a peer. `None` if it waits.
     #[inline]
-    pub(super) fn admit(&mut self, machine: &impl Protocol, peer: PeerId) -> Verdict {
-        let Some(limits) = machine.inbound_limits().resolve(machine.priority()) else { return Verdict::Admit };
-        self.shared
-            .admission
-            .get_or_insert_default()
-            .admit(self.now, limits, peer, |it| self.transport.grant(self.now, it))
+    pub(super) fn admit(&mut self, machine: &impl Protocol, peer: PeerId, wait: Wait<'_>) -> Option<Verdict> {
+        let Some(limits) = machine.inbound_limits().resolve(machine.priority()) else { return Some(Verdict::Admit) };
+        self.shared.admission.get_or_insert_default().admit_or_wait(self.now, limits, peer, self.transport, wait)
     }
 
     pub(super) fn after(&self, time: Duration) -> Instant {

@@ -98,6 +98,12 @@ impl Io<'_> {
         self.admission.get_or_insert_default().admit(self.now, limits, peer, |it| self.transport.grant(self.now, it))
     }
 
+    /// Works like [`admit`](Self::admit) for a request with a stream of its own. `None` if that was deferred.
+    pub(crate) fn admit_stream(&mut self, limits: InboundLimits, peer: PeerId, stream: StreamId) -> Option<Verdict> {
+        let admission = self.admission.get_or_insert_default();
+        admission.admit_or_wait(self.now, limits, peer, self.transport, &|transport| transport.defer(stream))
+    }
+
     /// Reports a message that was longer than `max_len` bytes, once for each connection of a peer. Stops a peer that
     /// sends only such messages from filling the event queues.
     pub(crate) fn report_too_long(

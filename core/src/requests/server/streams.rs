@@ -37,11 +37,17 @@ impl Server {
             return;
         }
 
-        let not_before = match self.limits.filter(|_| self.mode == Mode::Exchange).map(|it| io.admit(it, peer)) {
-            None | Some(Verdict::Admit) => None,
+        let verdict = match self.limits {
+            Some(limits) if self.mode == Mode::Exchange => io.admit_stream(limits, peer, stream),
+            _ => Some(Verdict::Admit),
+        };
+        let not_before = match verdict {
+            None => return,
+            Some(Verdict::Admit) => None,
             Some(Verdict::Delay(until)) => Some(until),
             Some(Verdict::Refuse(excess)) => return io.transport.release(stream, Some(excess.code())),
         };
+
         let (offer, lost) = self.scheduler.offer(peer, stream, |parked| io.transport.poll_lost(*parked).is_ready());
         for stream in lost {
             self.parked.remove(&stream);
