@@ -172,9 +172,16 @@ impl quic::Connection for Connection {
         let sent_before = self.migration.before_transmit(&self.quinn);
         self.reassembly.apply_window(&mut self.quinn);
         let mut buffer = self.shared.take_buffer();
-        let transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
+        // During a validation, each datagram is counted.
+        let segments = if sent_before.is_some() { 1 } else { segments };
+        let mut transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
         if let Some(before) = &sent_before {
             self.migration.after_transmit(&self.quinn, before);
+            if let Some(sent) = &transmit
+                && !self.migration.admit_output(now, sent.destination.ip())
+            {
+                transmit = None;
+            }
         }
         self.settle();
 

@@ -3,25 +3,35 @@
 //! Datagrams from a new IP wait until the node has checked its bans and limits. quinn then authenticates them and
 //! challenges the address. The move is reported only after the peer's response, so a forged source changes nothing.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use quinn_proto::{Connection, FrameStats};
+use septa_core::Instant;
 
 use crate::routes::Received;
 
 /// Maximum number of datagrams from new IPs that wait for the node's verdict; further ones are dropped. Stops forged
 /// packets from filling memory.
 pub(crate) const MAX_HELD: usize = 16;
+/// Maximum number of datagrams in a second to IPs that are not validated; further ones are dropped. Stops a peer that
+/// forges a victim's addresses: quinn sends two full datagrams to each, however small the packet was.
+pub(crate) const MAX_UNVALIDATED: u8 = 8;
 
 pub(crate) struct Migration {
     /// The last address at which the peer has proved to receive.
     pub(crate) validated: SocketAddr,
     held: Vec<Received>,
+    /// The datagrams that can still go to other IPs before `refill_at`.
+    allowance: u8,
+    refill_at: Instant,
 }
 
 impl Migration {
     pub(crate) fn new(remote: SocketAddr) -> Self {
-        Self { validated: remote, held: Vec::new() }
+        Self { validated: remote, held: Vec::new(), allowance: 0, refill_at: Instant::EPOCH }
     }
 
     /// Returns a datagram if it comes from an admitted IP. Otherwise holds or drops it.
@@ -47,6 +57,21 @@ impl Migration {
         let taken = self.held.extract_if(.., |datagram| datagram.from == ip).collect();
         self.held.shrink_to_fit();
         taken
+    }
+
+    /// Counts an outgoing datagram. Returns false if it must be dropped.
+    pub(crate) fn admit_output(&mut self, now: Instant, to: IpAddr) -> bool {
+        if to == self.validated.ip() {
+            return true;
+        }
+
+        if self.refill_at <= now {
+            self.allowance = MAX_UNVALIDATED;
+            self.refill_at = now.saturating_add(Duration::from_secs(1));
+        }
+        let Some(left) = self.allowance.checked_sub(1) else { return false };
+        self.allowance = left;
+        true
     }
 
     /// Returns the frames sent so far, if an address is being validated.

@@ -11,7 +11,7 @@ use septa_core::{
 use super::*;
 use crate::{
     Quic,
-    migration::MAX_HELD,
+    migration::{MAX_HELD, MAX_UNVALIDATED},
     testing::{host_with, peer},
 };
 
@@ -238,19 +238,17 @@ fn a_socket_that_begins_to_listen_keeps_its_connections() {
 }
 
 #[test]
-fn a_forged_source_is_not_flooded() {
+fn an_ip_that_does_not_respond_gets_few_datagrams() {
     let (mut net, id) = sending();
-    net.step();
-    net.in_flight.truncate(1);
-    net.in_flight[0].from = socket(9);
-    let received = net.in_flight[0].data.len();
-    net.connection(1, 0).unwrap().stream(id).write(&vec![0; 100_000]).unwrap();
-
+    let silent = socket(9).ip();
     let mut sent = 0;
-    for _ in 0..500 {
+    for port in 1..=150 {
+        net.connection(0, 1).unwrap().stream(id).write(b"x").unwrap();
         net.step();
-        sent += net.in_flight.drain(..).filter(|it| it.to == socket(9)).map(|it| it.data.len()).sum::<usize>();
+        sent += net.in_flight.iter().filter(|datagram| datagram.to.ip() == silent).count();
+        for datagram in net.in_flight.iter_mut().filter(|datagram| datagram.from == socket(0)) {
+            datagram.from = SocketAddr::new(silent, port);
+        }
     }
-    // quinn completes the datagram that reaches the limit.
-    assert!((1..=3 * received + MAX_DATAGRAM_LEN).contains(&sent), "{sent} for {received}");
+    assert_eq!(sent, 2 * usize::from(MAX_UNVALIDATED));
 }
