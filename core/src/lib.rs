@@ -131,6 +131,8 @@ pub mod node;
 #[doc(hidden)]
 pub mod noise;
 pub mod peer_record;
+#[doc(hidden)]
+pub mod progress;
 pub mod protobuf;
 #[doc(hidden)]
 pub mod protocol;

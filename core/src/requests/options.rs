@@ -46,7 +46,8 @@ pub struct RequestOptions {
     pub max_waiting_streams: usize,
     /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
     /// without reading any of its response. Applies to [`exchanges`](super::Requests::exchanges) only. Stops a peer that
-    /// occupies slots without sending a request or reading its response. Default: 10 s.
+    /// occupies slots without sending a request or reading its response. For a request it starts again, at most 29
+    /// times, while 4 KiB have arrived in it. Default: 10 s.
     pub read_timeout: Duration,
 }
 

@@ -18,6 +18,7 @@ mod quic;
 mod quic_changes;
 mod quic_streams;
 mod recording;
+mod resuming;
 mod simulation;
 mod suite;
 mod udp;

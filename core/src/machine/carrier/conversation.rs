@@ -13,13 +13,13 @@ use super::{
     delivery::Hold,
     form::Context,
     inbound::Inbound,
-    progress::Progress,
 };
 use crate::{
     Instant, PeerId, ProtocolId, Role,
     channel::message::{MessageReader, grow},
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
     multiaddr::Transport::Quic,
+    progress::Progress,
     stream_id::StreamId,
 };
 

@@ -11,7 +11,6 @@ use super::{
     conversation::{Conversation, Framing, Turn},
     delivery::report_loss,
     form::{Context, Form, Input, OPEN_RETRY},
-    progress::Progress,
     schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
@@ -19,6 +18,7 @@ use crate::{
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Dialogue, DialogueId, Failure, Handover, Limits, Wish},
     node::UndeliveredCause,
+    progress::Progress,
     stream_id::StreamId,
     time::earlier,
 };

@@ -11,7 +11,6 @@ mod kept;
 mod lane;
 mod lanes;
 mod peers;
-mod progress;
 mod schedule;
 mod unmanaged;
 

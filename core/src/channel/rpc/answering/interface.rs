@@ -29,7 +29,7 @@ pub struct Limits {
     /// Maximum number of a peer's exchanges that are parked unread. Further ones are refused. Stops a peer from filling
     /// memory with streams. Default: 64.
     pub max_waiting_streams: usize,
-    /// How long the request of an exchange can take to arrive, and how long its response can go without progress. Stops
+    /// How long the request of an exchange or its response can go without progress. Stops
     /// a peer that holds streams without sending or reading. A short timeout fails slow peers. Default: 10 s.
     pub read_timeout: Duration,
 }

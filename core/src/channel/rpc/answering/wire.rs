@@ -15,6 +15,7 @@ use crate::{
             exchange::{Error, Responder},
         },
     },
+    progress::{MIN_PROGRESS, Progress},
 };
 
 #[derive(Debug)]
@@ -30,6 +31,10 @@ pub(super) struct SingleRequest {
     /// The request has arrived. Further data is discarded.
     has_request: bool,
     is_eof: bool,
+    /// Bytes of the request so far. While they flow, its deadline is extended.
+    received: u64,
+    progress: Progress,
+    next_check: Instant,
     /// How long the peer can go without reading any of the response. Stops peers that send requests but do not read
     /// from keeping responses in memory.
     write_timeout: Duration,
@@ -37,6 +42,14 @@ pub(super) struct SingleRequest {
     write_deadline: Option<Instant>,
     has_progressed: bool,
     is_timed_out: bool,
+}
+
+impl SingleRequest {
+    /// When the arriving request is checked next. One that is too short to be extended needs no early check.
+    fn read_deadline(&self) -> Option<Instant> {
+        let deadline = self.responder.poll_timeout()?;
+        Some(if self.received < MIN_PROGRESS { deadline } else { self.next_check })
+    }
 }
 
 pub(super) enum Event {
@@ -59,6 +72,7 @@ macro_rules! forward {
 
 impl Wire {
     pub(super) fn new(mode: Mode, has_prefix: bool, config: &Config, now: Instant, timeout: Duration) -> Self {
+        let (progress, next_check) = Progress::new(now, timeout);
         match mode {
             Mode::Multiplexed => Self::Multiplexed(Server::new(config)),
             Mode::Exchange => Self::Exchange(SingleRequest {
@@ -68,6 +82,9 @@ impl Wire {
                 },
                 has_request: false,
                 is_eof: false,
+                received: 0,
+                progress,
+                next_check,
                 write_timeout: timeout,
                 write_deadline: None,
                 has_progressed: false,
@@ -105,7 +122,10 @@ impl Wire {
     pub(super) fn handle_chunk(&mut self, chunk: &mut Bytes) {
         match self {
             Self::Multiplexed(server) => server.handle_chunk(chunk),
-            Self::Exchange(exchange) => exchange.responder.handle_chunk(chunk),
+            Self::Exchange(exchange) => {
+                exchange.received = exchange.received.saturating_add(chunk.len() as u64);
+                exchange.responder.handle_chunk(chunk);
+            }
         }
     }
 
@@ -122,13 +142,18 @@ impl Wire {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         match self {
             Self::Multiplexed(_) => None,
-            Self::Exchange(exchange) => exchange.responder.poll_timeout().or(exchange.write_deadline),
+            Self::Exchange(exchange) => exchange.read_deadline().or(exchange.write_deadline),
         }
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         if let Self::Exchange(exchange) = self {
-            exchange.responder.handle_timeout(now);
+            if exchange.read_deadline().is_some_and(|deadline| deadline <= now) {
+                match exchange.progress.check(now, Some(exchange.received), false) {
+                    Some(next) => exchange.next_check = next,
+                    None => exchange.responder.handle_timeout(now),
+                }
+            }
             exchange.is_timed_out |= exchange.write_deadline.is_some_and(|deadline| deadline <= now);
         }
     }

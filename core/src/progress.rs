@@ -1,16 +1,17 @@
-//! Extends the deadline of a bulk response while bytes flow.
+//! Extends the deadline of a transfer while bytes flow.
 
 use core::time::Duration;
 
 use crate::Instant;
 
 /// The fewest bytes that count as progress. Keep-alive and acknowledgements take less.
-const MIN_PROGRESS: u64 = 4096;
+pub(crate) const MIN_PROGRESS: u64 = 4096;
 /// Maximum number of extensions. Stops a peer that trickles bytes from keeping its place for ever.
 const MAX_EXTENSIONS: u8 = 29;
 
-/// The checks of one dialogue. The first is halfway to its deadline, so that a fast response needs none.
-pub(super) struct Progress {
+/// The checks of one transfer. The first is halfway to its deadline, so that a fast one needs none.
+#[derive(Debug)]
+pub struct Progress {
     timeout: Duration,
     deadline: Instant,
     /// The count of bytes at the last check.
@@ -20,13 +21,13 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Also returns the time of the first check.
-    pub(super) fn new(now: Instant, timeout: Duration) -> (Self, Instant) {
+    pub fn new(now: Instant, timeout: Duration) -> (Self, Instant) {
         let halfway = now.saturating_add(timeout.checked_div(2).unwrap_or_default());
         (Self { timeout, deadline: now.saturating_add(timeout), moved: None, extensions: 0 }, halfway)
     }
 
     /// Takes the current count of bytes. Returns the time of the next check, or `None` after a timeout.
-    pub(super) fn check(&mut self, now: Instant, moved: Option<u64>, has_backlog: bool) -> Option<Instant> {
+    pub fn check(&mut self, now: Instant, moved: Option<u64>, has_backlog: bool) -> Option<Instant> {
         let before = core::mem::replace(&mut self.moved, moved);
         if now >= self.deadline {
             let is_moving = has_backlog || moved?.saturating_sub(before?) >= MIN_PROGRESS;
