@@ -42,7 +42,7 @@ pub(super) async fn link(dialer: &mut Peer, listener: &mut Peer) {
 }
 
 /// Publishes `messages`, each `TEXT:LENGTH`, without a pause. Returns them as a receiver lists them.
-pub(super) async fn publish(author: &mut Peer, topic: &str, messages: &str) -> Vec<String> {
+pub(crate) async fn publish(author: &mut Peer, topic: &str, messages: &str) -> Vec<String> {
     author.ask(&format!("publish {topic} {messages}")).await;
     let signer = if author.options.contains("unsigned") { "" } else { author.id() };
     messages.split_whitespace().map(|message| format!("{message}@{signer}")).collect()
