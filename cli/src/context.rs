@@ -23,6 +23,12 @@ pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
 /// How long connections have to close when a command is done or told to stop.
 pub(crate) const SHUTDOWN: Duration = Duration::from_secs(3);
 
+/// Time before a typed address is also tried over the other transport. One lost packet must not change the transport,
+/// which a measurement or a hole punch depends on.
+pub(crate) const FALLBACK: Duration = Duration::from_secs(2);
+/// That time where either transport is as good as the other.
+pub(crate) const QUICK_FALLBACK: Duration = Duration::from_millis(250);
+
 /// The context of a command.
 pub(crate) struct Context {
     runtime: Arc<TokioRuntime>,

@@ -2,12 +2,12 @@
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
 use septa_core::{
     Multiaddr,
-    multiaddr::{Transport, binding},
+    multiaddr::{Transport, binding, notation::over_other_transport},
 };
 use septa_driver::{Node, Runtime};
 
@@ -28,13 +28,23 @@ pub(crate) async fn listen(node: &Node, addresses: &[Binding]) -> Result<Vec<Mul
     node.bind_all(bindings, skipped).await.map_err(|error| Failure::new(error, "choose another --listen address"))
 }
 
-/// Listens on every IPv6 address, at `port` if that is free. `None` on a machine without IPv6.
-pub(crate) async fn listen_on_ipv6(node: &Node, port: u16) -> Option<Multiaddr> {
-    let at = |port| Multiaddr::from_socket_addr((Ipv6Addr::UNSPECIFIED, port).into());
-    match node.listen(&at(port)).await {
+/// Listens at `socket`, or on another port if that one is taken. `None` if the machine lacks its IP version.
+pub(crate) async fn listen_preferably(node: &Node, transport: Transport, socket: SocketAddr) -> Option<Multiaddr> {
+    match node.listen(&transport.at(socket)).await {
         Ok(bound) => Some(bound),
-        Err(_) => node.listen(&at(0)).await.ok(),
+        Err(_) => node.listen(&transport.at((socket.ip(), 0).into())).await.ok(),
     }
+}
+
+/// Leaves out each address that is the fallback of an earlier one, and so is dialed anyway.
+pub(crate) fn without_fallbacks(addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
+    let mut kept = Vec::new();
+    for address in addresses {
+        if over_other_transport(&address).is_none_or(|other| !kept.contains(&other)) {
+            kept.push(address);
+        }
+    }
+    kept
 }
 
 /// Returns the addresses that the router forwards, and then each at which the node listens, by transport.

@@ -38,7 +38,9 @@ impl Invitation {
             text.push('\n');
         }
         if !addresses.is_empty() && addresses.iter().all(is_loopback) {
-            text.push_str("To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001. ");
+            text.push_str(
+                "To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001 --listen quic://0.0.0.0:4001. ",
+            );
         }
         text + "Ctrl-C ends it."
     }

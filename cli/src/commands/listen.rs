@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     args::ListenArgs,
-    context::{Context, SHUTDOWN},
+    context::{Context, FALLBACK, SHUTDOWN},
     echo,
     failure::Failure,
     log,
@@ -38,6 +38,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
     builder = args.port_map.configure(builder);
+    builder = builder.transport_fallback(FALLBACK);
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
     }
@@ -95,7 +96,8 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
         addresses.push(address);
     }
     if is_default {
-        addresses.extend(relays::punch_over_quic(node).await);
+        let port = addresses.first().and_then(Multiaddr::socket_addr).map_or(0, |at| at.port());
+        addresses.extend(relays::punch_over_quic(node, port).await);
     }
     let relayed = args.relays.reserve(node).await?;
     addresses = [port_map::addresses(node).await?, addresses].concat();

@@ -41,7 +41,7 @@ use crate::{
         DialArgs,
         address::{self, is_dialable},
     },
-    context::Context,
+    context::{Context, FALLBACK},
     failure::Failure,
     shell, signals,
 };
@@ -106,9 +106,10 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     }
     check_keylog(keylog, [address])?;
     if names_peer {
-        let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
+        let builder = context.node(identity, keylog)?.transport_fallback(FALLBACK);
+        let node = context.build_node(builder.dial_security(args.security.into()))?;
         if address.is_circuit() {
-            relays::punch_over_quic(&node).await;
+            relays::punch_over_quic(&node, 0).await;
         }
         let outcome = node.connect_to(address).await.or_else(|error| match &error {
             ReachError::OnlyLimitedRelay { peer, .. } if traffic == Traffic::Probes => {

@@ -12,7 +12,13 @@ use septa_driver::{
 use serde_json::json;
 
 use super::{Traffic, relays};
-use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, statistics::Spread};
+use crate::{
+    args::DialArgs,
+    context::{Context, FALLBACK},
+    failure::Failure,
+    output::Output,
+    statistics::Spread,
+};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
 /// early.
@@ -46,9 +52,9 @@ async fn ping_relayed(
 ) -> Result<(), Failure> {
     super::check_keylog(args.keylog.as_deref(), [&args.address])?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
-    let node = context.build_node(builder.dial_security(args.security.into()))?;
+    let node = context.build_node(builder.transport_fallback(FALLBACK).dial_security(args.security.into()))?;
     let mut events = relays::path_events(&node);
-    relays::punch_over_quic(&node).await;
+    relays::punch_over_quic(&node, 0).await;
     let dialed =
         super::within(args.timeout(), async { node.dial_addr(&args.address).await.map_err(Failure::bug) }).await?;
     let Some(first) = dialed.reached.first().and_then(|peer| node.connection(peer)) else {

@@ -11,7 +11,7 @@ use septa_driver::{
 use septa_nat::relay::wire::Status;
 use serde_json::{Value, json};
 
-use crate::{args::Relays, failure::Failure, shell};
+use crate::{args::Relays, failure::Failure, own_sockets::listen_preferably, shell};
 
 impl Relays {
     pub(super) fn configure(&self, builder: NodeBuilder) -> NodeBuilder {
@@ -47,9 +47,9 @@ impl Relays {
     }
 }
 
-/// Listens on a free UDP port, without which a node punches only over TCP. A failure leaves that.
-pub(super) async fn punch_over_quic(node: &Node) -> Option<Multiaddr> {
-    node.listen(&Transport::Quic.at((Ipv4Addr::UNSPECIFIED, 0).into())).await.ok()
+/// Listens on UDP, at `port` if that is free. Without that, a node punches only over TCP.
+pub(super) async fn punch_over_quic(node: &Node, port: u16) -> Option<Multiaddr> {
+    listen_preferably(node, Transport::Quic, (Ipv4Addr::UNSPECIFIED, port).into()).await
 }
 
 /// The advice that makes a relay carry the data of `listener`, which is the end with `--relay`.

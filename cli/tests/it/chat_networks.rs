@@ -1,54 +1,24 @@
 //! `septa chat` with its defaults, on networks that change. `.ci/run multicast` provides the namespaces.
 
-use std::{env, process::Command};
+use crate::support::{
+    Folder,
+    cable::{Cable, shell},
+    chat::Chat,
+};
 
-use crate::support::{Folder, chat::Chat};
-
-fn shell(script: &str) {
-    assert!(env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
-    assert!(Command::new("bash").args(["-euc", script]).status().unwrap().success(), "{script}");
-}
-
-/// The hosts `desk` and `laptop`, with a cable between them and no other network.
-struct Cable;
-
-impl Cable {
-    fn new(addresses: [&str; 2]) -> Self {
-        shell(
-            "ip netns add desk; ip netns add laptop; ip link add eth0 netns desk type veth peer name eth0 netns laptop",
-        );
-        for (host, address) in ["desk", "laptop"].into_iter().zip(addresses) {
-            shell(&format!(
-                "ip -n {host} link set lo up; ip -n {host} link set eth0 up; ip -n {host} address add {address} dev eth0"
-            ));
-        }
-        Self
+fn chats(cable: &Cable) -> [Chat; 2] {
+    let chats = ["desk", "laptop"].map(|host| cable.septa(host, &["chat", "--nick", host]));
+    for chat in &chats {
+        chat.stderr.find(" joined");
     }
-
-    fn septa(&self, host: &str, args: &[&str]) -> Chat {
-        let mut command = Command::new("nsenter");
-        command.args([&format!("--net=/run/netns/{host}"), env!("CARGO_BIN_EXE_septa")]).args(args);
-        Chat::run(command)
-    }
-
-    fn chats(&self) -> [Chat; 2] {
-        let chats = ["desk", "laptop"].map(|host| self.septa(host, &["chat", "--nick", host]));
-        chats.iter().for_each(|chat| drop(chat.stderr.find(" joined")));
-        chats
-    }
-}
-
-impl Drop for Cable {
-    fn drop(&mut self) {
-        shell("ip netns delete desk; ip netns delete laptop");
-    }
+    chats
 }
 
 #[test]
 #[ignore = "sends multicast: run it under interop/netns"]
 fn a_chat_and_a_transfer_meet_by_multicast_with_only_ipv6() {
     let cable = Cable::new(["fd00::1/64 nodad", "fd00::2/64 nodad"]);
-    let [desk, laptop] = cable.chats();
+    let [desk, laptop] = chats(&cable);
     assert!(desk.address().starts_with("/ip6/fd00::1/tcp/"));
     laptop.write("hello\n");
     desk.stdout.find("> hello");
@@ -65,7 +35,7 @@ fn a_chat_and_a_transfer_meet_by_multicast_with_only_ipv6() {
 #[ignore = "sends multicast: run it under interop/netns"]
 fn after_a_change_of_address_multicast_heals_and_no_line_is_lost_in_silence() {
     let cable = Cable::new(["10.9.1.1/24", "10.9.1.2/24"]);
-    let [desk, laptop] = cable.chats();
+    let [desk, laptop] = chats(&cable);
     assert!(laptop.address().starts_with("/ip4/10.9.1.2/"));
     shell("ip -n laptop address flush dev eth0");
     for chat in [&desk, &laptop] {

@@ -2,6 +2,8 @@
 
 #[cfg(unix)]
 mod advice;
+#[cfg(target_os = "linux")]
+mod blocked;
 mod chat;
 #[cfg(target_os = "linux")]
 mod chat_networks;

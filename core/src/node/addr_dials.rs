@@ -100,6 +100,12 @@ impl Node {
 
         let mut dial = Dial::new(id, self.now, addrs);
         dial.span = crate::span!("dial", "client", addr = addr);
+        if scope == Scope::Machine
+            && let Some(fallback) = self.fallback_for(&bare)
+        {
+            dial.add_fallback(fallback);
+        }
+
         let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, reached: Vec::new() };
         self.addr_dials.get_or_insert_default().0.insert(id, new);
         self.advance_dial(Target::Addr(id));
@@ -122,7 +128,8 @@ impl Node {
         if !running.reached.contains(&peer) {
             running.reached.push(peer);
         }
-        let is_done = running.addr.peer_id().is_some();
+        let is_done =
+            running.addr.peer_id().is_some() || ended.candidate.is_fallback || running.dial.has_only_fallbacks();
         // The book is dialed without a scope, so a stranger could later point its relay's name at a private address.
         let is_trusted = running.scope == Scope::Machine;
         // Not the name, which can lead to another peer next time. But a proxy chooses its backend by the name.

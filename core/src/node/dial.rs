@@ -8,6 +8,14 @@ use core::time::Duration;
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
 use crate::{ConnectionId, Instant, Multiaddr, PeerId, trace::Span};
 
+/// How long an attempt can keep further addresses waiting, when traffic waits for the dial.
+pub(super) const DIAL_TURN: Duration = Duration::from_secs(1);
+/// Attempts of a reconnect that keep their full time, for a slow line. They are usually the best of TCP and of QUIC.
+const LASTING_ATTEMPTS: usize = 2;
+/// The time for a fallback once all other addresses have failed. QUIC cannot tell a closed port from a slow one.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(1);
+const LOOPBACK_FALLBACK_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
 /// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger
@@ -95,6 +103,8 @@ pub(crate) struct Dial {
     pub(crate) span: Span,
     /// Set for the dial of a [failover](super::failover): how long an attempt can keep further addresses waiting.
     pub(crate) turn: Option<Duration>,
+    /// Whether the first address has worked when it was last dialed.
+    pub(crate) is_reconnect: bool,
     has_repeated_circuit: bool,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
@@ -109,6 +119,15 @@ pub(crate) struct Candidate {
     pub(crate) addr: Multiaddr,
     /// The name that the address was resolved from, as stored in the book.
     pub(crate) origin: Multiaddr,
+    /// Whether it is only a [guess](super::Node::set_transport_fallback).
+    pub(crate) is_fallback: bool,
+}
+
+impl Candidate {
+    fn fallback_timeout(&self) -> Duration {
+        let is_loopback = leading_ip(&self.addr).is_some_and(|ip| ip.is_loopback());
+        if is_loopback { LOOPBACK_FALLBACK_TIMEOUT } else { FALLBACK_TIMEOUT }
+    }
 }
 
 /// An address that is being tried.
@@ -137,7 +156,7 @@ impl Dial {
     pub(crate) const MAX_ADDRS: usize = 32;
 
     pub(crate) fn new(id: DialId, now: Instant, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
-        let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr });
+        let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr, is_fallback: false });
         let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
         let taken = waiting.len();
         Self {
@@ -145,6 +164,7 @@ impl Dial {
             started: now,
             span: Span::default(),
             turn: None,
+            is_reconnect: false,
             has_repeated_circuit: false,
             race: Race::new(now, waiting),
             taken,
@@ -152,10 +172,38 @@ impl Dial {
         }
     }
 
+    /// Queues a fallback last, unless that address is queued already.
+    pub(crate) fn add_fallback(&mut self, addr: Multiaddr) {
+        if self.taken < Self::MAX_ADDRS && self.race.waiting.iter().all(|queued| queued.addr != addr) {
+            self.taken = self.taken.saturating_add(1);
+            self.race.waiting.push_back(Candidate { origin: addr.clone(), addr, is_fallback: true });
+        }
+    }
+
+    /// Whether every address has ended, except for fallbacks.
+    pub(crate) fn has_only_fallbacks(&self) -> bool {
+        self.race.waiting.iter().all(|queued| queued.is_fallback)
+            && self.race.attempts.iter().all(|attempt| attempt.candidate.is_fallback)
+    }
+
     /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
-    pub(crate) fn note_failure(&mut self, addr: Multiaddr, why: DialFailure) {
+    pub(crate) fn note_failure(&mut self, now: Instant, candidate: Candidate, why: DialFailure) {
+        if candidate.is_fallback {
+            return;
+        }
+
+        if self.has_only_fallbacks() {
+            // A peer that has responded would do the same over the other transport.
+            if matches!(why, DialFailure::Closed(_) | DialFailure::Denied(_) | DialFailure::ResolveFailed) {
+                self.race.waiting.clear();
+            }
+            for attempt in &mut self.race.attempts {
+                attempt.deadline = attempt.deadline.min(now.saturating_add(attempt.candidate.fallback_timeout()));
+                attempt.is_hurried = true;
+            }
+        }
         if self.failed.len() < Self::MAX_ADDRS {
-            self.failed.push(FailedAttempt { addr, why });
+            self.failed.push(FailedAttempt { addr: candidate.addr, why });
         }
     }
 
@@ -183,11 +231,23 @@ impl Dial {
         self.race.take_next(now)
     }
 
-    /// The time for an attempt that begins now, if the queued addresses need its slot, which is one of `slots`.
-    pub(crate) fn short_timeout(&self, slots: usize) -> Option<Duration> {
+    /// The time for an attempt that begins now, if it delays a failure, or queued addresses need one of the `slots`.
+    pub(crate) fn short_timeout(&self, candidate: &Candidate, slots: usize) -> Option<Duration> {
+        if candidate.is_fallback && self.has_only_fallbacks() {
+            return Some(candidate.fallback_timeout());
+        }
+
         let lasting = self.race.attempts.iter().filter(|attempt| !attempt.is_hurried).count();
         let waiting = self.race.waiting.len();
-        self.turn.filter(|_| waiting > 0 && waiting.saturating_add(lasting) >= slots)
+        if waiting == 0 || waiting.saturating_add(lasting) < slots {
+            return None;
+        }
+        // If this dial fails, the next one hurries none.
+        self.turn.or((self.is_reconnect && lasting >= LASTING_ATTEMPTS).then_some(DIAL_TURN))
+    }
+
+    pub(crate) fn is_fallback_next(&self) -> bool {
+        self.race.waiting.front().is_some_and(|next| next.is_fallback)
     }
 
     /// Whether the next address leads through a relay.
@@ -234,7 +294,7 @@ impl Dial {
             // A resolver knows only IPs and ports.
             let name = Some(&attempt.candidate.addr).filter(|name| name.transport() != addr.transport());
             let addr = name.and_then(|name| name.with_socket(addr.socket()?.1)).unwrap_or_else(|| addr.clone());
-            self.race.waiting.push_front(Candidate { addr, origin: attempt.candidate.origin.clone() });
+            self.race.waiting.push_front(Candidate { addr, ..attempt.candidate.clone() });
         }
         Some(attempt)
     }

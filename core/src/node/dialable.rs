@@ -1,11 +1,12 @@
 //! Addresses that the node can dial.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{Event, Node, Provenance, book::AddrAdded, book::BookError};
 use crate::{
     Multiaddr, PeerId,
-    multiaddr::{Transport, Transports},
+    multiaddr::{Transport, Transports, notation::over_other_transport},
 };
 
 impl Node {
@@ -16,6 +17,22 @@ impl Node {
     /// Addresses already in the book are not affected.
     pub fn set_dialable(&mut self, is_dialable: fn(&Multiaddr) -> bool) {
         self.is_dialable = is_dialable;
+    }
+
+    /// Also dials a TCP address that the user has given over QUIC on the same port, and the reverse.
+    ///
+    /// The fallback starts after `delay`, or once the address has failed. Its own failure is not reported, and delays
+    /// the report of a closed port by a second. Default: off.
+    pub fn set_transport_fallback(&mut self, delay: Duration) {
+        self.fallback_delay = Some(delay);
+    }
+
+    /// The fallback of an address that the user has given. A circuit has none, but the dial of its relay does.
+    pub(super) fn fallback_for(&self, given: &Multiaddr) -> Option<Multiaddr> {
+        if self.fallback_delay.is_none() || given.is_circuit() {
+            return None;
+        }
+        over_other_transport(given).filter(|other| self.can_dial(other))
     }
 
     /// Declares that the scheduler can dial QUIC, so that the QUIC addresses of peers are learned.

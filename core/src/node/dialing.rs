@@ -122,6 +122,14 @@ impl Node {
         let addrs = circuits_last(&mut self.book.dial_addrs(&id), self.config.max_dials_per_peer);
         let mut dial = Dial::new(dial, self.now, addrs);
         dial.span = crate::span!("dial", "client", peer = id);
+        dial.is_reconnect = self.book.has_working_addr(&id);
+        if self.fallback_delay.is_some()
+            && let Some(given) = self.book.dial_addrs(&id).find(|addr| self.book.is_manual(&id, addr))
+            && let Some(fallback) = self.fallback_for(given)
+        {
+            dial.add_fallback(fallback);
+        }
+
         let is_present = self.presence(&id) == Presence::Present;
         if let Some(peer) = self.peers.get_mut(&id) {
             dial.turn = peer.failover.as_ref().filter(|_| is_present).map(|failover| failover.turn());
@@ -216,11 +224,12 @@ impl Node {
     }
 
     fn note_failure(&mut self, id: Target, candidate: Candidate, why: DialFailure) {
+        let now = self.now;
         if let Target::Peer(peer) = id {
             self.book.dial_failed(&peer, &candidate.origin);
         }
         if let Some(dial) = self.dial_of(&id) {
-            dial.note_failure(candidate.addr, why);
+            dial.note_failure(now, candidate, why);
         }
     }
 
@@ -255,7 +264,7 @@ impl Node {
         if let Some(why) = self.forbids(id, &candidate.addr) {
             // A ban says nothing about reachability, so the book records no failure.
             if let Some(dial) = self.dial_of(&id) {
-                dial.note_failure(candidate.addr, why);
+                dial.note_failure(now, candidate, why);
             }
             return true;
         }
@@ -282,11 +291,17 @@ impl Node {
 
         // A circuit takes two connections, and is worth less than a direct one.
         let doubled_if = |is_circuit: bool, time: Duration| time.saturating_mul(if is_circuit { 2 } else { 1 });
+        let fallback_delay = self.fallback_delay;
         if let Some(dial) = self.dial_of(&id) {
             let is_circuit = candidate.addr.is_circuit();
-            let short = dial.short_timeout(config.max_dials_per_peer).filter(|_| !is_circuit);
-            let deadline = now.saturating_add(short.unwrap_or(doubled_if(is_circuit, config.dial_timeout)));
-            let next = now.saturating_add(doubled_if(dial.is_circuit_next(), config.dial_stagger));
+            let short = dial.short_timeout(&candidate, config.max_dials_per_peer).filter(|_| !is_circuit);
+            let full = doubled_if(is_circuit, config.dial_timeout);
+            let deadline = now.saturating_add(short.unwrap_or(full).min(full));
+            let stagger = match fallback_delay {
+                Some(delay) if dial.is_fallback_next() && !candidate.is_fallback => delay,
+                _ => doubled_if(dial.is_circuit_next(), config.dial_stagger),
+            };
+            let next = now.saturating_add(stagger);
             dial.begin(Attempt { id: attempt, candidate, step, deadline, is_hurried: short.is_some() }, next);
         }
 

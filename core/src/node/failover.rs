@@ -12,7 +12,7 @@ use core::time::Duration;
 use super::{
     Node,
     connections::{Entry, Phase},
-    dial::Target,
+    dial::{DIAL_TURN, Target},
     transition::{DialState, Input, Presence},
 };
 use crate::{
@@ -21,9 +21,7 @@ use crate::{
     link::{ConnectionMessage, Query, Silence, ToConnection},
 };
 
-/// The [turn](Failover::turn) of the first dial.
-const DIAL_TURN: Duration = Duration::from_secs(1);
-/// The turn grows with each dial, by at most this factor.
+/// The [turn](Failover::turn) grows with each dial, by at most this factor.
 const MAX_TURNS: u32 = 4;
 /// Maximum number of peers that are dialed at once because their inbound connections are silent. Stops strangers that
 /// announce dead addresses from taking all dial slots.

@@ -250,6 +250,8 @@ pub struct Node {
     is_dialable: fn(&Multiaddr) -> bool,
     transports: crate::multiaddr::Transports,
     websockets: Option<Box<websocket::WebSockets>>,
+    /// The head start of a given address over its [fallback](Self::set_transport_fallback).
+    fallback_delay: Option<core::time::Duration>,
     dials_circuits: bool,
     reports_handshakes: bool,
     shutting_down: bool,
@@ -307,6 +309,7 @@ impl Node {
             served: None,
             is_dialable: |_| true,
             transports: Default::default(),
+            fallback_delay: None,
             websockets: None,
             dials_circuits: false,
             reports_handshakes: false,

@@ -68,6 +68,7 @@ pub struct NodeBuilder {
     storage: Option<Arc<dyn Storage>>,
     nat: NatConfig,
     port_mapping: bool,
+    transport_fallback: Option<Duration>,
     propagator: Option<Propagator>,
 }
 
@@ -81,6 +82,7 @@ impl NodeBuilder {
             storage: None,
             nat: NatConfig::default(),
             port_mapping: false,
+            transport_fallback: None,
             propagator: None,
         }
     }
@@ -220,6 +222,16 @@ impl NodeBuilder {
         self
     }
 
+    /// Also dials a TCP address that the application has given over QUIC on the same port, and the reverse.
+    ///
+    /// One address then works with either transport blocked. The fallback starts after `delay`, or once the address has
+    /// failed. It delays the report of a closed port by a second. Default: none.
+    #[must_use]
+    pub fn transport_fallback(mut self, delay: Duration) -> Self {
+        self.transport_fallback = Some(delay);
+        self
+    }
+
     /// Sets whether the node speaks TLS as well as Noise; see [`EndpointBuilder::tls`]. Default: true.
     #[must_use]
     pub fn tls(mut self, is_enabled: bool) -> Self {
@@ -317,6 +329,9 @@ impl NodeBuilder {
         core.set_dialable(endpoint.dialable());
         if endpoint.has(Transport::Quic) {
             core.enable_quic();
+        }
+        if let Some(delay) = self.transport_fallback {
+            core.set_transport_fallback(delay);
         }
 
         if let Some(tls) = endpoint.websocket.tls() {
@@ -420,6 +435,7 @@ impl fmt::Debug for NodeBuilder {
             .field("limits", &self.limits)
             .field("nat", &self.nat)
             .field("port_mapping", &self.port_mapping)
+            .field("transport_fallback", &self.transport_fallback)
             .field("storage", &self.storage.as_ref().map(|_| ..))
             .field("propagate_traces", &self.propagator)
             .finish_non_exhaustive()

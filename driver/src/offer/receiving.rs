@@ -57,8 +57,8 @@ pub struct Receiving {
 impl Receiving {
     /// Begins to look for the sender at `address` and among the connected peers.
     ///
-    /// The address needs no peer id, because the sender has to prove the code. If a TCP address is slow or fails, a
-    /// node with QUIC also tries that on the same port.
+    /// The address needs no peer id, because the sender has to prove the code. To try it over both TCP and QUIC,
+    /// build the node with [`transport_fallback`](crate::NodeBuilder::transport_fallback).
     ///
     /// # Errors
     /// The node already has closed content, or was shut down.
@@ -68,8 +68,7 @@ impl Receiving {
         address: Option<Multiaddr>,
         config: Config,
     ) -> Result<Self, OfferError> {
-        let end =
-            End::open(node, code, |now| Receiver::new(now, config, address).with_manifest().with_quic(now)).await?;
+        let end = End::open(node, code, |now| Receiver::new(now, config, address).with_manifest()).await?;
         let fetch_timeout = end.with(|receiver| receiver.fetch_timeout());
         Ok(Self { end, progress: Mutex::default(), manifest: OnceLock::new(), fetch_timeout })
     }

@@ -10,8 +10,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    multiaddr::{Transport, notation::over_other_transport},
-    node::{self, DialFailure, Dialed, Race, Scope},
+    node::{DialFailure, Dialed, Scope},
 };
 
 use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage};
@@ -21,11 +20,9 @@ use crate::hash::ContentId;
 const TICK: Duration = Duration::from_millis(200);
 /// Time between two requests to a sender that is hashing. The transfer begins only after one of them.
 const HASHING_TICK: Duration = Duration::from_millis(25);
-/// Time between two requests to a lost sender, each of which dials it.
+/// Time between two requests to a lost sender, for each of which the node dials it.
 const REDIAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time before the other transport is tried for a circuit, which takes longer, or for QUIC, which the user has chosen.
-const HEAD_START: Duration = Duration::from_secs(1);
 /// Time for telling the sender why this end gives up.
 const FAREWELL: Duration = Duration::from_secs(1);
 /// A fetch waits this much longer than the receiver, which knows better why the sender is silent.
@@ -85,11 +82,6 @@ septa_core::error_hints!(SenderError {
 pub struct Receiver {
     config: Config,
     address: Address,
-    /// The given address over the other transport, if that is tried too.
-    fallback: Option<Multiaddr>,
-    /// Holds the fallback until it is due. `None` once a dial has reached a peer.
-    race: Option<Race<Multiaddr, ()>>,
-    due_dial: Option<Multiaddr>,
     /// Connected peers that may be the sender, and later only the sender.
     candidates: BTreeSet<PeerId>,
     /// Candidates to ask now.
@@ -133,9 +125,6 @@ impl Receiver {
         Self {
             config,
             address: address.map_or(Address::None, Address::Given),
-            fallback: None,
-            race: None,
-            due_dial: None,
             candidates: BTreeSet::new(),
             due: BTreeSet::new(),
             asked: BTreeMap::new(),
@@ -160,25 +149,6 @@ impl Receiver {
     #[must_use]
     pub fn with_manifest(self) -> Self {
         Self { reads_manifests: true, ..self }
-    }
-
-    /// Also dials a TCP address over QUIC, and the reverse. `septa send` and `septa relay` have both on one port.
-    ///
-    /// The two race as the addresses of a peer do. The report of a failure does not wait for the second, because QUIC
-    /// cannot tell a closed port from a slow one.
-    #[must_use]
-    pub fn with_quic(mut self, now: Instant) -> Self {
-        if let Address::Given(address) = &self.address
-            && let Some(fallback) = over_other_transport(address)
-        {
-            let is_plain = address.transport() == Some(Transport::Tcp) && !address.is_circuit();
-            let head_start = if is_plain { node::Config::default().dial_stagger } else { HEAD_START };
-            let mut race = Race::new(now, [fallback.clone()].into());
-            race.begin((), now.saturating_add(head_start));
-            self.race = Some(race);
-            self.fallback = Some(fallback);
-        }
-        self
     }
 
     /// Returns the [timeout](crate::content::Request::patience) for fetches from the sender.
@@ -371,20 +341,13 @@ impl Protocol for Receiver {
         }
     }
 
-    fn handle_dialed(&mut self, now: Instant, Dialed { addr, reached, failed }: &Dialed) {
+    fn handle_dialed(&mut self, _: Instant, Dialed { reached, failed, .. }: &Dialed) {
         if reached.is_empty() {
-            if let Some(race) = &mut self.race {
-                race.end(0, now);
-            }
-            if self.fallback.as_ref() != Some(addr) && !matches!(self.address, Address::Reached(_)) {
-                self.address =
-                    Address::Failed(failed.first().map_or(DialFailure::Other, |attempt| attempt.why.clone()));
-            }
+            self.address = Address::Failed(failed.first().map_or(DialFailure::Other, |attempt| attempt.why.clone()));
         } else if self.offer.is_none() {
             // One that has connected earlier and has refused is asked again.
             self.candidates.extend(reached);
             self.address = Address::Reached(reached.clone());
-            self.race = None;
         }
     }
 
@@ -403,13 +366,9 @@ impl Protocol for Receiver {
             return Some(Wish::LastHeard(*sender));
         }
 
-        let addr = if let Address::Given(addr) = &self.address {
-            let addr = addr.clone();
-            self.address = Address::Dialing;
-            addr
-        } else {
-            self.due_dial.take().filter(|_| self.offer.is_none())?
-        };
+        let Address::Given(addr) = &self.address else { return None };
+        let addr = addr.clone();
+        self.address = Address::Dialing;
         Some(Wish::Dial { addr, scope: Scope::Machine })
     }
 
@@ -417,18 +376,12 @@ impl Protocol for Receiver {
         if self.outcome.is_some() {
             return None;
         }
-        let next_dial = self.race.as_ref().and_then(Race::next_start);
-        [Some(self.next_tick), next_dial, self.farewell_until].into_iter().flatten().min()
+        Some(self.farewell_until.map_or(self.next_tick, |until| until.min(self.next_tick)))
     }
 
     fn handle_timeout(&mut self, now: Instant) {
         if self.outcome.is_some() {
             return;
-        }
-        if let Some(race) = &mut self.race
-            && let Some(addr) = race.take_next(now)
-        {
-            self.due_dial = Some(addr);
         }
 
         self.begin_farewell(now);

@@ -229,36 +229,6 @@ fn at(millis: u64) -> Instant {
 }
 
 #[test]
-fn quic_is_dialed_once_tcp_is_slow_or_has_failed() {
-    let tcp: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
-    let quic: Multiaddr = "/ip4/10.0.0.1/udp/1/quic-v1".parse().unwrap();
-    let dialing = || {
-        let mut receiver = Receiver::new(START, Config::default(), Some(tcp.clone())).with_quic(START);
-        assert!(matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == tcp));
-        receiver
-    };
-    let dials_quic = |receiver: &mut Receiver, now| {
-        receiver.handle_timeout(now);
-        matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == quic)
-    };
-
-    let mut slow = dialing();
-    assert!(!dials_quic(&mut slow, at(249)));
-    assert_eq!(slow.poll_timeout(), Some(at(250)));
-    assert!(dials_quic(&mut slow, at(250)));
-
-    let mut reached = dialing();
-    reached.handle_dialed(at(1), &Dialed { addr: tcp.clone(), reached: [peer_id(1)].into(), failed: Vec::new() });
-    assert!(!dials_quic(&mut reached, at(250)));
-
-    let mut refused = dialing();
-    refused.handle_dialed(at(1), &Dialed::failure(tcp.clone(), DialFailure::Refused));
-    assert!(dials_quic(&mut refused, at(1)));
-    refused.handle_dialed(at(2), &Dialed::failure(quic.clone(), DialFailure::Unsupported));
-    assert_eq!(run(&mut refused, 5, Err(Failure::Closed)), Some(Err(SenderError::Unreachable(DialFailure::Refused))));
-}
-
-#[test]
 fn a_sender_gives_its_receivers_time_to_learn_of_the_end() {
     let mut unused = sender();
     unused.end(START, Stage::Changed);
@@ -308,18 +278,4 @@ fn any_byte_of_the_sender_is_a_sign_of_life() {
         receiver.handle_last_heard(at(second * 1000), &peer_id(1), Some(at(second * 1000)));
     }
     assert_eq!(run(receiver, 32, Err(Failure::TimedOut)), Some(Err(SenderError::Lost)));
-}
-
-#[test]
-fn a_relay_is_tried_over_both_transports() {
-    let circuit = |way| -> Multiaddr {
-        alloc::format!("/ip4/10.0.0.1/{way}/p2p/{}/p2p-circuit/p2p/{}", peer_id(0), peer_id(1)).parse().unwrap()
-    };
-    for (given, other) in [("tcp/1", "udp/1/quic-v1"), ("udp/1/quic-v1", "tcp/1")] {
-        let mut receiver = Receiver::new(START, Config::default(), Some(circuit(given))).with_quic(START);
-        receiver.handle_timeout(at(1000));
-        for way in [given, other] {
-            assert!(matches!(receiver.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == circuit(way)));
-        }
-    }
 }

@@ -35,7 +35,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::relays;
 use crate::{
     args::{self, ChatArgs, Relays},
-    context::Context,
+    context::{Context, FALLBACK},
     failure::Failure,
     own_sockets, port_map, signals,
 };
@@ -66,7 +66,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
-    let builder = args.port_map.configure(builder);
+    let builder = args.port_map.configure(builder.transport_fallback(FALLBACK));
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
     let node = context.build_node(all_relays.configure(builder.websocket(websocket)))?;
     let (mut events, mut paths) = (node.events(), relays::path_events(&node));

@@ -28,7 +28,7 @@ use crate::{
     bar::Bar,
     commands::relays::{next_limited, path_events},
     console::{STDERR, WhenFull},
-    context::Context,
+    context::{Context, FALLBACK, QUICK_FALLBACK},
     failure::Failure,
     output::{Output, untrusted},
     shell,
@@ -53,7 +53,10 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
         }
     };
     let (code, address) = args.code_and_address(&typed).map_err(Failure::usage)?;
-    let node = start(context, context.node(context.identity(None)?, None)?, &args.network).await?;
+    let is_plain = address.as_ref().is_some_and(|address| address.socket_addr().is_some());
+    let fallback = if is_plain { QUICK_FALLBACK } else { FALLBACK };
+    let builder = context.node(context.identity(None)?, None)?.transport_fallback(fallback);
+    let node = start(context, builder, &args.network).await?;
     let (mut paths, has_mdns) = (path_events(&node), !args.network.no_mdns);
     let config = Config { search: if has_mdns { args.search } else { Duration::ZERO }, patience: args.timeout };
     let receiving = Receiving::open(&node, &code, address, config).await.map_err(failure::of_receiver)?;

@@ -22,7 +22,7 @@ use crate::{
     args::SendArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
-    context::Context,
+    context::{Context, FALLBACK},
     failure::Failure,
     output::{Output, warn},
     own_sockets::all_addresses,
@@ -43,6 +43,7 @@ pub(crate) async fn run(
         (name, more) => format!("{} and {more} more", name.trim_start_matches('.')),
     };
     let builder = relays.configure(context.node(context.identity(identity.as_deref())?, None)?);
+    let builder = builder.transport_fallback(FALLBACK);
     let (node, code) = (start(context, builder, &network).await?, Code::generate(context.seed()));
     let (mut paths, relayed) = (path_events(&node), relays.reserve(&node).await?);
     let mapped = port_map::addresses(&node).await?;

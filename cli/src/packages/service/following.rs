@@ -11,7 +11,11 @@ use super::{
     Job, Service, crates,
     reaching::{followers, while_followed},
 };
-use crate::{failure::Failure, output::warn, own_sockets::all_addresses};
+use crate::{
+    failure::Failure,
+    output::warn,
+    own_sockets::{all_addresses, without_fallbacks},
+};
 
 /// Maximum number of addresses remembered for a registry; the oldest is dropped. Bounds the dials of each command.
 const MAX_ADDRESSES: usize = 8;
@@ -60,7 +64,7 @@ impl Service {
 
     /// Returns the remembered addresses of a registry, followed by those of this node.
     pub(super) async fn all_addresses(&self, key: PeerId) -> Vec<Multiaddr> {
-        let own = all_addresses(&self.node).await;
+        let own = without_fallbacks(all_addresses(&self.node).await);
         let given = self.given_addresses(key).await.into_iter().filter(|address| !own.contains(address));
         given.chain(own.clone()).take(MAX_ADDRESSES).collect()
     }
@@ -114,7 +118,7 @@ impl Job<'_> {
             let _ = timeout(search_timeout, service.dial(&registry)).await;
         }
         service.reach(&registry, Instant::now(), search_timeout).await.map_err(|cause| unreached(&cause))?;
-        if !while_followed(&registry, limit, registry.synced()).await {
+        if !while_followed(&service.node, &registry, limit, registry.synced()).await {
             return Err(unreached("its catalogue did not arrive"));
         }
         if service.options.is_temporary {

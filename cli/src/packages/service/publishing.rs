@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::{
     Job, choose_among, crates,
-    reaching::while_followed,
+    reaching::{Flow, while_followed},
     reading::{listed, source, unresolved},
 };
 use crate::{
@@ -72,7 +72,7 @@ impl Job<'_> {
                 Failure::new(what, format!("{MIRROR_HINT}, and repeat this command"))
             });
         }
-        let is_announced = while_followed(registry, limit, registry.announced()).await;
+        let is_announced = while_followed(&self.service.node, registry, limit, registry.announced()).await;
         if wanted.is_none() {
             if is_announced && self.is_copied(registry, release, 1, MIRROR_TIMEOUT).await {
                 return Ok(1);
@@ -91,13 +91,17 @@ impl Job<'_> {
         let cap = release.size.saturating_mul(count.saturating_add(registry.followers().len()) as u64);
         let earlier = self.service.files.served_bytes(release.id);
         let sent = || self.service.files.served_bytes(release.id).saturating_sub(earlier).min(cap);
+        let mut flow = Flow::new(&self.service.node, registry);
         loop {
             let before = sent();
             match timeout(stall_timeout, registry.wait_for_copies(release, count)).await {
                 Ok(outcome) => return outcome.is_ok(),
-                Err(_) if sent() == before => return false,
-                Err(_) => self.events.progress("copying", sent(), release.size.saturating_mul(count as u64)),
+                Err(_) if sent() != before => flow = Flow::new(&self.service.node, registry),
+                // On a slow line, one piece takes longer than the timeout.
+                Err(_) if before > 0 && flow.has_moved() => {}
+                Err(_) => return false,
             }
+            self.events.progress("copying", sent(), release.size.saturating_mul(count as u64));
         }
     }
 
@@ -175,7 +179,7 @@ impl Job<'_> {
     }
 
     async fn announce(&self, registry: &Registry) -> Value {
-        let is_announced = while_followed(registry, self.call.timeout, registry.announced()).await;
+        let is_announced = while_followed(&self.service.node, registry, self.call.timeout, registry.announced()).await;
         if !is_announced && self.service.options.is_temporary {
             self.events.warn("no other node has heard of this yet; run septa node until one connects".to_owned()).await;
         }

@@ -1,13 +1,14 @@
 //! Finds the other followers of a registry, and catches up with them.
 
-use std::{sync::Weak, time::Duration};
+use std::{collections::BTreeMap, mem, sync::Weak, time::Duration};
 
 use futures_util::{
     FutureExt, StreamExt,
     future::{Either, join_all},
     stream::FuturesUnordered,
 };
-use septa_driver::registry::Registry;
+use septa_core::{PeerId, progress::Progress};
+use septa_driver::{Node, registry::Registry};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Job, Service};
@@ -98,20 +99,71 @@ pub(super) async fn followers(registry: &Registry, count: usize) {
     }
 }
 
-/// Runs `work` until the last follower has left, or for at most `limit`. True if it has succeeded.
+/// The traffic with the followers of a registry, which tells a slow line from a stalled transfer.
+pub(super) struct Flow<'a> {
+    node: &'a Node,
+    registry: &'a Registry,
+    progress: Progress,
+    counts: BTreeMap<PeerId, u64>,
+    /// Only the busiest connection adds to this, or the keep-alive of many would pass for progress.
+    moved: u64,
+}
+
+impl<'a> Flow<'a> {
+    pub(super) fn new(node: &'a Node, registry: &'a Registry) -> Self {
+        // The caller keeps the time.
+        let (progress, _) = Progress::new(node.runtime().now(), Duration::ZERO);
+        let mut flow = Self { node, registry, progress, counts: BTreeMap::new(), moved: 0 };
+        flow.has_moved();
+        flow
+    }
+
+    /// Whether the bytes since the last call justify another wait.
+    pub(super) fn has_moved(&mut self) -> bool {
+        let before = mem::take(&mut self.counts);
+        let mut most = 0;
+        for connection in self.registry.followers().iter().filter_map(|peer| self.node.connection(peer)) {
+            let stats = connection.stats();
+            let count = stats.bytes_sent + stats.bytes_received;
+            // A new connection counts from zero.
+            most = most.max(count.abs_diff(before.get(&connection.peer_id()).copied().unwrap_or(0)));
+            self.counts.insert(connection.peer_id(), count);
+        }
+
+        self.moved += most;
+        self.progress.check(self.node.runtime().now(), Some(self.moved), false).is_some()
+    }
+}
+
+/// Runs `work` until the last follower has left, or no bytes have flowed for `limit`. True if it has succeeded.
 pub(super) async fn while_followed<E>(
+    node: &Node,
     registry: &Registry,
     limit: Duration,
     work: impl Future<Output = Result<(), E>>,
 ) -> bool {
     let alone = async {
-        while !registry.followers().is_empty() {
+        let mut last_seen = registry.followers();
+        while !last_seen.is_empty() {
             sleep(POLL).await;
+            match registry.followers() {
+                // A follower is not listed for a moment when its connection is replaced.
+                none if none.is_empty() => last_seen.retain(|peer| node.connection(peer).is_some()),
+                current => last_seen = current,
+            }
+        }
+    };
+    let stalled = async {
+        let mut flow = Flow::new(node, registry);
+        sleep(limit).await;
+        while flow.has_moved() {
+            sleep(limit).await;
         }
     };
     tokio::select! {
         biased;
-        outcome = timeout(limit, work) => matches!(outcome, Ok(Ok(()))),
+        outcome = work => outcome.is_ok(),
+        () = stalled => false,
         () = alone => false,
     }
 }
@@ -127,7 +179,7 @@ impl Job<'_> {
     pub(super) async fn catch_up(&self, registry: &Registry) {
         let (owner, limit) = (registry.owner(), self.call.timeout);
         let cause = match self.service.reach(registry, self.service.started, SEARCH.min(limit)).await {
-            Ok(()) if while_followed(registry, limit, registry.synced()).await => return,
+            Ok(()) if while_followed(&self.service.node, registry, limit, registry.synced()).await => return,
             Ok(()) => "its catalogue did not arrive".to_owned(),
             Err(cause) => cause,
         };

@@ -1,7 +1,7 @@
 //! Starts and stops the service.
 
 use std::{
-    net::{Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -26,9 +26,10 @@ use tokio::{
 
 use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
 use crate::{
-    context::{Context, SHUTDOWN},
+    context::{Context, QUICK_FALLBACK, SHUTDOWN},
     failure::Failure,
     identity_file,
+    own_sockets::listen_preferably,
     packages::{Home, state::State},
     port_map,
 };
@@ -85,6 +86,7 @@ impl Service {
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
         let builder = context
             .node(identity, None)?
+            .transport_fallback(QUICK_FALLBACK)
             .announce(options.announce.clone())
             .port_mapping(options.port_map)
             .websocket(options.websocket.clone());
@@ -154,7 +156,10 @@ async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> 
         last = bound.socket().map(|(_, bound)| bound.port());
     }
     if addresses.is_empty() {
-        crate::own_sockets::listen_on_ipv6(node, last.unwrap_or(0)).await;
+        let port = last.unwrap_or(0);
+        listen_preferably(node, Transport::Tcp, (Ipv6Addr::UNSPECIFIED, port).into()).await;
+        listen_preferably(node, Transport::Quic, (Ipv4Addr::UNSPECIFIED, port).into()).await;
+        listen_preferably(node, Transport::Quic, (Ipv6Addr::UNSPECIFIED, port).into()).await;
     }
     Ok(last)
 }

@@ -2,6 +2,8 @@
 #![cfg_attr(not(unix), allow(dead_code, reason = "many tests need Unix"))]
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
 
+#[cfg(target_os = "linux")]
+pub(crate) mod cable;
 pub(crate) mod chat;
 #[cfg(unix)]
 pub(crate) mod node;

@@ -73,6 +73,12 @@ impl Book {
         addrs.any(|known| known.addr == *addr && known.is_manual())
     }
 
+    /// Whether the best address of a peer has worked when it was last dialed.
+    pub(in crate::node) fn has_working_addr(&self, peer: &PeerId) -> bool {
+        let best = self.peers.get(peer).and_then(|entry| entry.addrs.iter().min_by(|a, b| a.compare(b)));
+        best.is_some_and(|best| best.last_success.is_some() && best.failures == 0)
+    }
+
     /// Removes an address. Returns false if it was not known.
     pub fn remove_addr(&mut self, peer: &PeerId, addr: &Multiaddr) -> bool {
         let Ok(addr) = without_peer(addr, peer) else { return false };

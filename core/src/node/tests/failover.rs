@@ -112,3 +112,27 @@ fn the_dial_of_a_relay_falls_back_to_its_known_addresses() {
     driver.sleep();
     assert_eq!(Vec::from_iter(driver.dials.into_values()), [addr(1), addr(2)]);
 }
+
+#[test]
+fn after_a_reset_dead_addresses_give_way_but_only_in_the_first_dial() {
+    let (mut driver, old) = connected();
+    let addrs: Vec<_> = (1..=16).map(addr).collect();
+    driver.call(|node, now| node.add_peer(now, peer(3), &addrs, Intent::Persistent)).unwrap();
+    driver.close(old, CloseReason::Io);
+
+    let time_to_last = |driver: &mut Driver| {
+        driver.sleep();
+        let best = driver.only_dial();
+        let mut passed = Duration::ZERO;
+        while !driver.dials.values().any(|dialed| *dialed == addr(16)) {
+            passed += driver.sleep().unwrap();
+        }
+        (passed.as_secs(), driver.dials.contains_key(&best))
+    };
+    assert_eq!(time_to_last(&mut driver), (6, true));
+
+    while !driver.dials.is_empty() {
+        driver.sleep();
+    }
+    assert_eq!(time_to_last(&mut driver), (30, false));
+}

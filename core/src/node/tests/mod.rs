@@ -12,6 +12,7 @@ mod driver;
 mod duplicates;
 mod eviction;
 mod failover;
+mod fallback;
 mod inspection;
 mod interfaces;
 mod limits;
