@@ -192,7 +192,7 @@ impl Network {
 
     pub(crate) fn listen(self: &Arc<Self>, host: HostId, addr: SocketAddr) -> io::Result<SimAcceptor> {
         let ip = addr.ip();
-        let own = ip.is_unspecified() || ip.is_loopback() || self.topology(|topology| topology.is_own(host, ip));
+        let own = ip.is_unspecified() || ip.is_loopback() || self.topology(|topology| topology.can_bind(host, ip));
         if !own {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }

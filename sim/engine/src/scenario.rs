@@ -309,7 +309,14 @@ impl<'p> Run<'p> {
                 return Err(Failed::NoProgram(timed.fault));
             }
         }
-        self.simulation.play(&self.plan.faults)?;
+
+        // A slow link schedules its queue up to its end, so it must know if healing cuts it short.
+        let mut faults = self.plan.faults.clone();
+        for timed in faults.iter_mut().filter(|timed| timed.fault.kind() == FaultKind::SlowLink) {
+            timed.length = timed.length.min(self.plan.heal.saturating_sub(timed.at));
+        }
+
+        self.simulation.play(&faults)?;
         self.simulation.run_for(self.plan.heal)?;
         self.simulation.heal_majority();
         let _ = self.healed.set(self.simulation.now());

@@ -10,8 +10,9 @@ use std::{
 
 use septa_driver::runtime::{Acceptor, RecvMeta, Runtime, Socket, Transmit, UdpBind, UdpSocket};
 use septa_sim::{
-    Menu, NatOptions, Simulation,
+    Failed, Menu, NatOptions, Run, Scenario, Simulation,
     plan::{FaultKind, Plan},
+    play,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -33,6 +34,7 @@ struct World {
     client: Arc<dyn Runtime>,
     client_udp: Box<dyn UdpSocket>,
     server: SocketAddr,
+    server_host: Arc<dyn Runtime>,
     server_udp: Box<dyn UdpSocket>,
     acceptor: Box<dyn Acceptor>,
 }
@@ -52,7 +54,15 @@ impl World {
         let client_udp = simulation.block_on(client.bind_udp(UdpBind::unicast(ANY))).unwrap().unwrap();
         let server_udp = simulation.block_on(server.bind_udp(UdpBind::unicast(ANY))).unwrap().unwrap();
         let acceptor = simulation.block_on(server.listen(ANY)).unwrap().unwrap();
-        Self { simulation, client, client_udp, server: (ip, ANY.port()).into(), server_udp, acceptor }
+        Self {
+            simulation,
+            client,
+            client_udp,
+            server: (ip, ANY.port()).into(),
+            server_host: server,
+            server_udp,
+            acceptor,
+        }
     }
 
     fn begin(&self, fault: &str) {
@@ -172,6 +182,22 @@ fn a_dial_to_a_replaced_ip_hangs() {
 }
 
 #[test]
+fn a_host_can_bind_its_replaced_ip_and_is_reached_once_that_returns() {
+    for place in PLACES {
+        let mut world = World::new(place);
+        world.server.set_port(8);
+        world.begin("new-ip 2");
+        world.acceptor = world.soon(world.server_host.listen(world.server)).unwrap().unwrap();
+        world.server_udp = world.soon(world.server_host.bind_udp(UdpBind::unicast(world.server))).unwrap().unwrap();
+        assert_eq!(world.source(), None);
+
+        world.simulation.heal();
+        assert!(world.connect().is_some());
+        assert!(world.source().is_some());
+    }
+}
+
+#[test]
 fn an_extra_ip_is_the_default_source_and_both_stay_valid() {
     for place in PLACES {
         let mut world = World::new(place);
@@ -228,6 +254,45 @@ fn a_slow_link_delivers_packet_by_packet() {
 
     world.simulation.heal();
     assert_eq!(world.carry(&mut before, 50_000), Some(50_000));
+}
+
+/// Sends a datagram during the faults, which must have arrived a second after them.
+struct QueuedDatagram;
+
+impl Scenario for QueuedDatagram {
+    fn name(&self) -> &str {
+        "queued-datagram"
+    }
+
+    fn nodes(&self) -> u32 {
+        2
+    }
+
+    fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
+        let simulation = &run.simulation;
+        let client = simulation.host("client");
+        let server = simulation.host("server");
+        let sender = simulation.block_on(client.bind_udp(UdpBind::unicast(ANY)))?.unwrap();
+        let receiver = simulation.block_on(server.bind_udp(UdpBind::unicast(ANY)))?.unwrap();
+
+        let to = SocketAddr::new(simulation.ip(2), ANY.port());
+        simulation.spawn("sender", async move {
+            client.sleep(SECOND).await;
+            sender.try_send(&Transmit::new(to, &[0; 1000])).unwrap();
+        });
+        run.chaos()?;
+
+        let arrival = server.timeout(SECOND, poll_fn(|cx| receiver.poll_recv(cx, &mut [0])));
+        let outcome = simulation.block_on(arrival)?;
+        assert!(outcome.is_ok());
+        Ok(())
+    }
+}
+
+#[test]
+fn a_slow_link_does_not_outlast_the_healing() {
+    let plan = "heal 2s\nat 0s for 600s slow-link 1 bandwidth=10".parse().unwrap();
+    assert_eq!(play(&QueuedDatagram, &plan).result, Ok(()));
 }
 
 #[test]

@@ -134,6 +134,12 @@ impl Topology {
         self.own_ips(host).any(|own| own == ip)
     }
 
+    /// Whether a host can bind this address. Its original one always counts, because that is where a program which
+    /// restarts during a `new-ip` is told to listen.
+    pub(crate) fn can_bind(&self, host: HostId, ip: IpAddr) -> bool {
+        self.is_own(host, ip) || ip == self.ip(host, Alias::Original, ip.is_ipv6())
+    }
+
     fn ip(&self, host: HostId, alias: Alias, is_ipv6: bool) -> IpAddr {
         let is_public = self.places.get(&host) == Some(&Place::Public) && !is_ipv6;
         if is_public { Owner::Host(host).public_ip(alias) } else { private_ip(host, alias, is_ipv6) }

@@ -15,7 +15,7 @@ pub enum PathFault {
     /// Replaces the public IP of the host's router, or the host's own IPs if it has no router. Lasting.
     ///
     /// Packets to the old address are lost until it returns, when the fault ends. At both changes, TCP connections die
-    /// silently.
+    /// silently. The old address can still be bound, so a host can restart meanwhile.
     NewIp,
     /// Gives the host a second IP, which is the default source of its dials and datagrams. Lasting.
     ///

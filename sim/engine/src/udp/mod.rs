@@ -112,7 +112,8 @@ impl Udp {
         if bind.interface.is_some() != ip.is_multicast() || source.is_ipv6() != ip.is_ipv6() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        if !source.is_unspecified() && !self.has_ip(host, source) {
+        let can_bind = self.has_ip(host, source) || self.network.topology(|topology| topology.can_bind(host, source));
+        if !source.is_unspecified() && !can_bind {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
         let key = self.lock(|state| {
