@@ -32,8 +32,8 @@ pub enum Event {
         topic: Arc<str>,
         /// Why it was dropped.
         cause: Loss,
-        /// The peer that sent it, for [`Loss::QueueFull`] the one that misses it, and for [`Loss::AuthorRate`] its
-        /// author.
+        /// The peer that sent it, for [`Loss::QueueFull`] and [`Loss::ConnectionLost`] the one that misses it, and for
+        /// [`Loss::AuthorRate`] its author.
         peer: PeerId,
     },
     /// No message was dropped for this cause for a minute.
@@ -108,6 +108,8 @@ pub enum Loss {
     ForwarderRate,
     /// Its author exceeds the topic's [rate for authors](super::Gossip::set_rates).
     AuthorRate,
+    /// A connection broke, and the peer has missed more than was kept to send again. Such a gap counts as one message.
+    ConnectionLost,
 }
 
 impl fmt::Display for Loss {
@@ -128,6 +130,10 @@ impl fmt::Display for Loss {
             }
             Self::ForwarderRate => "the peer passes on more messages than the topic's rate allows",
             Self::AuthorRate => "the peer writes more messages than the topic's rate allows",
+            Self::ConnectionLost => {
+                "the connection broke, and the peer has missed more than was kept for it; `max_queue_messages` and \
+                 `max_queue_bytes` limit that"
+            }
             Self::Refused => "the validator did not accept them",
             Self::QueueFull => {
                 "the peer reads too slowly; send less, or raise `max_queue_messages`, `max_queue_bytes` and, for \

@@ -117,6 +117,7 @@ impl Gossip {
     pub(super) fn greet(&mut self, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
         peer.traffic().control.max_frame_len = Some(self.config.max_forwarded_len());
+        peer.traffic().control.received = peer.can_resume.then_some(peer.session.received);
         for topic in self.topics.values() {
             peer.traffic().control.announce(&topic.name, Announcement::Repeated);
         }
@@ -161,6 +162,7 @@ impl Gossip {
     pub(super) fn remove_peer(&mut self, slot: Slot) {
         let Some(peer) = self.peers.remove(slot) else { return };
         self.departed.keep(self.now, peer.id, peer.penalty);
+        self.suspend_session(peer);
         for topic in self.topics.values_mut() {
             topic.leave_mesh(slot);
             topic.subscribers.remove(slot);

@@ -68,5 +68,6 @@ pub(super) fn label(cause: Loss) -> &'static str {
         Loss::QueueFull => "queue_full",
         Loss::ForwarderRate => "forwarder_rate",
         Loss::AuthorRate => "author_rate",
+        Loss::ConnectionLost => "connection_lost",
     }
 }

@@ -12,6 +12,7 @@ mod queries;
 mod rates;
 mod receive;
 mod repair;
+mod resumption;
 mod send;
 mod unannounced;
 mod verdict;
@@ -47,6 +48,7 @@ use super::{
         recent::Recent,
         replay::Replays,
         seen::Seen,
+        session::Suspended,
         topic::Topic,
     },
     wire::{KeyCache, Rpc, Splitter},
@@ -82,6 +84,7 @@ pub struct Gossip {
     left: VecDeque<(TopicKey, Arc<str>)>,
     backoffs: Backoffs,
     departed: Departed,
+    suspended: Suspended,
 
     author_keys: KeyCache,
     seen: Seen,
@@ -148,6 +151,7 @@ impl Gossip {
             left: VecDeque::new(),
             backoffs: Backoffs::new(&config),
             departed: Departed::default(),
+            suspended: Suspended::default(),
             author_keys: KeyCache::default(),
             seen: Seen::default(),
             replays: Replays::new(&config),
@@ -182,6 +186,7 @@ impl Gossip {
         self.seen.expire(now);
         self.backoffs.expire(now);
         self.departed.expire(now);
+        self.suspended.expire(now, &self.config);
         self.held.expire(now, &self.config);
         if self.heartbeat_count.is_multiple_of(cache::KEPT) {
             self.foreign_ids.age();
@@ -285,6 +290,7 @@ impl Machine for Gossip {
             &self.config,
             self.departed.take(&connection_info.id),
         ));
+        self.restore_session(peer.index());
         self.greet(peer.index());
     }
 

@@ -30,10 +30,8 @@ const MAX_FRUITLESS: i128 = 16;
 
 impl Gossip {
     pub(super) fn handle_rpc(&mut self, slot: Slot, rpc: &Rpc<'_>) {
-        if let Some(len) = rpc.max_frame_len
-            && let Some(peer) = self.peers.get_mut(slot)
-        {
-            peer.max_frame_len = Some(len.try_into().unwrap_or(u32::MAX));
+        if let Some(len) = rpc.max_frame_len {
+            self.handle_greeting(slot, len, rpc.received);
         }
 
         // Even an ignored peer's subscriptions and PRUNEs count: it does not repeat them when its penalty has decayed.
@@ -54,6 +52,10 @@ impl Gossip {
 
         let fruitless_before = self.fruitless_verifications();
         for message in rpc.messages().take(MAX_ENTRIES) {
+            if let Some(peer) = self.peers.get_mut(slot) {
+                count(&mut peer.session.received, 1);
+            }
+
             let key = self.keys.topic(message.topic);
             if self.is_ignored(slot) || self.fruitless_verifications().saturating_sub(fruitless_before) >= MAX_FRUITLESS
             {

@@ -127,7 +127,12 @@ impl Gossip {
                 continue;
             };
             count(&mut self.stats.sent, 1);
-            return Some(self.without_author(slot, message.envelope.key, &frame).unwrap_or(frame));
+
+            let frame = self.without_author(slot, message.envelope.key, &frame).unwrap_or(frame);
+            if let Some(peer) = self.peers.get_mut(slot).filter(|peer| peer.can_resume) {
+                peer.session.record(&self.config, message);
+            }
+            return Some(frame);
         }
     }
 

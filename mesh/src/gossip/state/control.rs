@@ -118,6 +118,8 @@ impl IdQueue {
 pub(crate) struct ControlQueue {
     /// The longest frame that this node wants, until the peer is told.
     pub(crate) max_frame_len: Option<usize>,
+    /// The number of messages from the peer, which is sent together with that.
+    pub(crate) received: Option<u64>,
     subscriptions: BTreeMap<Arc<str>, Announcement>,
     changes: BTreeMap<Arc<str>, MeshChange>,
     ihave: Vec<(Arc<str>, IdQueue)>,
@@ -207,6 +209,9 @@ impl ControlQueue {
         let mut rpc = RpcBuilder::new();
         if let Some(len) = self.max_frame_len.take() {
             rpc.max_frame_len(len);
+        }
+        if let Some(count) = self.received.take() {
+            rpc.received(count);
         }
         self.write_subscriptions(&mut rpc);
         let allowance = if self.has_essential() { MAX_RPCS_PER_SECOND } else { MAX_OPTIONAL_RPCS };

@@ -15,4 +15,5 @@ pub(super) mod rates;
 pub(super) mod recent;
 pub(super) mod replay;
 pub(super) mod seen;
+pub(super) mod session;
 pub(super) mod topic;

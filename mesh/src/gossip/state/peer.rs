@@ -19,6 +19,7 @@ use super::{
     peer_set::{PeerSet, Slot},
     penalty::Penalty,
     queue::Queue,
+    session::Session,
 };
 use crate::gossip::{Config, Loss, wire::IdForm};
 
@@ -81,6 +82,9 @@ pub(crate) struct PeerState {
     pub(crate) topics: Vec<TopicKey>,
     pub(crate) pacer: Pacer,
     pub(crate) traffic: Option<Box<Traffic>>,
+    pub(crate) session: Session,
+    /// Whether it has greeted as a Septa node, on this connection or an earlier one of the session.
+    pub(crate) can_resume: bool,
     rechecked: VecDeque<IdKey>,
 }
 
@@ -111,6 +115,8 @@ impl PeerState {
             topics: Vec::new(),
             pacer: Pacer::default(),
             traffic: None,
+            session: Session::default(),
+            can_resume: false,
             rechecked: VecDeque::new(),
         }
     }
@@ -160,6 +166,9 @@ impl PeerState {
 
     /// Begins a heartbeat, and frees the traffic's memory if the peer is idle. Returns the topics that it has missed.
     pub(crate) fn heartbeat(&mut self, now: Instant, config: &Config) -> Option<BTreeSet<TopicKey>> {
+        self.session.expire(now, config);
+        self.session.shrink();
+
         let traffic = self.traffic.as_mut()?;
         if let (true, Dialect::Probed(form)) = (traffic.control.withdraw_offers(), self.dialect) {
             self.dialect = Dialect::Guessed(form);

@@ -11,6 +11,7 @@ mod queues;
 mod rates;
 mod receiving;
 mod repair;
+mod resumption;
 mod seen;
 mod topics;
 mod unannounced;

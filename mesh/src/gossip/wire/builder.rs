@@ -40,6 +40,12 @@ impl RpcBuilder {
         self
     }
 
+    /// Announces how many messages the sender has received from the peer.
+    pub(crate) fn received(&mut self, count: u64) -> &mut Self {
+        Writer::new(&mut self.frame).uint64(schema::RPC_RECEIVED, count);
+        self
+    }
+
     /// Adds an encoded message.
     pub fn message(&mut self, encoded: &[u8]) -> &mut Self {
         let len = field_len(encoded.len());

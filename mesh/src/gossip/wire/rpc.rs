@@ -13,6 +13,8 @@ pub struct Rpc<'a> {
     frame: &'a [u8],
     /// The length of the longest frame that the sender wants, if it announces one.
     pub(crate) max_frame_len: Option<u64>,
+    /// How many messages the sender has received from this node, if it remembers an earlier stream.
+    pub(crate) received: Option<u64>,
 }
 
 /// Announces that the sender joined or left a topic.
@@ -69,6 +71,7 @@ impl<'a> Rpc<'a> {
     /// The frame or an entry in it is not valid protobuf, or a known field has the wrong type.
     pub fn decode(frame: &'a [u8]) -> Result<Self, Error> {
         let mut max_frame_len = None;
+        let mut received = None;
         for field in Reader::new(frame) {
             match field? {
                 (schema::RPC_SUBSCRIPTION, value) => _ = Subscription::decode(value.bytes()?)?,
@@ -79,10 +82,11 @@ impl<'a> Rpc<'a> {
                     }
                 }
                 (schema::RPC_MAX_FRAME_LEN, value) => max_frame_len = value.uint64().ok(),
+                (schema::RPC_RECEIVED, value) => received = value.uint64().ok(),
                 _ => {}
             }
         }
-        Ok(Self { frame, max_frame_len })
+        Ok(Self { frame, max_frame_len, received })
     }
 
     /// Returns the subscriptions in wire order.

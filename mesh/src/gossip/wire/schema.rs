@@ -7,6 +7,8 @@ pub(super) const RPC_MESSAGE: u32 = 2;
 pub(super) const RPC_CONTROL: u32 = 3;
 /// Septa's own field. It lies among the numbers that gossipsub 1.3 leaves to experiments, and other peers skip it.
 pub(super) const RPC_MAX_FRAME_LEN: u32 = 0x53_6570;
+/// Also Septa's own.
+pub(super) const RPC_RECEIVED: u32 = 0x53_6571;
 
 pub(super) const SUBSCRIPTION_FLAG: u32 = 1;
 pub(super) const SUBSCRIPTION_TOPIC: u32 = 2;
