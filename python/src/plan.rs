@@ -189,6 +189,7 @@ fn amount(fault: Fault) -> Option<i128> {
         Fault::ClockDrift { ppm, .. } => Some(ppm.into()),
         Fault::LateTimers { by, .. } => by.as_nanos().try_into().ok(),
         Fault::Path { how: PathFault::SlowLink(bandwidth), .. } => Some(bandwidth.into()),
+        Fault::Path { how: PathFault::BlockUdpFrom, .. } => None,
         Fault::Path { .. } => playable_kinds().any(|kind| kind == fault.kind()).then_some(0),
         Fault::Stall { .. }
         | Fault::Partition { .. }

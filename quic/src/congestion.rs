@@ -1,13 +1,14 @@
-//! One of quinn's congestion controllers, until the connection closes.
+//! One of quinn's congestion controllers, whose window can be lifted for a close or a probe.
 //!
 //! quinn holds its last packet back while the congestion window is full and data waits. No acknowledgement can free
-//! the window then, so the peer would learn of the close only by its silence.
+//! the window then, so the peer would learn of the close only by its silence. After an outage, a ping would likewise
+//! wait for a retransmission that has backed off.
 
 use std::{
     any::Any,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
 };
@@ -21,17 +22,23 @@ use septa_core::connection::Congestion as Algorithm;
 /// Builds the controller of one connection.
 pub(crate) struct Congestion {
     algorithm: Option<Algorithm>,
-    is_closed: AtomicBool,
+    is_lifted: AtomicBool,
+    acks: AtomicUsize,
 }
 
 impl Congestion {
     pub(crate) fn new(algorithm: Option<Algorithm>) -> Arc<Self> {
-        Arc::new(Self { algorithm, is_closed: AtomicBool::new(false) })
+        Arc::new(Self { algorithm, is_lifted: AtomicBool::new(false), acks: AtomicUsize::new(0) })
     }
 
-    /// Lifts the window. A closed connection sends no more than a packet for each that it receives.
-    pub(crate) fn close(&self) {
-        self.is_closed.store(true, Ordering::Relaxed);
+    /// Counts the ACK frames that acknowledged a new packet. A peer that hears nothing still repeats its old ones.
+    pub(crate) fn acks(&self) -> u64 {
+        self.acks.load(Ordering::Relaxed) as u64
+    }
+
+    /// Lifts or restores the window.
+    pub(crate) fn set_lifted(&self, is_lifted: bool) {
+        self.is_lifted.store(is_lifted, Ordering::Relaxed);
     }
 }
 
@@ -43,14 +50,14 @@ impl ControllerFactory for Congestion {
             Some(Algorithm::Bbr) => Arc::new(BbrConfig::default()).build(now, mtu),
             _ => Arc::new(CubicConfig::default()).build(now, mtu),
         };
-        Box::new(UntilClosed(controller, self))
+        Box::new(Liftable(controller, self))
     }
 }
 
-struct UntilClosed(Box<dyn Controller>, Arc<Congestion>);
+struct Liftable(Box<dyn Controller>, Arc<Congestion>);
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide the call from the wrapped controller")]
-impl Controller for UntilClosed {
+impl Controller for Liftable {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
         self.0.on_sent(now, bytes, last_packet_number);
     }
@@ -60,6 +67,7 @@ impl Controller for UntilClosed {
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
+        self.1.acks.fetch_add(1, Ordering::Relaxed);
         self.0.on_end_acks(now, in_flight, app_limited, largest_acked);
     }
 
@@ -73,7 +81,7 @@ impl Controller for UntilClosed {
 
     fn window(&self) -> u64 {
         // The pacer, too, stands aside for more than 32 bits.
-        if self.1.is_closed.load(Ordering::Relaxed) { 1 << 32 } else { self.0.window() }
+        if self.1.is_lifted.load(Ordering::Relaxed) { 1 << 32 } else { self.0.window() }
     }
 
     fn metrics(&self) -> ControllerMetrics {

@@ -40,6 +40,10 @@ pub(crate) struct Connection {
     quinn: quinn_proto::Connection,
     starter: Arc<Starter>,
     congestion: Arc<Congestion>,
+    /// Acknowledgements that were received before the last ping.
+    acks_at_ping: Option<u64>,
+    /// Whether the next packet repeats a ping. A probe passes a full congestion window (RFC 9002, section 7.5).
+    is_probe_due: bool,
     send_window: SendWindow,
     reassembly: Reassembly,
     /// Whether it counts among the handshakes whose address may be forged.
@@ -75,6 +79,8 @@ impl Connection {
             quinn,
             starter,
             congestion,
+            acks_at_ping: None,
+            is_probe_due: false,
             send_window: SendWindow::default(),
             reassembly: Reassembly::new(),
             is_unproven,
@@ -90,9 +96,8 @@ impl Connection {
 
     /// Follows every call that can concern the endpoint or the timers.
     fn settle(&mut self) {
-        if self.quinn.is_closed() {
-            self.congestion.close();
-        }
+        // A closed connection sends no more than a packet for each that it receives.
+        self.congestion.set_lifted(self.quinn.is_closed());
         while let Some((handle, event)) = self.handle.zip(self.quinn.poll_endpoint_events()) {
             if event.is_drained() {
                 self.leave();
@@ -161,11 +166,16 @@ impl quic::Connection for Connection {
     }
 
     fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
-        let segments @ 1.. = (out.len() / MAX_DATAGRAM_LEN).min(MAX_SEGMENTS) else { return None };
+        let mut segments @ 1.. = (out.len() / MAX_DATAGRAM_LEN).min(MAX_SEGMENTS) else { return None };
         if let Some(source) = &mut self.source
             && let Some(copy) = source.poll_copy(out)
         {
             return Some(copy);
+        }
+
+        if std::mem::take(&mut self.is_probe_due) {
+            self.congestion.set_lifted(true);
+            segments = 1;
         }
 
         self.stream_credit.grant(&mut self.quinn);
@@ -221,7 +231,7 @@ impl quic::Connection for Connection {
         let frames = self.quinn.stats().frame_rx;
         Status {
             rtt: self.quinn.rtt(),
-            acks_received: frames.acks,
+            acks_received: self.congestion.acks(),
             frames_received: frames.acks + frames.stream + frames.ping,
             has_stream_input: frames.stream > 0,
         }
@@ -249,6 +259,9 @@ impl quic::Connection for Connection {
     }
 
     fn ping(&mut self) {
+        let acks = Some(self.congestion.acks());
+        self.is_probe_due = self.acks_at_ping == acks;
+        self.acks_at_ping = acks;
         self.quinn.ping();
     }
 

@@ -121,6 +121,15 @@ impl Mux {
         }
     }
 
+    /// A number that changes when the peer shows that data of this end arrives.
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(super) fn acks(&self) -> u32 {
+        match self {
+            Self::Yamux(session) => session.acks(),
+            Self::Quic(session) => session.status.acks_received as u32,
+        }
+    }
+
     /// Sends the next keep-alive ping now.
     pub(super) fn ping_early(&mut self) {
         match self {

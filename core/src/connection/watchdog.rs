@@ -1,6 +1,9 @@
 //! Notices within seconds that a connection in use has fallen silent, so that its node can look for another path.
 //!
 //! Silence closes nothing here. The end that only receives is watched too, because often only that end can dial.
+//!
+//! A path can die in one direction, so over QUIC only acknowledgements are signs of life. Those of TCP are hidden, and
+//! a pong can wait behind data. There all input counts, unless the peer has acknowledged nothing since a silence.
 
 use core::{mem, time::Duration};
 
@@ -9,10 +12,12 @@ use crate::{link::Silence, yamux::BACKLOG};
 
 /// Time between two checks. Silence is counted in checks, so that a pause of this process does not count.
 const TICK: Duration = Duration::from_secs(1);
-/// Checks without input before the peer is pinged. One more makes the connection silent.
+/// Checks without a sign of life before the peer is pinged. One more makes the connection silent.
 const QUIET_TICKS: u8 = 2;
 /// The longest time between two keep-alive packets of QUIC.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// So many bytes between two checks can mean a full line, on which a pong is late.
+const BUSY_LEN: u32 = 500;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum State {
@@ -36,6 +41,8 @@ pub(super) struct Watchdog {
     pub(super) has_changed: bool,
     /// Whether a ping has followed the last traffic.
     has_pinged: bool,
+    /// Whether input has ended a silence, but no acknowledgement has followed.
+    may_be_one_way: bool,
     quiet_ticks: u8,
     checked: Counts,
     /// Bytes that had been sent when it was last idle.
@@ -45,6 +52,7 @@ pub(super) struct Watchdog {
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     input: u32,
+    acks: u32,
     sent: u32,
     /// Stream data in either direction.
     traffic: u32,
@@ -60,6 +68,7 @@ impl Watchdog {
     }
 
     fn activate(&mut self) {
+        self.may_be_one_way = self.silence() == Some(Silence::Unexplained);
         self.has_changed |= self.silence().is_some();
         self.state = State::Active;
         self.quiet_ticks = 0;
@@ -85,7 +94,7 @@ impl Connection {
     pub(super) fn watch_unblocked(&mut self) {
         if let Some(reporting) = &mut self.reporting {
             // The next check then finds a change.
-            reporting.watchdog.checked.input = reporting.watchdog.checked.input.wrapping_sub(1);
+            reporting.watchdog.checked.acks = reporting.watchdog.checked.acks.wrapping_sub(1);
         }
         self.watch();
     }
@@ -105,15 +114,23 @@ impl Connection {
     #[cold]
     fn wake_watchdog(&mut self) {
         let counts = self.counts();
-        let (Phase::Open(streams), Some(reporting)) = (&self.phase, &mut self.reporting) else { return };
+        let is_alive = self.has_sign_of_life(counts);
+        let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
         let watchdog = &mut reporting.watchdog;
-        let session = &streams.session;
+        let session = &mut streams.session;
 
         match watchdog.state {
-            State::Silent(_) if counts.input == watchdog.checked.input => {}
+            State::Silent(_) if !is_alive => {
+                // The path may be back in both directions.
+                if counts.input != watchdog.checked.input {
+                    watchdog.checked.input = counts.input;
+                    session.ping_early();
+                }
+            }
             // On a slow line, the sender needs signs of life before its first record is complete.
             State::Idle if counts.traffic == watchdog.checked.traffic && !self.records.is_inside_record() => {
                 watchdog.checked = counts;
+                watchdog.may_be_one_way = false;
                 watchdog.sent_when_idle = counts.sent;
                 if session.stream_count() == 0 && !watchdog.is_pinned {
                     return self.timers.stop(Timer::Watchdog);
@@ -133,14 +150,24 @@ impl Connection {
 
     pub(super) fn watchdog_timed_out(&mut self) {
         let counts = self.counts();
+        let is_alive = self.has_sign_of_life(counts);
         let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
         let watchdog = &mut reporting.watchdog;
         let session = &mut streams.session;
         let before = mem::replace(&mut watchdog.checked, counts);
         watchdog.state = State::Active;
         watchdog.has_pinged &= counts.traffic == before.traffic;
+        watchdog.may_be_one_way &= counts.acks == before.acks;
 
-        if counts.input != before.input {
+        // An end that only receives must ask for acknowledgements, and on a slow line ahead of time.
+        if let Mux::Quic(session) = session
+            && counts.traffic != before.traffic
+            && (!is_alive || session.status.rtt >= TICK)
+        {
+            session.probe();
+        }
+
+        if is_alive {
             watchdog.quiet_ticks = 0;
             let is_inside_record = self.records.is_inside_record();
             let is_confirmed = watchdog.has_pinged && !session.awaits_response(self.role);
@@ -151,7 +178,8 @@ impl Connection {
 
             // The sender's ping waits behind its data, so it would take a slow line for a dead one.
             let is_bulk = is_inside_record || (counts.traffic != before.traffic && session.may_have_backlog());
-            if let Some(session) = session.yamux_mut().filter(|_| is_bulk && counts.sent == before.sent) {
+            let is_busy = counts.sent.wrapping_sub(before.sent) >= BUSY_LEN;
+            if let Some(session) = session.yamux_mut().filter(|_| is_bulk && !is_busy) {
                 session.send_sign_of_life();
             }
         } else if watchdog.quiet_ticks < QUIET_TICKS {
@@ -170,14 +198,28 @@ impl Connection {
         self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
     }
 
-    /// A number that grows with each sign of life. Part of a record is one, but a datagram that can be forged is not.
+    /// Whether the peer has given a sign of life since the last check.
+    fn has_sign_of_life(&self, counts: Counts) -> bool {
+        let Some(reporting) = &self.reporting else { return false };
+        let Watchdog { checked, may_be_one_way, .. } = reporting.watchdog;
+        let input = counts.input.wrapping_sub(checked.input);
+        let min_input = if may_be_one_way && !self.records.is_inside_record() { BUSY_LEN } else { 1 };
+        counts.acks != checked.acks || (self.quic_ref().is_none() && input >= min_input)
+    }
+
+    /// A number that grows with all input. Part of a record counts, but a datagram that can be forged does not.
     pub(super) fn input_count(&self) -> u64 {
         self.quic_ref().map_or(self.counters.bytes_received, |session| session.status.frames_received)
     }
 
     #[allow(clippy::cast_possible_truncation, reason = "they wrap around")]
     fn counts(&self) -> Counts {
-        let traffic = self.streams().map(|streams| &streams.session).map_or(0, Mux::traffic);
-        Counts { input: self.input_count() as u32, sent: self.counters.bytes_sent as u32, traffic }
+        let session = self.streams().map(|streams| &streams.session);
+        Counts {
+            input: self.input_count() as u32,
+            acks: session.map_or(0, Mux::acks),
+            sent: self.counters.bytes_sent as u32,
+            traffic: session.map_or(0, Mux::traffic),
+        }
     }
 }

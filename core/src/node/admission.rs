@@ -223,8 +223,9 @@ impl Node {
         }
         let ids = self.peers.get(&peer).into_iter().flat_map(|peer| &peer.connections).copied();
         let take = |id: &_| self.connections.get_mut(id).is_some_and(|entry| core::mem::take(&mut entry.is_deferred));
-        let deferred: Vec<ConnectionId> = ids.filter(take).collect();
-        for id in deferred {
+        let mut deferred: Vec<ConnectionId> = ids.filter(take).collect();
+        while let Some(id) = deferred.iter().copied().min_by_key(|id| self.connection(id).map(|entry| entry.rank)) {
+            deferred.retain(|other| *other != id);
             self.secured(id, peer);
         }
     }

@@ -41,6 +41,8 @@ pub(super) struct Entry {
     pub(super) is_admitted: bool,
     /// Whether its admission waits until another dialed connection has opened or closed, or for a failover.
     pub(super) is_deferred: bool,
+    /// Its place among the deferred connections. The lowest is admitted first.
+    pub(super) rank: u8,
     /// Whether the machine has [lost](Node::handle_interfaces) its local address.
     pub(super) has_lost_address: bool,
     /// The port of its peer's [pin](Node::pin) when it was dialed.
@@ -94,6 +96,7 @@ impl Entry {
             is_evicted: false,
             is_admitted: false,
             is_deferred: false,
+            rank: 0,
             has_lost_address: false,
             pinned_port: None,
             phase: Phase::Upgrading,

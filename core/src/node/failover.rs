@@ -3,7 +3,7 @@
 //! 1. The peer is dialed beside the silent connection, until that one is heard again or times out.
 //! 2. A connection that has authenticated the peer holds back the end of its handshake. If the old one is heard now,
 //!    the peer had only paused, and never sees a duplicate.
-//! 3. The new connection opens, and the old one retires. The peer probes the old one, too.
+//! 3. The held connection whose path differs most opens, and the old one retires. The peer probes the old one, too.
 //! 4. If the old one is still silent, it is abandoned, so that the protocols on it start again on the new one.
 
 use alloc::{boxed::Box, vec::Vec};
@@ -13,12 +13,14 @@ use super::{
     Node,
     connections::{Entry, Phase},
     dial::{DIAL_TURN, Target},
+    leading_ip,
     transition::{DialState, Input, Presence},
 };
 use crate::{
-    ConnectionId, Instant, PeerId, Role,
+    ConnectionId, Instant, Multiaddr, PeerId, Role,
     connection::{CloseReason, codes},
     link::{ConnectionMessage, Query, Silence, ToConnection},
+    multiaddr::Transport,
 };
 
 /// The [turn](Failover::turn) grows with each dial, by at most this factor.
@@ -33,6 +35,8 @@ const MIN_HOLD: Duration = Duration::from_millis(500);
 const SAME_ADDR_HOLD: Duration = Duration::from_millis(2500);
 /// The hold after a longer outage, since retransmissions back off. Leaves time within the default `upgrade_timeout`.
 const MAX_HOLD: Duration = Duration::from_secs(6);
+/// After a longer silence, the next retransmission of TCP is too far off to wait for.
+const LONG_SILENCE: Duration = Duration::from_secs(10);
 /// Time for the peer's probe to arrive on the old connection.
 const PROBE_TIME: Duration = Duration::from_secs(1);
 
@@ -70,6 +74,22 @@ impl Failover {
 impl Entry {
     pub(super) fn silence(&self) -> Option<Silence> {
         self.report.as_ref()?.silence
+    }
+
+    /// Ranks a replacement by how much of its path it shares with the silent connection. Circuits come last.
+    ///
+    /// A path that loses only long packets passes every handshake, and would otherwise win again and again.
+    fn rank_against(&self, silent: &Self) -> u8 {
+        let [new, old] = [self, silent].map(|entry| &entry.endpoints.remote);
+        let is_quic = |addr: &Multiaddr| addr.transport() == Some(Transport::Quic);
+        let is_ipv6 = |addr: &Multiaddr| leading_ip(addr).is_some_and(|ip| ip.is_ipv6());
+        match () {
+            () if self.is_relayed => 4,
+            () if silent.is_relayed || is_quic(new) != is_quic(old) => 0,
+            () if is_ipv6(new) != is_ipv6(old) => 1,
+            () if leading_ip(new) != leading_ip(old) => 2,
+            () => 3,
+        }
     }
 }
 
@@ -165,7 +185,7 @@ impl Node {
     }
 
     /// Holds a connection of the failover's dial that has authenticated its peer. False if it need not wait.
-    pub(super) fn hold_replacement(&mut self, id: PeerId, new: ConnectionId) -> bool {
+    pub(super) fn hold_replacement(&mut self, id: PeerId, held: ConnectionId) -> bool {
         let now = self.now;
         let circuit_requests = self.attempts_through(id).len();
         let is_relay = circuit_requests > 0 || self.is_pinned(&id);
@@ -173,7 +193,7 @@ impl Node {
         let Some(failover) = failover.filter(|it| matches!(it.stage, Stage::Dialing | Stage::Holding)) else {
             return false;
         };
-        let (Some(old), Some(new)) = (self.connections.get(&failover.old), self.connections.get(&new)) else {
+        let (Some(old), Some(new)) = (self.connections.get(&failover.old), self.connections.get(&held)) else {
             return false;
         };
         if new.attempt.is_none() || new.peer.is_none() || !old.is_present() {
@@ -181,7 +201,7 @@ impl Node {
         }
 
         // An inbound connection comes from another port than the one that is dialed.
-        let path = |entry: &Entry| (entry.endpoints.remote.transport(), super::leading_ip(&entry.endpoints.remote));
+        let path = |entry: &Entry| (entry.endpoints.remote.transport(), leading_ip(&entry.endpoints.remote));
         let is_same_addr = match old.role {
             Role::Dialer => old.endpoints.remote == new.endpoints.remote,
             Role::Listener => path(old) == path(new),
@@ -190,15 +210,27 @@ impl Node {
         let is_unused_relay = is_relay && old.report.as_ref().is_some_and(|it| it.stats.streams <= circuit_requests);
         let hold = if is_unused_relay || old.is_relayed || new.is_relayed || !is_same_addr {
             now.saturating_duration_since(new.created).clamp(MIN_HOLD, MAX_HOLD)
-        } else if now.saturating_duration_since(failover.since) < SAME_ADDR_HOLD {
-            SAME_ADDR_HOLD
-        } else {
+        } else if (SAME_ADDR_HOLD..LONG_SILENCE).contains(&now.saturating_duration_since(failover.since)) {
             MAX_HOLD
+        } else {
+            SAME_ADDR_HOLD
         };
 
-        let until = now.saturating_add(hold);
+        // Unlike TCP, QUIC can show within a round trip that an outage has ended.
+        let is_quic = old.endpoints.remote.transport() == Some(Transport::Quic);
+        let rtt = old.report.as_ref().and_then(|it| it.rtt).filter(|_| is_quic).unwrap_or_default();
+        let until = now.saturating_add(hold.max(rtt.saturating_mul(2)).min(MAX_HOLD));
         failover.deadline = if failover.stage == Stage::Holding { failover.deadline.max(until) } else { until };
         failover.stage = Stage::Holding;
+
+        let rank = new.rank_against(old);
+        if is_quic {
+            let old = failover.old;
+            self.probe(old, hold);
+        }
+        if let Some(entry) = self.connections.get_mut(&held) {
+            entry.rank = rank;
+        }
         true
     }
 

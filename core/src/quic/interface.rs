@@ -201,7 +201,7 @@ pub enum Read {
 pub struct Status {
     /// The smoothed round-trip time. An estimate until the first acknowledgement.
     pub rtt: Duration,
-    /// Acknowledgements received.
+    /// Acknowledgements received, without those that only repeat earlier ones.
     pub acks_received: u64,
     /// Authentic frames received that show a live peer.
     pub frames_received: u64,

@@ -225,6 +225,12 @@ impl Net {
         self.others.clear();
     }
 
+    /// Drops all that one host writes to its existing sockets from now on.
+    #[cfg(test)]
+    pub(crate) fn silence_output(&mut self, host: usize) {
+        self.others.retain(|from, _| from.0 != host);
+    }
+
     fn happens(&mut self, one_in: u64) -> bool {
         one_in > 0 && self.random.next_u64().is_multiple_of(one_in)
     }

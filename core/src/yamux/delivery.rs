@@ -94,6 +94,12 @@ impl Session {
             })
     }
 
+    /// A number that changes when the remote shows that it reads: by a pong, credit or a sign of life.
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(crate) fn acks(&self) -> u32 {
+        self.pinger.last_pong().wrapping_add(self.last_granted.as_nanos() as u32)
+    }
+
     /// Body bytes sent and received.
     #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
     pub(crate) fn traffic(&self) -> u32 {

@@ -290,5 +290,5 @@ fn stalls(number: u64, fault: Fault) -> impl Iterator<Item = Stall> {
         }
         _ => (fault, None),
     };
-    std::iter::once(there).chain(back).map(move |fault| Stall { fault, why })
+    std::iter::once(there).chain(back).map(move |fault| Stall { fault, sender: None, why })
 }

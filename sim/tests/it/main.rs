@@ -4,6 +4,7 @@ mod binding;
 mod campaign;
 mod content;
 mod contract;
+mod cuts;
 mod direct;
 mod disk;
 mod export;

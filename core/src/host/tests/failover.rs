@@ -57,3 +57,24 @@ fn an_idle_stream_costs_only_the_keep_alive() {
     });
     assert!(wake_ups <= 1 + 2 * 4 * 4, "{wake_ups}");
 }
+
+/// After an outage, the retransmissions of one direction can resume many seconds before those of the other.
+#[test]
+fn a_peer_that_is_heard_again_but_hears_nothing_does_not_delay_the_replacement_for_long() {
+    let mut net = dialed(1, &connection::Config::default());
+    let dialer = open(&mut net, 0, ChannelOptions::default());
+    let listener = open(&mut net, 1, ChannelOptions::default());
+    net.hosts[0][dialer].try_send(peer(1), vec![1]).unwrap();
+    assert!(net.run(SECOND, |net| net.hosts[1][listener].recv().is_some()));
+    net.wait(6 * SECOND);
+
+    net.silence_output(0);
+    net.hosts[0][dialer].try_send(peer(1), vec![2]).unwrap();
+    assert!(net.run(5 * SECOND, |net| net.sockets.len() > 2));
+
+    for _ in 0..9 {
+        net.hosts[1][listener].try_send(peer(0), vec![3]).unwrap();
+        net.wait(SECOND);
+    }
+    assert!(matches!(net.hosts[1][listener].recv(), Some(Received::Message { .. })));
+}

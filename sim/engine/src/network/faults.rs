@@ -17,6 +17,8 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stall {
     pub(crate) fault: Fault,
+    /// The only host whose datagrams it drops, if there is one.
+    pub(crate) sender: Option<HostId>,
     pub(crate) why: StallId,
 }
 
@@ -26,7 +28,9 @@ impl Stall {
     }
 
     pub(super) fn cuts_udp(&self, from: HostId, to: HostId) -> bool {
-        self.why.kind != FaultKind::BlockTcp && self.fault.cuts(from, to)
+        self.why.kind != FaultKind::BlockTcp
+            && self.sender.is_none_or(|sender| sender == from)
+            && self.fault.cuts(from, to)
     }
 }
 

@@ -18,7 +18,7 @@ impl Network {
         let owner = self.topology(|topology| topology.outermost(id));
 
         match how {
-            PathFault::BlockUdp | PathFault::BlockTcp => self.stall(block(number, host, how)),
+            PathFault::BlockUdp | PathFault::BlockUdpFrom | PathFault::BlockTcp => self.stall(block(number, host, how)),
             PathFault::NewIp => {
                 if self.topology(|topology| topology.addresses.begin_new_ip(now, owner)) {
                     self.forget_flows(owner);
@@ -45,7 +45,9 @@ impl Network {
     pub(crate) fn end_path_fault(&self, number: u64, host: NonZeroU32, how: PathFault) {
         let id = host.get();
         match how {
-            PathFault::BlockUdp | PathFault::BlockTcp => self.resume(block(number, host, how)),
+            PathFault::BlockUdp | PathFault::BlockUdpFrom | PathFault::BlockTcp => {
+                self.resume(block(number, host, how))
+            }
             PathFault::NewIp => {
                 let owner = self.topology(|topology| topology.outermost(id));
                 if self.topology(|topology| topology.addresses.end_new_ip(self.now(), owner)) {
@@ -104,5 +106,6 @@ impl State {
 
 /// A blocked transport is an isolation whose kind spares the other transport.
 fn block(number: u64, host: NonZeroU32, how: PathFault) -> Stall {
-    Stall { fault: Fault::Isolate { host }, why: StallId { number, kind: how.kind() } }
+    let sender = (how == PathFault::BlockUdpFrom).then_some(host.get());
+    Stall { fault: Fault::Isolate { host }, sender, why: StallId { number, kind: how.kind() } }
 }

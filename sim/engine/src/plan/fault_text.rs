@@ -102,6 +102,7 @@ impl Fault {
             "dial" => Self::Dial { to: words.host()?, how: words.one_of(&DIAL_FAULTS)? },
             "udp" => Self::Udp { host: words.host()?, how: UdpFault::read(words)? },
             "block-udp" => Self::Path { host: words.host()?, how: PathFault::BlockUdp },
+            "block-udp-from" => Self::Path { host: words.host()?, how: PathFault::BlockUdpFrom },
             "block-tcp" => Self::Path { host: words.host()?, how: PathFault::BlockTcp },
             "new-ip" => Self::Path { host: words.host()?, how: PathFault::NewIp },
             "extra-ip" => Self::Path { host: words.host()?, how: PathFault::ExtraIp },
@@ -254,6 +255,7 @@ impl fmt::Display for Fault {
             Self::UnevenLinks => f.write_str("uneven-links"),
             Self::Udp { host, how } => write!(f, "udp {host} {how}"),
             Self::Path { host, how: PathFault::SlowLink(rate) } => write!(f, "slow-link {host} bandwidth={rate}"),
+            Self::Path { host, how: PathFault::BlockUdpFrom } => write!(f, "block-udp-from {host}"),
             Self::Path { host, how } => write!(f, "{} {host}", how.kind()),
         }
     }

@@ -29,12 +29,14 @@ pub enum PathFault {
     ///
     /// It also affects existing connections. Their data arrives packet by packet.
     SlowLink(u32),
+    /// Silently drops the datagrams that the host sends. It counts as [`FaultKind::BlockUdp`]. Lasting.
+    BlockUdpFrom,
 }
 
 impl PathFault {
     pub(crate) fn kind(self) -> FaultKind {
         match self {
-            Self::BlockUdp => FaultKind::BlockUdp,
+            Self::BlockUdp | Self::BlockUdpFrom => FaultKind::BlockUdp,
             Self::BlockTcp => FaultKind::BlockTcp,
             Self::NewIp => FaultKind::NewIp,
             Self::ExtraIp => FaultKind::ExtraIp,

@@ -55,5 +55,6 @@ fn can_dial(plan: &Plan, (dialer, listener): Leg, at: Duration) -> bool {
         plan.faults.iter().any(|timed| timed.fault == fault && (timed.at..end_of(plan, timed)).contains(&at))
     };
     let is_open = |block| !has(dialer, block) && !has(listener, block);
-    !has(listener, PathFault::NewIp) && (is_open(PathFault::BlockTcp) || is_open(PathFault::BlockUdp))
+    let has_udp = is_open(PathFault::BlockUdp) && is_open(PathFault::BlockUdpFrom);
+    !has(listener, PathFault::NewIp) && (is_open(PathFault::BlockTcp) || has_udp)
 }
