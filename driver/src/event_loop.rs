@@ -22,8 +22,9 @@ use septa_nat::Nat;
 use crate::{
     congestion,
     endpoint::Target,
+    interface_watch::InterfaceWatch,
     nat::HostPortMap,
-    node::connect_failure,
+    node::{connect_failure, leaves_machine},
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
 
@@ -46,6 +47,8 @@ pub struct EventLoop {
     sockets: BTreeMap<ConnectionId, Open>,
     udp: BTreeMap<SocketAddr, Box<dyn UdpSocket>>,
     port_map: Option<Box<HostPortMap>>,
+    /// `None` until the host uses the network.
+    interfaces: Option<InterfaceWatch>,
     timer: Box<dyn Timer>,
     buffer: Vec<u8>,
     /// Turns since the task last yielded.
@@ -75,6 +78,7 @@ impl EventLoop {
             sockets: BTreeMap::new(),
             udp: BTreeMap::new(),
             port_map: None,
+            interfaces: None,
             timer,
             buffer: vec![0; TRANSMIT_BUFFER],
             turns: 0,
@@ -119,6 +123,7 @@ impl EventLoop {
     pub fn map_ports(&mut self, nat: Running<Nat>) {
         if self.port_map.is_none() {
             self.port_map = Some(Box::new(HostPortMap::new(&*self.runtime, nat)));
+            self.watch_interfaces();
         }
     }
 
@@ -128,6 +133,7 @@ impl EventLoop {
     }
 
     pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>, host: &mut Host) -> Poll<Event> {
+        self.poll_interfaces(cx, host);
         loop {
             if let Some(port_map) = &mut self.port_map {
                 port_map.turn(cx, &*self.runtime, host);
@@ -171,6 +177,23 @@ impl EventLoop {
         self.acceptors.is_empty() && self.sockets.is_empty() && self.udp.is_empty() && self.dials.is_empty()
     }
 
+    fn watch_interfaces(&mut self) {
+        if self.interfaces.is_none() {
+            self.interfaces = Some(InterfaceWatch::new(&*self.runtime));
+        }
+    }
+
+    fn poll_interfaces(&mut self, cx: &mut Context<'_>, host: &mut Host) {
+        let Some(watch) = &mut self.interfaces else { return };
+        while let Poll::Ready(ips) = watch.poll(cx, &*self.runtime) {
+            let now = self.runtime.now();
+            host.handle_interfaces(now, &ips);
+            if let Some(port_map) = &mut self.port_map {
+                port_map.mapper.handle_interfaces(now, &ips);
+            }
+        }
+    }
+
     fn poll_host(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> Option<Event> {
         loop {
             match host.poll(now, &mut self.buffer)? {
@@ -189,7 +212,11 @@ impl EventLoop {
                     host.handle_sent(now, transmit.id, &data[sent..]);
                 }
                 Output::Event(event) => {
+                    if matches!(&event, Event::Node(event) if leaves_machine(event)) {
+                        self.watch_interfaces();
+                    }
                     if event == Event::ShutDown {
+                        self.interfaces = None;
                         self.acceptors.clear();
                         self.udp.clear();
                         if let Some(port_map) = &mut self.port_map {

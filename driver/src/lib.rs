@@ -59,6 +59,7 @@ mod files;
 pub mod fs;
 #[cfg(feature = "inspect")]
 pub mod inspect;
+mod interface_watch;
 pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;

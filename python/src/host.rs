@@ -268,6 +268,16 @@ impl Host {
         self.timed(|host, now| host.writable(now, socket))
     }
 
+    /// Pass in the IP addresses of this machine, about once a second.
+    ///
+    /// Connections from a lost address are then replaced at once, and peers learn further addresses to fall back on.
+    fn interfaces(&self, ips: Vec<String>) -> PyResult<()> {
+        self.timed(|host, now| {
+            let ips = ips.iter().map(|ip| parse_ip(ip)).collect::<Result<Vec<_>>>()?;
+            host.interfaces(now, &ips)
+        })
+    }
+
     /// Set the interfaces for mDNS, each as IP%INDEX/PREFIX, such as "192.0.2.1%2/24". `Multicast` events follow.
     fn mdns(&self, interfaces: Vec<String>) -> PyResult<()> {
         self.with(|host, _| host.mdns(interfaces))

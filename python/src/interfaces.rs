@@ -16,3 +16,10 @@ pub(crate) fn interfaces() -> PyResult<Vec<String>> {
     let all = if_addrs::get_if_addrs()?.into_iter();
     Ok(all.filter(|interface| interface.is_oper_up() && !interface.is_p2p()).filter_map(text).collect())
 }
+
+/// Return the IP addresses of the interfaces that are up, as `Host.interfaces` takes them.
+#[pyfunction]
+pub(crate) fn local_ips() -> PyResult<Vec<String>> {
+    let all = if_addrs::get_if_addrs()?.into_iter();
+    Ok(all.filter(Interface::is_oper_up).map(|interface| interface.ip().to_string()).collect())
+}

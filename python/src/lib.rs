@@ -31,6 +31,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     module.add_function(wrap_pyfunction!(peer_id_of, module)?)?;
     module.add_function(wrap_pyfunction!(interfaces::interfaces, module)?)?;
+    module.add_function(wrap_pyfunction!(interfaces::local_ips, module)?)?;
     module.add_function(wrap_pyfunction!(open_retry_delay, module)?)?;
     module.add_function(wrap_pyfunction!(simulated::simulate_hosts, module)?)?;
     module.add_class::<plan::Plan>()?;

@@ -197,3 +197,18 @@ async def test_a_node_works_only_while_it_runs() -> None:
             await septa.Node(listen=address.partition("/p2p/")[0]).start()
     with pytest.raises(septa.ClosedError):
         await node.connect(address)
+
+
+async def test_peers_learn_the_public_addresses_of_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("septa._interfaces.local_ips", lambda: ["127.0.0.1", "10.0.0.1", "192.0.2.1"])
+    told: list[str] = []
+
+    def note(event: object) -> None:
+        if isinstance(event, events.Identified):
+            told.extend(event.listen_addresses)
+
+    async with septa.Node(announce=["/ip4/0.0.0.0/tcp/7"]) as server, septa.Node(on_event=note) as client:
+        await client.connect(server.addresses[0])
+        await until(lambda: told)
+    assert "/ip4/192.0.2.1/tcp/7" in told
+    assert "/ip4/10.0.0.1/tcp/7" not in told

@@ -101,6 +101,18 @@ pub unsafe extern "C" fn septa_failed(host: *mut septa_host, now: u64, socket: u
     status(unsafe { enter(host, |host| host.failed(now, socket, &error)) })
 }
 
+/// See [`Host::interfaces`](crate::Host::interfaces).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_interfaces(host: *mut septa_host, now: u64, ips: *const c_char) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `ips` is terminated.
+    status(unsafe {
+        enter(host, |host| {
+            let ips = text(ips)?.split_whitespace().map(parse_ip).collect::<Result<Vec<_>>>()?;
+            host.interfaces(now, &ips)
+        })
+    })
+}
+
 /// See [`Host::resolved`](crate::Host::resolved).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_resolved(host: *mut septa_host, now: u64, lookup: u64, ips: *const c_char) -> c_int {

@@ -118,6 +118,13 @@ impl Host {
         Ok(())
     }
 
+    /// Passes in the machine's IP addresses, about once a second; see [`septa_core::Host::handle_interfaces`].
+    pub fn interfaces(&mut self, now: u64, ips: &[IpAddr]) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        running.core.handle_interfaces(now, ips);
+        Ok(())
+    }
+
     /// Answers [`Event::Resolve`]. Without addresses, the lookup has failed.
     pub fn resolved(&mut self, now: u64, lookup: u64, ips: &[IpAddr]) -> Result<()> {
         let (running, now) = self.at(now)?;

@@ -70,6 +70,7 @@ enum function {
     FLUSH,
     TAKE_RETURNED,
     SET_AT_LEAST_ONCE,
+    INTERFACES,
     FUNCTIONS
 };
 
@@ -89,6 +90,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [CONNECTED] = {.name = "septa_connected", .handle = SOCKET},
     [FAILED] = {.name = "septa_failed", .handle = SOCKET},
     [RESOLVED] = {.name = "septa_resolved", .handle = LOOKUP, .texts = {IPS}},
+    [INTERFACES] = {.name = "septa_interfaces", .texts = {IPS}},
     [RECV] = {.name = "septa_recv", .handle = SOCKET, .buffer = BYTES_IN},
     [SENT] = {.name = "septa_sent", .handle = SOCKET, .buffer = BYTES_IN},
     [UNSENT_LIMIT] = {.name = "septa_unsent_limit", .handle = SOCKET},
@@ -163,6 +165,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case CONNECTED: return septa_connected(a->host, a->now, a->number);
     case FAILED: return septa_failed(a->host, a->now, a->number, (int)a->value);
     case RESOLVED: return septa_resolved(a->host, a->now, a->number, a->texts[0]);
+    case INTERFACES: return septa_interfaces(a->host, a->now, a->texts[0]);
     case RECV: return septa_recv(a->host, a->now, a->number, a->buffer, a->len);
     case SENT: return septa_sent(a->host, a->now, a->number, a->buffer, a->len);
     case WRITABLE: return septa_writable(a->host, a->now, a->number);
@@ -450,6 +453,7 @@ static void step(struct world *world) {
         if (function == SHUTDOWN && choose(world, 16) != 0) return;
         call(world, side, function);
         if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
+        if (function == MDNS) call_in_passing(world, side, INTERFACES);
         if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {
         poll_and_answer(world, side);

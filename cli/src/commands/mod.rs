@@ -21,6 +21,7 @@ pub(crate) mod perf;
 pub(crate) mod ping;
 pub(crate) mod relay;
 mod relays;
+mod remote;
 pub(crate) mod sim;
 mod source_path;
 pub(crate) mod transfer;
@@ -36,6 +37,7 @@ use septa_core::{
 };
 use septa_driver::{ConnectError, Connection, node::ReachError};
 
+use self::remote::Remote;
 use crate::{
     args::{
         DialArgs,
@@ -62,9 +64,14 @@ async fn dial<T>(
     work: impl AsyncFnOnce(Connection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let connect_and_work = async {
-        let connection = connect(context, args, traffic).await?;
-        let outcome = work(connection.clone()).await;
-        connection.close(codes::connection::NO_ERROR);
+        let mut remote = connect(context, args, traffic).await?;
+        let mut outcome = work(remote.connection.clone()).await;
+        // A figure that spans two paths would describe neither, so the work is not continued.
+        if outcome.is_err() && remote.has_lost_path() && remote.follow() {
+            let hint = "the peer is running, and another path reaches it; run the command again";
+            outcome = outcome.map_err(|failure| failure.with_hint(hint));
+        }
+        remote.connection.close(codes::connection::NO_ERROR);
         outcome
     };
     unless_stopped(within(args.timeout(), connect_and_work)).await
@@ -87,7 +94,7 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failu
 }
 
 /// Connects as the arguments say. The connection is closed when the `Context` ends.
-async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result<Connection, Failure> {
+async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result<Remote, Failure> {
     let address = &args.address;
     let names_peer = address.peer_id().is_some();
     if !names_peer && (!args.any_peer || address.is_circuit()) {
@@ -117,7 +124,7 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
             }
             _ => Err(error),
         });
-        outcome.map_err(|error| {
+        outcome.map(|connection| Remote { node: Some(node.clone()), connection }).map_err(|error| {
             match &error {
                 ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
                 ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
@@ -131,7 +138,8 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     } else {
         // A node identifies its peers by their IDs, and here the ID is unknown before the handshake.
         let endpoint = context.endpoint(identity, keylog, args.security.into())?;
-        endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
+        let outcome = endpoint.connect(address, ExpectedPeer::Any).await;
+        outcome.map(|connection| Remote { node: None, connection }).map_err(|error| {
             let hint = match &error {
                 ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args),
                 ConnectError::Timeout { .. } if address.transport() == Some(Transport::Quic) => hints::NO_QUIC.into(),

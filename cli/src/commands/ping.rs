@@ -5,18 +5,17 @@ use std::{cell::RefCell, time::Duration};
 use futures_util::future::try_join;
 use septa_core::connection::codes;
 use septa_driver::{
-    Connection,
     nat::Path,
     node::{Event, ReachError},
 };
 use serde_json::json;
 
-use super::{Traffic, relays};
+use super::{Traffic, relays, remote::Remote};
 use crate::{
     args::DialArgs,
     context::{Context, FALLBACK},
     failure::Failure,
-    output::Output,
+    output::{Output, warn},
     statistics::Spread,
 };
 
@@ -28,9 +27,9 @@ pub(crate) async fn run(context: &Context, args: DialArgs, count: u64, interval:
         if args.address.is_circuit() && args.address.peer_id().is_some() {
             return ping_relayed(context, &args, (count, interval), &times).await;
         }
-        let connection = super::within(args.timeout(), super::connect(context, &args, Traffic::Probes)).await?;
-        let pinged = ping(|| connection.clone(), (count, interval), args.timeout(), context.output, &times).await;
-        connection.close(codes::connection::NO_ERROR);
+        let mut remote = super::within(args.timeout(), super::connect(context, &args, Traffic::Probes)).await?;
+        let pinged = ping(&mut remote, (count, interval), args.timeout(), context.output, &times).await;
+        remote.connection.close(codes::connection::NO_ERROR);
         pinged
     };
     let outcome = super::unless_stopped(super::within(overall_timeout(&args), pinging)).await;
@@ -77,31 +76,24 @@ async fn ping_relayed(
             _ = first.closed() => Ok(()),
         }
     };
-    let current = || node.connection(&first.peer_id()).unwrap_or_else(|| first.clone());
-    try_join(report, ping(current, pace, args.timeout(), context.output, times)).await.map(drop)
+    let mut remote = Remote { node: Some(node.clone()), connection: first.clone() };
+    try_join(report, ping(&mut remote, pace, args.timeout(), context.output, times)).await.map(drop)
 }
 
 async fn ping(
-    connection: impl Fn() -> Connection,
+    remote: &mut Remote,
     (count, interval): (u64, Duration),
     timeout: Duration,
     output: Output,
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
-    let peer = connection().peer_id();
+    let peer = remote.connection.peer_id();
     for sequence in 1..=count {
         if sequence > 1 {
             tokio::time::sleep(interval).await;
         }
-        let connection = connection();
-        let (over, transport) = super::transport_of(&connection);
-        let rtt = super::within(timeout, async {
-            connection.ping().await.map_err(|error| {
-                let hint = "check that the peer is alive and serves ping";
-                super::hints::of_exchange(&format!("ping {sequence}"), &error, hint)
-            })
-        });
-        let rtt = rtt.await?;
+        let rtt = super::within(timeout, round_trip(remote, sequence)).await?;
+        let (over, transport) = super::transport_of(&remote.connection);
         output.print(
             format_args!("{peer}: ping {sequence}: {:.3} ms ({over})", milliseconds(rtt)),
             json!({ "event": "ping", "peer": peer.to_string(), "seq": sequence, "rtt_ms": milliseconds(rtt), "transport": transport }),
@@ -109,6 +101,21 @@ async fn ping(
         times.borrow_mut().push(rtt);
     }
     Ok(())
+}
+
+/// Measures one round trip. A ping that is lost with its path is repeated on the next one.
+async fn round_trip(remote: &mut Remote, sequence: u64) -> Result<Duration, Failure> {
+    remote.follow();
+    let mut outcome = remote.connection.ping().await;
+    if let Err(error) = &outcome
+        && remote.reconnect().await
+    {
+        warn(format_args!("ping {sequence} is repeated on a new connection: {error}"));
+        outcome = remote.connection.ping().await;
+    }
+
+    let hint = "check that the peer is alive and serves ping";
+    outcome.map_err(|error| super::hints::of_exchange(&format!("ping {sequence}"), &error, hint))
 }
 
 fn summarise(times: &[Duration], is_complete: bool, output: Output) {

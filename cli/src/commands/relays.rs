@@ -1,17 +1,20 @@
 //! What commands share that are reached through a relay, or dial through one.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, time::Duration};
 
 use septa_core::{Multiaddr, PeerId, Role, multiaddr::Transport};
 use septa_driver::{
     Node, NodeBuilder,
-    nat::{Path, RelayError},
+    nat::{CircuitLimit, Path, RelayError},
     node::{Event, EventFilter, EventKind, ReachError, Subscription},
 };
 use septa_nat::relay::wire::Status;
 use serde_json::{Value, json};
 
 use crate::{args::Relays, failure::Failure, own_sockets::listen_preferably, shell};
+
+/// How long the first reservation waits for the second, so that both are printed.
+const SECOND_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Relays {
     pub(super) fn configure(&self, builder: NodeBuilder) -> NodeBuilder {
@@ -24,6 +27,10 @@ impl Relays {
             return Ok(Vec::new());
         }
         let reserving = async {
+            if self.relay.len() > 1 && node.relay_addrs().await.is_ok() {
+                let _ = tokio::time::timeout(SECOND_RELAY_TIMEOUT, node.relays_tried()).await;
+            }
+
             node.relay_addrs().await.map_err(|error| {
                 if self.relay.iter().all(|relay| relay.peer_id() == Some(node.peer_id())) {
                     Failure::new(
@@ -111,7 +118,13 @@ pub(super) async fn next_limited(node: &Node, events: &mut Subscription) -> Fail
             // The dialer can give up and leave a moment before this end does.
             _ => !has_dialed && node.connection(&peer).is_none_or(|current| current.path() != Path::Direct),
         };
-        if is_limited && connection.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
+        if let Some(circuit) = connection.path().circuit().filter(|circuit| is_limited && circuit.is_restricted) {
+            // The relay has named no limit, so its options are not the cause.
+            if circuit.limit == Some(CircuitLimit::default()) {
+                let what = format!("hole punching has failed, and you have not named the relay {}", circuit.relay);
+                return Failure::new(what, "use an address through that relay, or pass it with --relay")
+                    .with_code(("limited_relay", true));
+            }
             return limited(node, if has_dialed { peer } else { node.peer_id() });
         }
     }

@@ -72,7 +72,7 @@ fn succeeds(mut command: Chat) {
 #[test]
 #[ignore = "changes routing rules: run it under interop/netns"]
 fn either_transport_suffices_without_multicast() {
-    let cases = [a_connection_is_replaced, a_chat_is_joined, a_relay_is_used, a_registry_is_followed];
+    let cases = [a_connection_is_replaced, a_ping_continues, a_chat_is_joined, a_relay_is_used, a_registry_is_followed];
     thread::scope(|scope| {
         for (number, case) in cases.into_iter().enumerate() {
             for protocol in ["tcp", "udp"] {
@@ -94,6 +94,16 @@ fn a_connection_is_replaced(firewall: &Firewall) {
     guest.write("back\n");
     host.stdout.find("> back");
     assert!(!notices.contains("left") && !notices.contains("lost"), "{notices}");
+}
+
+fn a_ping_continues(firewall: &Firewall) {
+    let listener = firewall.host(&["listen", "--listen", "10.9.2.1:4001", "--listen", "quic://10.9.2.1:4002"]);
+    let line = listener.stdout.find(&firewall.blocked());
+    let ping = firewall.guest(&["ping", last_word(&line), "--count", "1000", "--interval", "100ms"]);
+    ping.stdout.find("ping 4:");
+
+    firewall.close();
+    ping.stdout.find(if firewall.protocol == "tcp" { "(QUIC)" } else { "(TCP)" });
 }
 
 fn a_chat_is_joined(firewall: &Firewall) {

@@ -9,7 +9,9 @@ use septa_core::testing::identity;
 use septa_driver::Node;
 
 use crate::support::{
-    ClosedPort, Folder, Listen, Running, command,
+    ClosedPort, Folder, Listen, Running,
+    chat::Chat,
+    command,
     relay::{ANY_PORT, Relay},
     septa, stderr, stdout, terminal,
 };
@@ -54,6 +56,28 @@ fn a_relay_keeps_its_identity_in_the_home_folder() {
     assert_eq!(Relay::start(&home, &[]).id(), first.id());
     assert_eq!(Relay::start(&other_home, &["--identity", &key]).id(), first.id());
     assert_ne!(Relay::start(&other_home, &[]).id(), first.id());
+}
+
+#[test]
+fn send_prints_an_address_through_each_relay() {
+    let homes = ["first-relay", "second-relay"].map(Folder::new);
+    let relays = homes.each_ref().map(|home| Relay::start(home, &[]));
+    let [.., mut send] = commands_with_relay().map(|words| command(&words));
+    send.args([&relays[0].address, "--relay", &relays[1].address, "--json"]);
+
+    let offer = Chat::run(send).stdout.find("offered");
+    assert!(relays.iter().all(|relay| offer.contains(&relay.address)), "{offer}");
+}
+
+#[test]
+fn a_chat_that_reaches_only_its_relay_blames_no_key() {
+    let home = Folder::new("lonely-relay");
+    let relay = Relay::start(&home, &[]);
+    let chat = Chat::start(&["--relay", &relay.address, "--timeout", "0.2"]);
+    chat.write("hello\n");
+
+    let error = chat.stderr.find("not sent");
+    assert!(error.contains("no participant is connected") && !error.contains("key"), "{error}");
 }
 
 #[test]

@@ -112,7 +112,7 @@ impl Host {
     /// Handles the current addresses of the machine. Call it about once a second.
     ///
     /// Connections that have [lost their address](crate::node::Node::handle_interfaces) fail and are dialed again, and
-    /// peers are told the new one.
+    /// peers are told the new one. They also learn further addresses of a listener on `0.0.0.0` or `::`, to fall back on.
     pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) {
         self.advance(now);
         if self.builtins.as_mut().is_some_and(|builtins| builtins.profile.handle_interfaces(now, ips)) {

@@ -1,13 +1,15 @@
-//! The local addresses of this machine, learned from its connections.
+//! The local addresses of this machine, learned from its connections and from the scheduler.
 
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::{mem, net::IpAddr, time::Duration};
 
-use crate::Instant;
+use crate::{Instant, Multiaddr, node::Scope};
 
 /// Maximum number of remembered addresses; further ones are left out until others expire. A peer that reaches a machine
 /// with a whole network of addresses could otherwise cause a new signed record for each.
 const MAX_INTERFACES: usize = 16;
+/// Maximum number of [spare](Interfaces::spare) addresses of each IP version. Each dead one delays a peer's dial.
+const MAX_SPARE: usize = 2;
 /// How long an unused address is remembered. A machine that moves to another network gets new ones.
 const KEEP: Duration = Duration::from_secs(3600);
 
@@ -22,6 +24,8 @@ pub(super) struct Interfaces {
     lost: Vec<IpAddr>,
     /// The last list of all addresses, if the scheduler supplies them.
     listed: Vec<IpAddr>,
+    /// The IPs of the listeners on all addresses, when a peer was last told them.
+    pub(super) wildcards: Vec<IpAddr>,
 }
 
 #[derive(Debug)]
@@ -54,6 +58,7 @@ impl Interfaces {
 
     /// Handles the list of the machine's addresses. True if it may change those that are announced.
     pub(super) fn handle_list(&mut self, now: Instant, ips: &[IpAddr]) -> bool {
+        let spare_before = self.spare(true);
         let before = mem::replace(&mut self.listed, ips.to_vec());
         let lost_before = self.lost.clone();
         self.lost.retain(|ip| !ips.contains(ip));
@@ -70,7 +75,35 @@ impl Interfaces {
                 has_changed = true;
             }
         }
-        has_changed
+        has_changed || self.spare(true) != spare_before
+    }
+
+    /// The addresses that listeners serve and no connection has used, for a peer whose path dies.
+    ///
+    /// Private ones reveal the network, and often belong to a bridge whose address the peer's machine has too. So only
+    /// a near peer gets them, and only for an IP version of which no address is in use.
+    pub(super) fn spare(&self, is_near: bool) -> Vec<IpAddr> {
+        let mut spare: Vec<IpAddr> = Vec::new();
+        for scope in [Scope::Global, Scope::Network] {
+            for ip in self.listed.iter().filter(|ip| scope_of(**ip) == Some(scope)) {
+                let has_version = |other: &IpAddr| other.is_ipv4() == ip.is_ipv4();
+                let is_current = |used: IpAddr| !used.is_loopback() && self.listed.contains(&used);
+                let is_wanted = match scope {
+                    Scope::Global => self.iter().all(|used| used != *ip),
+                    _ => is_near && !self.iter().filter(has_version).any(is_current),
+                };
+                let has_room = spare.iter().copied().filter(has_version).count() < MAX_SPARE;
+                if is_wanted && has_room && self.wildcards.iter().any(has_version) {
+                    spare.push(*ip);
+                }
+            }
+        }
+        spare
+    }
+
+    /// The remembered addresses that are public and listed.
+    pub(super) fn public(&self) -> impl Iterator<Item = IpAddr> {
+        self.iter().filter(|ip| self.listed.contains(ip) && scope_of(*ip) == Some(Scope::Global))
     }
 
     pub(super) fn is_lost(&self, ip: IpAddr) -> bool {
@@ -80,6 +113,14 @@ impl Interfaces {
     /// The remembered addresses, which can include lost ones.
     pub(super) fn iter(&self) -> impl Iterator<Item = IpAddr> {
         self.used.iter().map(|known| known.ip)
+    }
+}
+
+/// `None` for a link-local IPv6 address, which cannot be dialed without its zone.
+fn scope_of(ip: IpAddr) -> Option<Scope> {
+    match ip {
+        IpAddr::V6(ip) if ip.is_unicast_link_local() => None,
+        _ => Scope::of(&Multiaddr::from_socket_addr((ip, 0).into())),
     }
 }
 
@@ -124,6 +165,29 @@ mod tests {
         assert!(interfaces.handle_list(at(3), &[ip(2), ip(3)]));
         interfaces.note(at(3), ip(1), BTreeSet::new);
         assert_eq!(ips(&interfaces), [ip(3)]);
+    }
+
+    fn parse(ips: &str) -> Vec<IpAddr> {
+        ips.split_whitespace().map(|ip| ip.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn two_addresses_of_each_version_are_spare_and_private_ones_only_for_near_peers() {
+        for (used, listed, far, near) in [
+            ("2a00::1", "::1 127.0.0.1 2a00::1 11.0.0.1", "11.0.0.1", ""),
+            ("11.0.0.1", "11.0.0.1 11.0.0.2 11.0.0.3 11.0.0.4 2a00::1", "11.0.0.2 11.0.0.3 2a00::1", ""),
+            ("fd00::1", "fd00::1 10.0.0.1", "", "10.0.0.1"),
+            ("10.0.0.1", "10.0.0.1 172.17.0.1 fe80::1", "", ""),
+        ] {
+            let mut interfaces = Interfaces { wildcards: parse("0.0.0.0 ::"), ..Interfaces::default() };
+            interfaces.note(at(0), used.parse().unwrap(), BTreeSet::new);
+            let all = [parse(far), parse(near)].concat();
+
+            assert_eq!(interfaces.handle_list(at(0), &parse(listed)), !all.is_empty(), "{listed}");
+            assert_eq!(interfaces.spare(false), parse(far));
+            assert_eq!(interfaces.spare(true), all);
+            assert!(!interfaces.handle_list(at(1), &parse(listed)));
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ use super::interfaces::Interfaces;
 use crate::{
     Identity, Instant, Multiaddr, SignedPeerRecord,
     crypto::Provider,
+    node::Scope,
     peer_record::{Format, MAX_ADDRS},
     protocol::identify::{Info, Listener},
 };
@@ -22,11 +23,17 @@ pub trait Traversal: fmt::Debug + Send + Sync {
 
     /// The addresses for a near peer, or for any other.
     fn addrs(&self, is_near: bool) -> Vec<Multiaddr>;
+
+    /// Whether addresses of the machine that no connection has used can be added. The default is false.
+    fn allows_spare_addrs(&self) -> bool {
+        false
+    }
 }
 
 /// Chooses the addresses that identify reports, and signs them.
 ///
-/// An address with the IP `0.0.0.0` or `::` stands for those at which peers have reached the machine.
+/// An address with the IP `0.0.0.0` or `::` stands for those at which peers have reached the machine, and for a few
+/// more of its [interfaces](Self::handle_interfaces).
 #[derive(Debug, Default)]
 pub struct Profile {
     signer: Option<(Arc<Identity>, Arc<dyn Provider>)>,
@@ -79,27 +86,14 @@ impl Profile {
         (local, remote): (&Multiaddr, Option<&Multiaddr>),
         in_use: impl FnOnce() -> BTreeSet<IpAddr>,
     ) -> Option<(Listener, usize)> {
-        let ip = |addr: &Multiaddr| addr.socket().map(|(_, addr)| addr.ip());
-        let local = own_ip(local, &info.listen_addrs);
         let listening = &info.listen_addrs;
-        if let Some(local) = local.filter(|_| listening.iter().filter_map(ip).any(|ip| ip.is_unspecified())) {
+        let local = own_ip(local, listening);
+        self.interfaces.wildcards = listening.iter().filter_map(ip).filter(IpAddr::is_unspecified).collect();
+        if let Some(local) = local.filter(|_| !self.interfaces.wildcards.is_empty()) {
             self.interfaces.note(now, local, in_use);
         }
 
-        let (told, signed, is_near) = match self.traversal.as_deref() {
-            Some(traversal) => {
-                let is_near = remote.and_then(ip).is_some_and(|remote| traversal.is_near(remote));
-                let addrs = self.without_lost(traversal.addrs(is_near));
-                (addrs.clone(), addrs, is_near)
-            }
-            // The peer knows that this end of its connection is reachable.
-            None => (
-                self.without_lost(listening.iter().flat_map(|addr| concrete(addr, local))),
-                self.addrs(listening),
-                true,
-            ),
-        };
-
+        let Choice { told, signed, is_near } = self.choose(listening, local, remote);
         let mut unsigned = 0;
         if info.signed_peer_record.is_none() {
             let record = self.sign(unix_time, signed.get(..MAX_ADDRS).unwrap_or(&signed), is_near);
@@ -112,6 +106,31 @@ impl Profile {
         let (message, omitted) = Listener::with_omissions(&info).ok()?;
         let unsigned = if omitted.signed_peer_record { info.listen_addrs.len() } else { unsigned };
         Some((message, omitted.protocols.saturating_add(omitted.listen_addrs.max(unsigned))))
+    }
+
+    /// Returns the addresses for the peer at `remote`, which has arrived at `local`.
+    fn choose(&self, listening: &[Multiaddr], local: Option<IpAddr>, remote: Option<&Multiaddr>) -> Choice {
+        let interfaces = &self.interfaces;
+        if let Some(traversal) = &self.traversal {
+            let is_near = remote.and_then(ip).is_some_and(|remote| traversal.is_near(remote));
+            let mut addrs = self.without_lost(traversal.addrs(is_near));
+            if traversal.allows_spare_addrs() {
+                add_served(&mut addrs, listening, &interfaces.spare(is_near));
+            }
+            return Choice { told: addrs.clone(), signed: addrs, is_near };
+        }
+
+        let spare = interfaces.spare(remote.and_then(Scope::of) == Some(Scope::Network));
+        let mut signed = self.addrs(listening);
+        add_served(&mut signed, listening, &spare);
+
+        // The peer knows that this end of its connection is reachable.
+        let mut told = self.without_lost(listening.iter().flat_map(|addr| concrete(addr, local)));
+        for public in interfaces.public() {
+            add_served(&mut told, listening, &[public]);
+        }
+        add_served(&mut told, listening, &spare);
+        Choice { told, signed, is_near: spare == interfaces.spare(true) }
     }
 
     /// A record without addresses is signed, too: it revokes an earlier one.
@@ -130,6 +149,31 @@ impl Profile {
     fn without_lost(&self, addrs: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
         let is_lost = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| self.interfaces.is_lost(addr.ip()));
         addrs.into_iter().filter(|addr| !is_lost(addr)).collect()
+    }
+}
+
+/// The addresses for one peer.
+struct Choice {
+    told: Vec<Multiaddr>,
+    signed: Vec<Multiaddr>,
+    /// Whether the peer shares its record with near peers.
+    is_near: bool,
+}
+
+fn ip(addr: &Multiaddr) -> Option<IpAddr> {
+    addr.socket().map(|(_, addr)| addr.ip())
+}
+
+/// Adds the addresses at which the listeners on `0.0.0.0` and `::` serve `ips`, while a record has room for them.
+fn add_served(addrs: &mut Vec<Multiaddr>, listening: &[Multiaddr], ips: &[IpAddr]) {
+    for own in ips {
+        for listener in listening.iter().filter(|addr| ip(addr).is_some_and(|ip| ip.is_unspecified())) {
+            for addr in concrete(listener, Some(*own)) {
+                if addrs.len() < MAX_ADDRS && !addrs.contains(&addr) {
+                    addrs.push(addr);
+                }
+            }
+        }
     }
 }
 

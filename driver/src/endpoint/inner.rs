@@ -15,9 +15,9 @@ use septa_core::{
     node::Path,
     noise::Credentials,
     protocol::identify,
+    services::Traversal,
     websocket,
 };
-use septa_nat::Announcement;
 
 use super::{
     EndpointStats,
@@ -237,8 +237,8 @@ impl EndpointInner {
     }
 
     /// Announces these addresses instead of those of the listeners.
-    pub(crate) fn announce(&self, announcement: Announcement) {
-        self.profile.addrs().set_traversal(Box::new(announcement));
+    pub(crate) fn announce(&self, announcement: Box<dyn Traversal>) {
+        self.profile.addrs().set_traversal(announcement);
         self.identify_changed();
     }
 

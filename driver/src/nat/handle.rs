@@ -81,6 +81,14 @@ impl Node {
         if nat.until(is_known).await { outcome } else { Err(NoRelay { errors: Vec::new() }) }
     }
 
+    /// Waits until the first attempt at each wanted relay has ended.
+    #[doc(hidden)]
+    pub async fn relays_tried(&self) {
+        if let Some(nat) = self.running_nat() {
+            nat.until(|nat: &Nat| !nat.is_reserving()).await;
+        }
+    }
+
     /// Waits for the router, and returns the public addresses that it [forwards](crate::NodeBuilder::port_mapping).
     ///
     /// They belong to the current listeners, and end in the node's peer ID. The list is empty if the machine's own
@@ -90,6 +98,7 @@ impl Node {
     /// No port is mapped. Without a router that responds, that is known after 3 s. The node keeps trying.
     pub async fn mapped_addrs(&self) -> Result<Vec<Multiaddr>, PortMapError> {
         let (mapping, nat) = self.port_mapping().zip(self.running_nat()).ok_or(PortMapError::Off)?;
+        mapping.tell_interfaces(self).await;
 
         let mut outcome = None;
         let is_known = |_: &Nat| {

@@ -14,6 +14,7 @@ use septa_nat::{
 
 use super::router_io::RouterIo;
 use crate::{
+    interface_watch::{InterfaceWatch, ips_of},
     machine::Running,
     node::{Node, Participant, Stage},
     runtime::Timer,
@@ -34,15 +35,27 @@ impl PortMapping {
         let shared = Arc::new(Self(Mutex::new(State { mapper, task: None })));
 
         let timer = node.runtime().timer();
-        let task = Task { node: node.clone(), nat, shared: shared.clone(), io: RouterIo::Closed, timer };
+        let interfaces = InterfaceWatch::new(&**node.runtime());
+        let task = Task { node: node.clone(), nat, shared: shared.clone(), io: RouterIo::Closed, interfaces, timer };
         node.spawn("port mapping", task.run());
         shared
     }
 
     pub(super) fn tell_listeners(&self, node: &Node) {
-        let mut state = self.lock();
         // Read under the lock, so that concurrent changes cannot end with an old list.
-        state.mapper.set_listen_addrs(node.runtime().now(), &node.listen_addrs());
+        self.update(|mapper| mapper.set_listen_addrs(node.runtime().now(), &node.listen_addrs()));
+    }
+
+    /// Lists the interfaces now. The task can notice a move a second after the application does.
+    pub(super) async fn tell_interfaces(&self, node: &Node) {
+        if let Ok(interfaces) = node.runtime().interfaces().await {
+            self.update(|mapper| mapper.handle_interfaces(node.runtime().now(), &ips_of(&interfaces)));
+        }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut PortMapper)) {
+        let mut state = self.lock();
+        change(&mut state.mapper);
         let task = state.task.take();
         drop(state);
 
@@ -66,6 +79,7 @@ struct Task {
     nat: Running<Nat>,
     shared: Arc<PortMapping>,
     io: RouterIo,
+    interfaces: InterfaceWatch,
     timer: Box<dyn Timer>,
 }
 
@@ -90,6 +104,9 @@ impl Task {
         let mapper = &mut state.mapper;
         if must_remove {
             mapper.shutdown(now);
+        }
+        while let Poll::Ready(ips) = self.interfaces.poll(cx, &**runtime) {
+            mapper.handle_interfaces(now, &ips);
         }
         mapper.handle_timeout(now);
         while let Some(action) = mapper.poll_action() {

@@ -39,7 +39,9 @@ pub(super) async fn run(node: Node, nat: Running<Nat>) {
             }
             Event::Discard(stream) => drop(streams.remove(&stream)),
             Event::DialBack(test) => node.spawn("dial back", dial_back(node.clone(), nat.clone(), test)),
-            Event::Announce(announcement) => node.announce_addrs(announcement),
+            Event::Announce(announcement) => {
+                node.announce_addrs(nat.without_waking(|nat, _| nat.traversal(announcement)))
+            }
             // A shutdown closes the connections to the relays on purpose.
             Event::RelayFailing(..) if node.command_core(|_, _| ()).is_err() => {}
             Event::RelayFailing(relay, error) => node.component_fails(&Component::Relay(relay), error.to_string()),

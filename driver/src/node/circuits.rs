@@ -3,8 +3,8 @@
 use septa_core::{
     PeerId,
     node::{AttemptId, Circuit, DialFailure},
+    services::Traversal,
 };
-use septa_nat::Announcement;
 
 use super::Node;
 use crate::connection::Wire;
@@ -34,7 +34,7 @@ impl Node {
     }
 
     /// Replaces the addresses of the listeners in identify, and notifies the peers.
-    pub(crate) fn announce_addrs(&self, announcement: Announcement) {
+    pub(crate) fn announce_addrs(&self, announcement: Box<dyn Traversal>) {
         self.shared.endpoint.announce(announcement);
     }
 }

@@ -31,6 +31,7 @@ mod supervisor;
 mod task;
 
 pub(crate) use attempt::connect_failure;
+pub(crate) use interfaces::leaves_machine;
 
 use std::{
     fmt,

@@ -21,7 +21,8 @@ use super::{
 };
 use crate::{
     connection::{Fetched, Handle, Shared},
-    runtime::{BoxFuture, Timer},
+    interface_watch::InterfaceWatch,
+    runtime::Timer,
     waiters::Woken,
 };
 
@@ -40,7 +41,7 @@ pub(super) struct NodeTask {
     deadline: Option<Instant>,
     persister: Persister,
     /// Watches the addresses of the machine, once the node uses the network.
-    interfaces: Option<BoxFuture<'static, ()>>,
+    interfaces: Option<InterfaceWatch>,
     /// Kept for its capacity.
     messages: Vec<ToNode>,
 }
@@ -132,8 +133,11 @@ impl NodeTask {
 
     fn watch_interfaces(&mut self, cx: &mut Context<'_>) {
         if self.interfaces.is_some() || self.node.with_lock(|state| state.uses_network) {
-            let watch = self.interfaces.get_or_insert_with(|| Box::pin(interfaces::watch(self.node.clone())));
-            let _ = watch.as_mut().poll(cx);
+            let runtime = &*self.node.endpoint.runtime;
+            let watch = self.interfaces.get_or_insert_with(|| InterfaceWatch::new(runtime));
+            while let Poll::Ready(ips) = watch.poll(cx, runtime) {
+                interfaces::handle_list(&self.node, &ips);
+            }
         }
     }
 

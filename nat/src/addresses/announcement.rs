@@ -39,3 +39,23 @@ impl Traversal for Announcement {
         Self::addrs(self, is_near)
     }
 }
+
+/// An announcement that the user has not dictated.
+///
+/// Spare addresses are added after it, and are no candidates: an untested public address would replace the circuits.
+#[derive(Debug)]
+pub(super) struct WithSpareAddrs(pub(super) Announcement);
+
+impl Traversal for WithSpareAddrs {
+    fn is_near(&self, remote: IpAddr) -> bool {
+        self.0.is_near(remote)
+    }
+
+    fn addrs(&self, is_near: bool) -> Vec<Multiaddr> {
+        self.0.addrs(is_near)
+    }
+
+    fn allows_spare_addrs(&self) -> bool {
+        true
+    }
+}

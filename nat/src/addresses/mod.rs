@@ -1,4 +1,4 @@
-//! Decides which addresses the node announces. No other part does.
+//! Decides which addresses the node announces. Identify adds only spare ones, which no connection has used.
 //!
 //! A public address is a *candidate* if an interface has it, the router has mapped it, or a peer has observed it. An
 //! observation proves nothing, because peers can lie and NATs filter: such a candidate is announced only after AutoNAT
@@ -8,6 +8,7 @@ mod announcement;
 mod verdict;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -17,10 +18,12 @@ use core::{
 };
 
 pub use announcement::Announcement;
+use announcement::WithSpareAddrs;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
     multiaddr::Transport,
     node::{MAX_PUNCH_ADDRS, Scope, alternate_families},
+    services::Traversal,
 };
 use verdict::RETEST;
 pub(crate) use verdict::Verdict;
@@ -241,6 +244,10 @@ impl Addresses {
             private: private.collect(),
             own_ips: own_ips.into_iter().filter(|ip| is_public(*ip)).collect(),
         }
+    }
+
+    pub(crate) fn traversal(&self, announcement: Announcement) -> Box<dyn Traversal> {
+        if self.announce.is_empty() { Box::new(WithSpareAddrs(announcement)) } else { Box::new(announcement) }
     }
 
     /// Whether an interface or a listener has this IP.

@@ -201,7 +201,9 @@ impl Protocol for Nat {
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
         self.advance(now);
-        self.cx.peers.remove(peer);
+        if let Some(link) = self.cx.peers.remove(peer) {
+            self.circuits.handle_disconnected(*peer, &link);
+        }
         self.addresses.handle_disconnected(peer);
         self.reservations.handle_disconnected(&mut self.cx, peer);
         self.tests.handle_link(&self.cx, *peer);

@@ -3,6 +3,7 @@
 mod dialogue;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, VecDeque},
     vec::Vec,
 };
@@ -12,6 +13,7 @@ use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed,
     machine::Wish,
     node::{AttemptId, Scope},
+    services::Traversal,
 };
 
 use crate::{
@@ -176,6 +178,12 @@ impl Nat {
         if let Some(servers) = &mut self.servers {
             servers.autonat.handle_dialed_back(&mut self.cx, id, outcome);
         }
+    }
+
+    /// Prepares the addresses of [`Event::Announce`](crate::Event::Announce) for identify.
+    #[doc(hidden)]
+    pub fn traversal(&self, announcement: Announcement) -> Box<dyn Traversal> {
+        self.addresses.traversal(announcement)
     }
 
     /// The node's addresses through the relays at which it has a reservation, each ending in its id.

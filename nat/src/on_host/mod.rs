@@ -4,7 +4,7 @@ mod dial_backs;
 mod port_map;
 mod splices;
 
-use alloc::{boxed::Box, collections::BTreeMap, string::ToString, vec::Vec};
+use alloc::{collections::BTreeMap, string::ToString, vec::Vec};
 use core::iter::from_fn;
 
 use septa_core::{
@@ -121,7 +121,7 @@ impl OnHost {
                 }
             }
             Event::DialBack(test) => self.dial_backs.begin(now, test, nat, host),
-            Event::Announce(announcement) => host.set_traversal(Box::new(announcement)),
+            Event::Announce(announcement) => host.set_traversal(nat.traversal(announcement)),
             Event::RelayFailing(relay, error) => {
                 host.report(node::Event::Failing { component: Component::Relay(relay), cause: error.to_string() });
             }

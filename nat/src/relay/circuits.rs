@@ -19,11 +19,15 @@ use super::{
 };
 use crate::{
     config::{MAX_RELAYS, relay_at},
-    context::Context,
+    context::{Context, PeerLink},
     event::{Event, RelayError},
     public::scope_of,
     streams::{End, Key, Kind},
 };
+
+/// Maximum number of [former peers](Circuits::former_peers); the oldest is forgotten. Stops short-lived peers from
+/// using up memory.
+const MAX_FORMER_PEERS: usize = 256;
 
 /// A request for a circuit. The node bounds them, like all of its attempts.
 #[derive(Debug)]
@@ -55,11 +59,19 @@ pub(crate) struct Circuits {
     accepted: BTreeMap<Key, (PeerId, Circuit)>,
     /// The last [`MAX_RELAYS`] relays in addresses that the user has given.
     named: VecDeque<PeerId>,
+    /// The last peers that have lost a connection which could carry data.
+    former_peers: VecDeque<PeerId>,
 }
 
 impl Circuits {
     pub(crate) fn new(allows_limited: bool) -> Self {
-        Self { allows_limited, requests: BTreeMap::new(), accepted: BTreeMap::new(), named: VecDeque::new() }
+        Self {
+            allows_limited,
+            requests: BTreeMap::new(),
+            accepted: BTreeMap::new(),
+            named: VecDeque::new(),
+            former_peers: VecDeque::new(),
+        }
     }
 
     pub(crate) fn dial(
@@ -99,6 +111,14 @@ impl Circuits {
         for request in self.requests.values_mut().filter(|request| request.relay == *peer && request.stream().is_none())
         {
             request.state = State::New;
+        }
+    }
+
+    pub(crate) fn handle_disconnected(&mut self, peer: PeerId, link: &PeerLink) {
+        if carries_data(link) {
+            self.former_peers.retain(|former| *former != peer);
+            self.former_peers.truncate(MAX_FORMER_PEERS.saturating_sub(1));
+            self.former_peers.push_front(peer);
         }
     }
 
@@ -164,7 +184,9 @@ impl Circuits {
             cx.events.push_back(Event::DialFailed { attempt, why: RelayError::Refused(status) });
             return Ok(());
         }
-        let circuit = self.describe(cx, reservations, relay, limit, peer.as_ref());
+
+        let Some(target) = self.requests.get(&attempt).map(|request| request.target) else { return Ok(()) };
+        let circuit = self.describe(cx, reservations, relay, target, limit, peer.as_ref());
         self.requests.entry(attempt).and_modify(|request| request.state = State::HandingOver(key, circuit));
         cx.streams.then(key, [Step::HandOver]);
         Ok(())
@@ -183,7 +205,8 @@ impl Circuits {
             _ if !is_reserved => Status::PERMISSION_DENIED,
             _ if self.accepted.len() >= MAX_PENDING_CIRCUITS => Status::RESOURCE_LIMIT_EXCEEDED,
             Ok(Stop::Connect(source, limit)) => {
-                self.accepted.insert(key, (source.id, self.describe(cx, reservations, relay, limit, Some(&source))));
+                self.accepted
+                    .insert(key, (source.id, self.describe(cx, reservations, relay, source.id, limit, Some(&source))));
                 return cx.streams.then(key, [Step::Send(Stop::Status(Status::OK).encode()), Step::HandOver]);
             }
             Ok(Stop::Status(_)) => Status::UNEXPECTED_MESSAGE,
@@ -213,22 +236,33 @@ impl Circuits {
         self.requests.iter().find(|(_, request)| request.stream() == Some(key)).map(|(attempt, _)| *attempt)
     }
 
-    /// Decides how far a circuit is trusted. Only the user's relays are believed.
+    /// Decides how far a circuit is trusted. Only the user's relays are believed about the peer's network.
+    ///
+    /// Another relay is believed to have no limit if its circuit replaces a path that carried data. If that is false,
+    /// the traffic is cut, as it would be without the circuit.
     fn describe(
         &self,
         cx: &Context,
         reservations: &Reservations,
         relay: PeerId,
+        remote: PeerId,
         limit: Option<CircuitLimit>,
         peer: Option<&Peer>,
     ) -> Circuit {
         let is_trusted = reservations.is_listed(&relay) || self.named.contains(&relay);
+        let is_replacement = cx.peers.get(&remote).is_some_and(carries_data) || self.former_peers.contains(&remote);
         // Older relays of rust-libp2p do not name the limit of a circuit.
-        let limit = limit.or(reservations.limit_at(&relay).flatten()).or((!is_trusted).then(CircuitLimit::default));
+        let presumed = (!is_trusted && !is_replacement).then(CircuitLimit::default);
+        let limit = limit.or(reservations.limit_at(&relay).flatten()).or(presumed);
+
         let seen = peer.and_then(|peer| peer.addrs.first()).filter(|_| is_trusted);
         let scope = seen.and_then(|seen| scope_of_peer(cx, &relay, seen)).unwrap_or(Scope::Global);
         Circuit { relay, limit, is_restricted: limit.is_some() && !self.allows_limited, scope }
     }
+}
+
+fn carries_data(link: &PeerLink) -> bool {
+    link.path.circuit().is_none_or(|circuit| !circuit.is_restricted)
 }
 
 /// The scope of a peer that `relay` sees at `seen`.

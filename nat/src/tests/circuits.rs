@@ -5,7 +5,7 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use bytes::Bytes;
 use septa_core::{
     machine::{DialogueId, Failure, Wish},
-    node::{AttemptId, Circuit, CircuitLimit, DialFailure, Scope},
+    node::{AttemptId, Circuit, CircuitLimit, DialFailure, Path, Scope},
     testing::swarm::peer_id,
 };
 
@@ -137,6 +137,25 @@ fn a_missing_limit_is_believed_only_from_relays_that_the_user_has_named() {
     assert_eq!(limit(1, false), (None, false));
     assert_eq!(limit(2, false), (Some(CircuitLimit::default()), true));
     assert_eq!(limit(2, true), (None, false));
+}
+
+#[test]
+fn any_relay_without_a_limit_replaces_a_path_that_carried_data() {
+    let mut node = node(Config::default());
+    let restricted = Path::Relayed(dialed(&mut node, 2, false, None));
+    for path in [restricted, Path::Direct] {
+        node.connect(&Remote { path, ..Remote::dialed(FAR) });
+        assert_eq!(dialed(&mut node, 2, false, None).is_restricted, path == restricted);
+        node.disconnect(FAR);
+        assert_eq!(dialed(&mut node, 2, false, None).is_restricted, path == restricted);
+    }
+    assert!(dialed(&mut node, 2, false, Some(LIMIT)).is_restricted);
+
+    for later in 1..=256 {
+        node.connect(&Remote::accepted(FAR + later));
+        node.disconnect(FAR + later);
+        assert_eq!(dialed(&mut node, 2, false, None).is_restricted, later == 256);
+    }
 }
 
 #[test]

@@ -219,6 +219,27 @@ fn a_machine_that_moves_maps_its_new_address() {
 }
 
 #[test]
+fn a_change_of_the_interfaces_does_not_wait_for_the_renewal() {
+    let local = Ipv4Addr::new(10, 0, 0, 7);
+    for ips in [&[local.into()][..], &[local.into(), ROUTE.local.into()]] {
+        for mut home in homes() {
+            home.mapper.handle_interfaces(home.now, &[ROUTE.local.into()]);
+            home.pass(1);
+
+            home.route = Some(DefaultRoute { local, ..ROUTE });
+            home.mapper.handle_interfaces(home.now, ips);
+            assert_eq!(home.mapper.mapped_addrs().is_some(), ips.contains(&ROUTE.local.into()));
+            home.pass(0);
+            assert_eq!(home.router.table.values().filter(|(to, _)| *to.ip() == local).count(), 2);
+            assert!(home.mapped.len() == 2 && home.mapped != MAPPED, "{:?}", home.mapped);
+
+            home.mapper.handle_interfaces(home.now, ips);
+            assert!(home.mapper.poll_action().is_none());
+        }
+    }
+}
+
+#[test]
 fn a_router_without_a_public_address_gets_no_mapping() {
     let carrier = Ipv4Addr::new(100, 64, 0, 2);
     let cases = [(carrier, PortMapError::DoubleNat(carrier)), (Ipv4Addr::UNSPECIFIED, PortMapError::NoExternalIp)];

@@ -15,6 +15,7 @@ from ._channel import Channel
 from ._congestion import Congestion
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
+from ._interfaces import InterfaceWatch
 from ._mailboxes import Mailboxes
 from ._multicast import Multicast
 from ._named import Named
@@ -82,6 +83,7 @@ class Node:
         self._congestion = Congestion(congestion) if congestion else None
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None
+        self._interfaces: InterfaceWatch | None = None
         self._mailboxes = Mailboxes(self._host, self._command, self._reach)
         self._named = Named(self._host, self._mailboxes)
         self._listen, self._listen_quic = split_listen(listen)
@@ -278,6 +280,7 @@ class Node:
             bound += quic
             listeners, self._addresses = [multiaddr(*it) for it in bound], [dialable(*it) for it in bound]
             self._command().announce(listeners if self._announced is None else self._announced)
+            self._interfaces = InterfaceWatch(self._host, driver.poll_soon)
             if self._has_mdns:
                 self._multicast = Multicast(self._host, driver.poll_soon)
         except BaseException:
@@ -337,6 +340,8 @@ class Node:
                 task.cancel()
             driver.abort()
             self._mailboxes.wake_all()
+            if self._interfaces:
+                self._interfaces.close()
             if self._multicast:
                 self._multicast.close()
             self._stopped.set()

@@ -320,6 +320,10 @@ int septa_failed(septa_host *host, uint64_t now, uint64_t socket, int error);
  * answer is harmless. Of more than 4096 unanswered lookups, the oldest are forgotten. */
 int septa_resolved(septa_host *host, uint64_t now, uint64_t lookup, const char *ips);
 
+/* Passes in the IP addresses of this machine, separated by spaces. Call it about once a second. Connections from a lost
+ * address are then replaced at once, and peers learn further addresses of a listener on 0.0.0.0 or ::. */
+int septa_interfaces(septa_host *host, uint64_t now, const char *ips);
+
 /* Passes in bytes that were read from a socket. All are taken, and `data` is overwritten, because they are decrypted in
  * place. A `len` of 0 is the end of the input, as read() reports it. */
 int septa_recv(septa_host *host, uint64_t now, uint64_t socket, uint8_t *data, size_t len);

@@ -12,7 +12,7 @@ use std::{
 use septa_core::{Instant, PeerId, node::Rate};
 use septa_driver::{
     Node,
-    mesh::{Mesh, Message, RecvError, Topic, TopicOptions},
+    mesh::{Mesh, Message, Problem, RecvError, Topic, TopicOptions, gossip::Reason},
 };
 
 use super::{
@@ -220,11 +220,24 @@ impl Room {
     }
 
     pub(super) async fn wait_for_peer(&self, peer_timeout: Duration) -> Result<(), Failure> {
-        tokio::time::timeout(peer_timeout, self.lines.wait_for_peers(1)).await.map(drop).map_err(|_| {
-            let why = self.lines.diagnose().to_string().replace('\n', "; ");
-            let what = format!("a line was not sent within {} s ({why})", peer_timeout.as_secs_f64());
-            Failure::new(what, "pass the ADDRESS of a participant, or a longer --timeout")
-        })
+        if tokio::time::timeout(peer_timeout, self.lines.wait_for_peers(1)).await.is_ok() {
+            return Ok(());
+        }
+
+        let mut causes = Vec::new();
+        for problem in self.lines.diagnose().problems {
+            causes.push(match problem {
+                // Those peers are relays, and a chat has no key that could be wrong.
+                Problem::Gossip(Reason::NoGossipPeers { .. }) => match self.company.get() {
+                    Company::None => "no participant is connected".to_owned(),
+                    Company::Left => "the others have left".to_owned(),
+                    Company::Lost => "the connection to the others is lost".to_owned(),
+                },
+                other => other.to_string(),
+            });
+        }
+        let what = format!("a line was not sent within {} s ({})", peer_timeout.as_secs_f64(), causes.join("; "));
+        Err(Failure::new(what, "pass the ADDRESS of a participant, or a longer --timeout"))
     }
 
     /// Returns the message for a line of `writer`.

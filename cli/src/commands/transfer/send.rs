@@ -91,8 +91,9 @@ fn lines(addresses: Vec<Multiaddr>) -> Vec<String> {
     let mut tried = Vec::new();
     let mut lines = Vec::new();
     for address in &addresses {
-        // One circuit for each transport works from everywhere.
-        let covers = |it: &Multiaddr| it == address || (it.is_circuit() && it.transport() == address.transport());
+        // One circuit for each relay and transport works from everywhere.
+        let route = |it: &Multiaddr| (it.relay_addr().and_then(|relay| relay.peer_id()), it.transport());
+        let covers = |it: &Multiaddr| it == address || (it.is_circuit() && route(it) == route(address));
         if !tried.iter().any(covers) {
             lines.push(address.socket_addr().map_or(address.to_string(), |at| at.to_string()));
             tried.push(address.clone());

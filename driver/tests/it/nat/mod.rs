@@ -2,6 +2,7 @@
 
 mod by_hand;
 mod draining;
+mod fallback;
 mod handover;
 mod latency;
 mod limited;

@@ -9,7 +9,7 @@ mod search;
 use alloc::{collections::VecDeque, string::String, vec::Vec};
 use core::{
     mem,
-    net::{Ipv4Addr, SocketAddr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4},
     time::Duration,
 };
 
@@ -51,6 +51,8 @@ pub struct PortMapper {
     now: Instant,
     rng: SeedStream,
     listeners: Vec<Socket>,
+    /// The last list of the machine's IPv4 addresses.
+    interfaces: Option<Vec<IpAddr>>,
     route: Option<DefaultRoute>,
     router: Option<Router>,
     /// The mappings that the router may hold. Removals go first, so there are at most [`MAX_LISTENERS`].
@@ -107,6 +109,7 @@ impl PortMapper {
             now: Instant::EPOCH,
             rng: seed.public_stream(),
             listeners: Vec::new(),
+            interfaces: None,
             route: None,
             router: None,
             mappings: Vec::new(),
@@ -138,6 +141,31 @@ impl PortMapper {
         self.has_news = true;
         // A running search skips the responders that have failed, although they may hold a mapping to remove.
         if matches!(self.step, Step::Idle { .. } | Step::Search) || self.has_no_work() {
+            self.begin_round();
+        }
+    }
+
+    /// Handles the current addresses of the machine. Without it, a move is noticed only at the next renewal.
+    pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) {
+        let ips: Vec<IpAddr> = ips.iter().copied().filter(IpAddr::is_ipv4).collect();
+        let Some(before) = self.interfaces.replace(ips.clone()) else { return };
+        if before == ips || self.shutdown_deadline.is_some() || self.has_no_work() {
+            return;
+        }
+
+        let local = self.route.map(|route| IpAddr::from(route.local));
+        let has_moved = local.is_some_and(|local| before.contains(&local) && !ips.contains(&local));
+        if has_moved {
+            // The router forwards these ports to the lost address.
+            self.mapped.clear();
+            self.is_settled = false;
+            self.has_news = true;
+        }
+
+        // The route can appear a moment after its address.
+        self.retry_pause = MIN_PAUSE;
+        self.now = now;
+        if has_moved || matches!(self.step, Step::Idle { .. }) {
             self.begin_round();
         }
     }

@@ -19,6 +19,8 @@ def simulate(seed: int) -> None:
     _simulated.key_of_node = _key_of_node
     _simulated.key_in_file = _key_in_file
     vars(_node)["Multicast"] = _refuse_mdns
+    # The addresses of the real machine must not reach a simulated node.
+    vars(_node)["InterfaceWatch"] = lambda *_: None
 
 
 def _inputs(identities: Random) -> tuple[bytes, float, Callable[[], float]]:

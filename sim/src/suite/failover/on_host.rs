@@ -38,8 +38,6 @@ pub(super) async fn run(world: &World, role: Role, Boot { runtime, journal, .. }
 
     loop {
         let now = runtime.now();
-        let interfaces = runtime.interfaces().await?;
-        host.handle_interfaces(now, &Vec::from_iter(interfaces.iter().map(|interface| interface.ip)));
         for command in world.take_commands(role) {
             match command {
                 Command::Send(to, len) => {
