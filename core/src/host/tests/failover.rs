@@ -66,6 +66,7 @@ fn a_peer_that_is_heard_again_but_hears_nothing_does_not_delay_the_replacement_f
     let listener = open(&mut net, 1, ChannelOptions::default());
     net.hosts[0][dialer].try_send(peer(1), vec![1]).unwrap();
     assert!(net.run(SECOND, |net| net.hosts[1][listener].recv().is_some()));
+    net.hosts[1][listener].try_send(peer(0), vec![1]).unwrap();
     net.wait(6 * SECOND);
 
     net.silence_output(0);
