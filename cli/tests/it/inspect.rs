@@ -174,7 +174,7 @@ async fn the_clients_of_an_application_are_limited_in_length_and_time() {
     let mut silent = UnixStream::connect(&socket).unwrap();
     silent.set_read_timeout(Some(DEADLINE)).unwrap();
     assert_eq!(ask(&socket, &["ban", "192.0.2.1", "--timeout", "100ms"])["code"], "timed_out");
-    assert_eq!(silent.read(&mut [0]).unwrap(), 0);
+    assert_eq!(silent.read_to_end(&mut Vec::new()).unwrap(), 0);
     for len in [4096, 4097] {
         let (mut stream, mut line) = (UnixStream::connect(&socket).unwrap(), String::new());
         stream.write_all(format!("{:1$}\n", r#"{"command":"inspect","call":"report"}"#, len - 1).as_bytes()).unwrap();
