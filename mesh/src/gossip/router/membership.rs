@@ -162,7 +162,7 @@ impl Gossip {
     pub(super) fn remove_peer(&mut self, slot: Slot) {
         let Some(peer) = self.peers.remove(slot) else { return };
         self.departed.keep(self.now, peer.id, peer.penalty);
-        self.suspend_session(peer);
+        self.suspend_session(slot, peer);
         for topic in self.topics.values_mut() {
             topic.leave_mesh(slot);
             topic.subscribers.remove(slot);

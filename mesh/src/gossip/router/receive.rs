@@ -30,6 +30,7 @@ const MAX_FRUITLESS: i128 = 16;
 
 impl Gossip {
     pub(super) fn handle_rpc(&mut self, slot: Slot, rpc: &Rpc<'_>) {
+        self.forget_former_topics(slot);
         if let Some(len) = rpc.max_frame_len {
             self.handle_greeting(slot, len, rpc.received);
         }

@@ -31,14 +31,22 @@ fn is_unannounced(peer: &PeerState) -> bool {
 impl Gossip {
     /// Runs at each heartbeat.
     pub(super) fn probe_unannounced(&mut self) {
+        let mut overdue = Vec::new();
         let mut unannounced = Vec::new();
         for (slot, peer) in self.peers.iter_mut() {
             let Some(count) = &mut peer.heartbeats_without_greeting else { continue };
             *count = count.saturating_add(1);
+            if *count == GREETING_HEARTBEATS {
+                overdue.push(slot);
+            }
             if is_unannounced(peer) {
                 unannounced.push(slot);
             }
         }
+        for slot in overdue {
+            self.presume_topics(slot);
+        }
+
         unannounced.retain(|slot| !self.is_ignored(*slot));
         if unannounced.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! The count of the messages between two Septa nodes, which outlasts their connection.
+//! What outlasts a connection: the count of the messages between two Septa nodes, or the topics of another peer.
 
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::time::Duration;
@@ -12,7 +12,7 @@ use super::{
 use crate::gossip::Config;
 
 /// For how long sent messages and suspended sessions are kept. By default, a dead connection ends well before.
-const RESUME_TIME: Duration = Duration::from_secs(60);
+pub(crate) const RESUME_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of suspended sessions. Stops changing identities from filling memory.
 pub(crate) const MAX_SUSPENDED: usize = 64;
 
@@ -20,6 +20,8 @@ pub(crate) const MAX_SUSPENDED: usize = 64;
 pub(crate) struct Session {
     pub(crate) received: u64,
     sent: u64,
+    /// The topics of a go or js peer on its previous connection, until it is heard on this one.
+    pub(crate) former_topics: Box<[TopicKey]>,
     /// `None` while the peer is idle.
     history: Option<Box<History>>,
 }
@@ -101,9 +103,9 @@ impl Session {
 pub(crate) struct Suspended(VecDeque<(PeerId, Instant, Session)>);
 
 impl Suspended {
-    pub(crate) fn keep(&mut self, now: Instant, peer: PeerId, session: Session) {
+    pub(crate) fn keep(&mut self, expiry: Instant, peer: PeerId, session: Session) {
         self.0.truncate(MAX_SUSPENDED - 1);
-        self.0.push_front((peer, now.saturating_add(RESUME_TIME), session));
+        self.0.push_front((peer, expiry, session));
     }
 
     pub(crate) fn take(&mut self, peer: &PeerId) -> Option<Session> {

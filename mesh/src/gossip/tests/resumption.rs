@@ -66,3 +66,22 @@ fn a_session_is_kept_for_a_minute_among_a_limited_number() {
         assert_eq!(resume(&mut s, Some(5)) == [6], is_kept);
     }
 }
+
+#[test]
+fn a_go_peer_that_returns_at_once_keeps_its_topics_until_it_names_others() {
+    for (absence, is_kept) in [(1, true), (5, false)] {
+        let mut s = joined(Config::default(), 1);
+        s.identify(0, "go-libp2p", &[]);
+        s.disconnect(0);
+        s.wait(absence * SECOND);
+        s.connect(0);
+        s.wait(3 * SECOND);
+
+        let _ = s.publish(1, 8);
+        assert_eq!(s.copies(0) == [1], is_kept);
+
+        s.send(0, rpc().subscription(b"other", true));
+        let _ = s.publish(2, 8);
+        assert_eq!(s.copies(0), NOTHING);
+    }
+}
