@@ -54,6 +54,7 @@ struct Counts {
     input: u32,
     acks: u32,
     sent: u32,
+    received: u32,
     /// Stream data in either direction.
     traffic: u32,
 }
@@ -191,7 +192,13 @@ impl Connection {
         } else {
             let has_backlog = counts.sent.wrapping_sub(watchdog.sent_when_idle) >= BACKLOG
                 && session.yamux().is_some_and(|session| !session.takes_signs_of_life && session.may_have_backlog());
-            watchdog.state = State::Silent(if has_backlog { Silence::Backlogged } else { Silence::Unexplained });
+            let is_receiving =
+                counts.traffic != before.traffic && counts.received.wrapping_sub(before.received) >= BUSY_LEN;
+            watchdog.state = State::Silent(match () {
+                () if has_backlog => Silence::Backlogged,
+                () if is_receiving => Silence::Unacknowledged,
+                () => Silence::Unexplained,
+            });
             watchdog.has_changed = true;
             return;
         }
@@ -219,6 +226,7 @@ impl Connection {
             input: self.input_count() as u32,
             acks: session.map_or(0, Mux::acks),
             sent: self.counters.bytes_sent as u32,
+            received: self.counters.bytes_received as u32,
             traffic: session.map_or(0, Mux::traffic),
         }
     }

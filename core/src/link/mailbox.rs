@@ -125,6 +125,8 @@ pub(crate) enum Silence {
     Unexplained,
     /// The ping may wait behind sent data, and the peer is not known to give signs of life meanwhile.
     Backlogged,
+    /// Data still arrives over QUIC. Either the peer hears nothing, or its acknowledgements wait behind that data.
+    Unacknowledged,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.

@@ -245,6 +245,7 @@ impl Node {
         self.resume_deferred(peer);
         self.suspect_older(peer, id);
         self.settle_duplicates(peer);
+        self.settle_failover(peer);
         self.settle_peer(peer);
         self.trim_opened(id);
     }

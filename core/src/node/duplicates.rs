@@ -145,10 +145,20 @@ impl Node {
 
     /// Asks a connection for a sign of life. Returns the number of the probe, and the deadline for its answer.
     pub(super) fn probe(&mut self, to: ConnectionId, min_timeout: Duration) -> Option<(u32, Instant)> {
+        self.ask(to, Query::Probe, min_timeout)
+    }
+
+    /// Works like [`probe`](Self::probe), with any kind of query.
+    pub(super) fn ask(
+        &mut self,
+        to: ConnectionId,
+        query: fn(u32) -> Query,
+        min_timeout: Duration,
+    ) -> Option<(u32, Instant)> {
         let probe = self.new_id() as u32;
         let entry = self.connections.get_mut(&to)?;
         let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
-        entry.outbox.put(ToConnection(ConnectionMessage::Query(Query::Probe(probe))));
+        entry.outbox.put(ToConnection(ConnectionMessage::Query(query(probe))));
         self.pending_outboxes.insert(to);
         let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout);
         Some((probe, self.now.saturating_add(timeout)))

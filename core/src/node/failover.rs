@@ -5,6 +5,8 @@
 //!    the peer had only paused, and never sees a duplicate.
 //! 3. The held connection whose path differs most opens, and the old one retires. The peer probes the old one, too.
 //! 4. If the old one is still silent, it is abandoned, so that the protocols on it start again on the new one.
+//!
+//! A connection that falls silent after it has retired, as a circuit does after a punch, needs only the last step.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
@@ -35,6 +37,9 @@ const MIN_HOLD: Duration = Duration::from_millis(500);
 const SAME_ADDR_HOLD: Duration = Duration::from_millis(2500);
 /// The hold after a longer outage, since retransmissions back off. Leaves time within the default `upgrade_timeout`.
 const MAX_HOLD: Duration = Duration::from_secs(6);
+/// How long a silent connection that still receives data is kept. If a line suddenly slows down, acknowledgements pause
+/// until its queue has filled. A longer time would miss the 10 s when the peer hears nothing.
+const LATE_ACK_TIME: Duration = Duration::from_secs(5);
 /// After a longer silence, the next retransmission of TCP is too far off to wait for.
 const LONG_SILENCE: Duration = Duration::from_secs(10);
 /// Time for the peer's probe to arrive on the old connection.
@@ -58,6 +63,11 @@ enum Stage {
     Holding,
     Admitting,
     Replaced,
+    /// The old connection had already retired. It is abandoned once its successor shows that the peer has not paused.
+    Retired {
+        successor: ConnectionId,
+        probe: u32,
+    },
 }
 
 impl Failover {
@@ -74,6 +84,10 @@ impl Failover {
 impl Entry {
     pub(super) fn silence(&self) -> Option<Silence> {
         self.report.as_ref()?.silence
+    }
+
+    fn can_be_abandoned(&self) -> bool {
+        self.silence().is_some_and(|silence| silence != Silence::Backlogged)
     }
 
     /// Ranks a replacement by how much of its path it shares with the silent connection. Circuits come last.
@@ -114,18 +128,31 @@ impl Node {
                 Some(Box::new(Failover { deadline: now, old, since: now, stage: Stage::Dialing, dials: 0 }));
             self.probe_relays(id);
             self.expire_failover(id);
+        } else {
+            self.check_retired(id);
         }
+    }
+
+    /// Begins to give up a retired connection that is silent, since the protocols on it wait for its streams to end.
+    fn check_retired(&mut self, id: PeerId) -> Option<()> {
+        let is_dead = |entry: &Entry| matches!(entry.phase, Phase::Retiring { .. }) && entry.can_be_abandoned();
+        let old = *self.peers.get(&id)?.connections.iter().find(|other| self.connection(other).is_some_and(is_dead))?;
+        let successor = self.connection_to(&id)?;
+        let (probe, deadline) = self.ask(successor, Query::UrgentProbe, PROBE_TIME)?;
+
+        let stage = Stage::Retired { successor, probe };
+        self.peers.get_mut(&id)?.failover =
+            Some(Box::new(Failover { deadline, old, since: self.now, stage, dials: 0 }));
+        Some(())
     }
 
     /// Checks the idle connections to relays, which often die together with the direct path that they must replace.
     fn probe_relays(&mut self, id: PeerId) {
         for relay in self.relays_for(&id) {
-            let probe = Query::UrgentProbe(self.new_id() as u32);
             if let [connection] = *self.present(&relay)
-                && let Some(entry) = self.connections.get_mut(&connection).filter(|entry| entry.silence().is_none())
+                && self.connection(&connection).is_some_and(|entry| entry.silence().is_none())
             {
-                entry.outbox.put(ToConnection(ConnectionMessage::Query(probe)));
-                self.pending_outboxes.insert(connection);
+                self.ask(connection, Query::UrgentProbe, Duration::ZERO);
             }
         }
     }
@@ -137,13 +164,20 @@ impl Node {
         let old = failover.old;
         failover.deadline = now.saturating_add(failover.turn());
 
-        match failover.stage {
+        let stage = failover.stage;
+        match stage {
             Stage::Dialing | Stage::Admitting => self.dial_beside(id, old),
             Stage::Holding => {
                 failover.stage = Stage::Admitting;
                 self.resume_deferred(id);
             }
-            Stage::Replaced => {
+            Stage::Retired { successor, probe }
+                if !self.connection(&successor).is_some_and(|entry| entry.has_answered(probe)) =>
+            {
+                self.end_failover(id);
+                self.settle_failover(id);
+            }
+            Stage::Replaced | Stage::Retired { .. } => {
                 self.end_failover(id);
                 self.abandon(old);
                 self.excuse_dials_through(id);
@@ -219,7 +253,10 @@ impl Node {
         // Unlike TCP, QUIC can show within a round trip that an outage has ended.
         let is_quic = old.endpoints.remote.transport() == Some(Transport::Quic);
         let rtt = old.report.as_ref().and_then(|it| it.rtt).filter(|_| is_quic).unwrap_or_default();
-        let until = now.saturating_add(hold.max(rtt.saturating_mul(2)).min(MAX_HOLD));
+        let mut until = now.saturating_add(hold.max(rtt.saturating_mul(2)).min(MAX_HOLD));
+        if old.silence() == Some(Silence::Unacknowledged) {
+            until = until.max(failover.since.saturating_add(LATE_ACK_TIME));
+        }
         failover.deadline = if failover.stage == Stage::Holding { failover.deadline.max(until) } else { until };
         failover.stage = Stage::Holding;
 
@@ -290,7 +327,7 @@ impl Node {
 
     /// Closes a connection at once, unless a slow line explains its silence.
     fn abandon(&mut self, id: ConnectionId) {
-        if self.connection(&id).and_then(Entry::silence) != Some(Silence::Unexplained) {
+        if !self.connection(&id).is_some_and(Entry::can_be_abandoned) {
             return;
         }
         self.close_connection(id, codes::connection::SUPPLANTED);

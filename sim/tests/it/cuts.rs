@@ -87,7 +87,7 @@ fn the_other_transport_takes_over_and_no_message_is_lost() {
         for lens in [[100, 100], [2000, 0], [0, 2000]] {
             let mut talk = Talk::new(before, lens);
             talk.begin(fault, 60);
-            talk.run(9);
+            talk.run(10);
             assert_eq!(talk.connection().remote_addr().transport(), Some(after), "{fault}, {lens:?}");
             assert_eq!(talk.arrived, talk.sent, "{fault}, {lens:?}");
         }
@@ -120,5 +120,16 @@ fn a_full_slow_line_is_not_cut_even_after_an_outage() {
             talk.run(25);
             assert_eq!(talk.connection().id(), before, "{transport:?}, {lens:?}");
         }
+    }
+}
+
+#[test]
+fn a_line_that_slows_down_under_a_burst_is_not_cut() {
+    for transport in [Tcp, Quic] {
+        let mut talk = Talk::new(transport, [50_000, 0]);
+        let before = talk.connection().id();
+        talk.begin("slow-link 2 bandwidth=4000", 60);
+        talk.run(20);
+        assert_eq!(talk.connection().id(), before, "{transport:?}");
     }
 }

@@ -6,7 +6,7 @@ use super::driver::{Driver, addr, peer};
 use crate::{
     ConnectionId,
     connection::CloseReason,
-    link::{ConnectionMessage, NodeMessage, Report, Silence},
+    link::{ConnectionMessage, NodeMessage, Query, Report, Silence},
     node::{Config, Intent, PeerState, Scope, failover::MAX_INBOUND_FAILOVERS},
 };
 
@@ -53,6 +53,34 @@ fn the_old_connection_is_abandoned_unless_a_slow_line_explains_its_silence() {
         driver.sleep();
         assert_eq!((driver.take(old), driver.node.poll_timeout()), (last, None));
     }
+}
+
+#[test]
+fn a_connection_that_still_receives_data_has_longer_for_its_acknowledgement() {
+    for (silence, millis) in [(Silence::Unexplained, 2500), (Silence::Unacknowledged, 5000)] {
+        let (mut driver, ..) = holding(silence);
+        assert_eq!(driver.sleep(), Some(Duration::from_millis(millis)));
+    }
+}
+
+#[test]
+fn a_retired_connection_that_falls_silent_is_abandoned_unless_the_peer_has_paused() {
+    let (mut driver, old, new) = holding(Silence::Backlogged);
+    driver.sleep();
+    driver.tell(new, NodeMessage::Opened { is_ready: true });
+    report(&mut driver, old, None);
+    driver.take(old);
+    driver.take(new);
+
+    report(&mut driver, old, Some(Silence::Unexplained));
+    driver.take(new);
+    driver.sleep();
+    assert_eq!(driver.take(old), None);
+
+    let Some(ConnectionMessage::Query(Query::UrgentProbe(probe))) = driver.take(new) else { panic!("no probe") };
+    driver.tell(new, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
+    driver.sleep();
+    assert_eq!((driver.take(old), driver.node.poll_timeout()), (Some(ConnectionMessage::Abandon), None));
 }
 
 #[test]
