@@ -127,36 +127,53 @@ impl Reassembly {
         take: &mut dyn FnMut(&[u8]),
     ) -> Read {
         while max > 0 {
-            let bytes = match self.runs.take(id, *offset, max) {
-                Some(run) => run.freeze(),
-                None => match lowest_chunk(quinn, id, max.min(RUN_LEN)) {
-                    Ok(chunk) if chunk.offset == *offset => chunk.bytes,
-                    Ok(chunk) => {
-                        if !self.runs.insert(id, chunk.offset, &chunk.bytes) {
-                            let _ = quinn.recv_stream(id).stop(codes::stream::RESOURCE_LIMIT.into());
-                            return Read::Reset(codes::stream::RESOURCE_LIMIT);
-                        }
-                        // After each chunk, because quinn can withhold only the credit of later reads.
-                        self.apply_window(quinn);
-                        continue;
-                    }
-                    Err(end) => return end,
-                },
-            };
+            if let Some(run) = self.runs.take(id, *offset, max) {
+                max -= run.len();
+                *offset += run.len() as u64;
+                take(&run);
+                continue;
+            }
 
-            max -= bytes.len();
-            *offset += bytes.len() as u64;
-            take(&bytes);
+            let early = match self.read_until_gap(quinn, id, offset, &mut max, take) {
+                Ok(Some(chunk)) => chunk,
+                Ok(None) => continue,
+                Err(end) => return end,
+            };
+            if !self.runs.insert(id, early.offset, &early.bytes) {
+                let _ = quinn.recv_stream(id).stop(codes::stream::RESOURCE_LIMIT.into());
+                return Read::Reset(codes::stream::RESOURCE_LIMIT);
+            }
+            // After each chunk, because quinn can withhold only the credit of later reads.
+            self.apply_window(quinn);
         }
         Read::More
     }
-}
 
-/// Takes the received data with the lowest offset. quinn returns each byte only once.
-fn lowest_chunk(quinn: &mut Connection, id: StreamId, max: usize) -> Result<Chunk, Read> {
-    let mut stream = quinn.recv_stream(id);
-    let mut chunks = stream.read(false).map_err(|_| Read::Reset(codes::stream::NO_ERROR))?;
-    chunk_or_end(chunks.next(max))
+    /// Passes quinn's data to `take` until `max` or a run is reached. Returns the first chunk after a gap, if any.
+    ///
+    /// quinn returns the lowest offset first, and each byte only once. Opening its stream for each chunk would be slow.
+    fn read_until_gap(
+        &self,
+        quinn: &mut Connection,
+        id: StreamId,
+        offset: &mut u64,
+        max: &mut usize,
+        take: &mut dyn FnMut(&[u8]),
+    ) -> Result<Option<Chunk>, Read> {
+        let mut stream = quinn.recv_stream(id);
+        let mut chunks = stream.read(false).map_err(|_| Read::Reset(codes::stream::NO_ERROR))?;
+        while *max > 0 && !self.runs.by_offset.contains_key(&(id, *offset)) {
+            let chunk = chunk_or_end(chunks.next(RUN_LEN.min(*max)))?;
+            if chunk.offset != *offset {
+                return Ok(Some(chunk));
+            }
+
+            *max -= chunk.bytes.len();
+            *offset += chunk.bytes.len() as u64;
+            take(&chunk.bytes);
+        }
+        Ok(None)
+    }
 }
 
 fn chunk_or_end(read: Result<Option<Chunk>, ReadError>) -> Result<Chunk, Read> {
