@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::{
     args::{DhtArgs, DhtCommand, DhtTarget},
-    context::Context,
+    context::{Context, FALLBACK},
     failure::Failure,
     output::{Output, untrusted, warn},
     port_map, signals,
@@ -63,7 +63,8 @@ async fn joined(
     if mode == Mode::Client && args.no_mdns && !has_addresses {
         return Err(Failure::usage("with --no-mdns, give the address of a server"));
     }
-    let node = context.build_node(configure(context.node(context.identity(args.identity.as_deref())?, None)?))?;
+    let builder = context.node(context.identity(args.identity.as_deref())?, None)?.transport_fallback(FALLBACK);
+    let node = context.build_node(configure(builder))?;
     let events = node.events();
     let dht = Dht::with_config(&node, Config { mode, ..args.network }).map_err(|error| Failure::new(error, BUG))?;
     for address in listen {

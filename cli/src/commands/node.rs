@@ -10,7 +10,7 @@ use std::{
 use futures_util::future::{OptionFuture, join_all};
 use septa_core::{
     Identity, Multiaddr,
-    multiaddr::{Location, Protocol},
+    multiaddr::{Location, Protocol, Transport},
     node,
 };
 use septa_driver::{
@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     args::NodeFlags,
-    context::{AGENT, Context, SHUTDOWN},
+    context::{AGENT, Context, FALLBACK, SHUTDOWN},
     control::{Server, Socket, Target},
     failure::Failure,
     http, log,
@@ -83,7 +83,12 @@ async fn start(
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
     let limits = node::Config::for_cluster(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
-    let builder = context.node(identity, None)?.config(limits).websocket(settings.websocket);
+    let mut builder = context.node(identity, None)?.config(limits).websocket(settings.websocket);
+    // Members are set up alike, so a seed has only the transports that this member has.
+    let listens_on = |transport| settings.listen.iter().any(|address| address.transport() == Some(transport));
+    if settings.cluster.is_none() || (listens_on(Transport::Tcp) && listens_on(Transport::Quic)) {
+        builder = builder.transport_fallback(FALLBACK);
+    }
     let node = context.build_node(builder.announce(announced.to_vec()).port_mapping(settings.port_map))?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
 

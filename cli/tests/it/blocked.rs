@@ -72,7 +72,15 @@ fn succeeds(mut command: Chat) {
 #[test]
 #[ignore = "changes routing rules: run it under interop/netns"]
 fn either_transport_suffices_without_multicast() {
-    let cases = [a_connection_is_replaced, a_ping_continues, a_chat_is_joined, a_relay_is_used, a_registry_is_followed];
+    let cases = [
+        a_connection_is_replaced,
+        a_ping_continues,
+        a_chat_is_joined,
+        a_relay_is_used,
+        a_registry_is_followed,
+        a_seed_is_reached,
+        a_dht_is_joined,
+    ];
     thread::scope(|scope| {
         for (number, case) in cases.into_iter().enumerate() {
             for protocol in ["tcp", "udp"] {
@@ -135,4 +143,34 @@ fn a_registry_is_followed(firewall: &Firewall) {
     let mut words: Vec<_> = line.split_whitespace().skip(1).collect();
     words.extend(["--home", &follower]);
     succeeds(firewall.guest(&words));
+}
+
+fn a_seed_is_reached(firewall: &Firewall) {
+    firewall.close();
+    let key = firewall.folder.file("key");
+    succeeds(firewall.host(&["key", "new", "--out", &key]));
+    let member = [
+        "node",
+        "--cluster",
+        "shop",
+        "--key-file",
+        &key,
+        "--listen",
+        "0.0.0.0:4001",
+        "--listen",
+        "quic://0.0.0.0:4001",
+    ];
+
+    let seed = firewall.host(&member);
+    let line = seed.stdout.find(&format!("/{}/", firewall.protocol)).replace("0.0.0.0", "10.9.2.1");
+    firewall.guest(&[&member[..], &["--seed", last_word(&line)]].concat()).stdout.find("READY");
+}
+
+fn a_dht_is_joined(firewall: &Firewall) {
+    firewall.close();
+    let listen = ["--listen", "10.9.2.1:4001", "--listen", "quic://10.9.2.1:4001"];
+    let server =
+        firewall.host(&[&["dht", "provide", "name:tool", "--no-mdns", "--network", "test"][..], &listen].concat());
+    let line = server.stdout.find(&firewall.blocked());
+    succeeds(firewall.guest(&["dht", "find", "name:tool", last_word(&line), "--no-mdns", "--network", "test"]));
 }
