@@ -10,6 +10,8 @@ RUN cargo build --locked --release -p septa-cli --features "$FEATURES"
 
 FROM debian:bookworm-slim
 RUN useradd --uid 65532 --user-group --create-home septa
+# The slim image has no root certificates, which `--snapshots s3://` and `wss://` need.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /src/target/release/septa /usr/local/bin/septa
 # A number, because Kubernetes cannot check `runAsNonRoot` for a name.
 USER 65532

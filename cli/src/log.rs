@@ -95,7 +95,9 @@ fn layer(Filter(targets): Filter, print: fn(String)) -> impl Layer<Registry> {
     let is_wanted = move |meta: &Metadata<'_>| {
         // The exporter would repeat its error for each batch. `otlp` reports the first one, with its cause.
         let is_repeated = meta.target().starts_with("opentelemetry") && *meta.level() == Level::ERROR;
-        let is_enabled = targets.would_enable(meta.target(), meta.level()) && !is_repeated;
+        // So would the client of S3 for each retry. The cluster reports the failure as one problem.
+        let is_retry = meta.target().starts_with("object_store") && !targets.would_enable(meta.target(), &Level::DEBUG);
+        let is_enabled = targets.would_enable(meta.target(), meta.level()) && !is_repeated && !is_retry;
         meta.is_event()
             && (is_enabled || meta.target() == CONGESTION || has_relay && meta.target().starts_with(relay::TARGET))
     };

@@ -6,6 +6,7 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     iter,
     net::TcpListener,
+    path::Path,
     process::{Command, Stdio},
     thread,
 };
@@ -19,10 +20,12 @@ use super::{
 };
 use crate::support::{
     Folder, PROGRAM, Running, command_of,
-    node::{eventually, refused},
+    node::{Node, eventually, refused},
+    stdout,
 };
 
 const KEYS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "tester"), ("AWS_SECRET_ACCESS_KEY", "right-secret")];
+const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/certificates");
 const SERVICES: [&str; 4] = ["s3", "filer", "volume", "master"];
 
 struct Bucket {
@@ -30,12 +33,13 @@ struct Bucket {
     folder: Folder,
     /// For HTTP and gRPC, of each service.
     ports: [[TcpSocket; 2]; 4],
+    https_port: TcpSocket,
 }
 
 impl Bucket {
     fn without_server(name: &str) -> Self {
         let ports = SERVICES.map(|_| [reserve_port(), reserve_port()]);
-        Self { server: None, folder: Folder::for_sockets(&format!("weed-{name}")), ports }
+        Self { server: None, folder: Folder::for_sockets(&format!("weed-{name}")), ports, https_port: reserve_port() }
     }
 
     fn new(name: &str) -> Self {
@@ -74,6 +78,11 @@ impl Bucket {
             let [http, grpc] = ports.each_ref().map(|port| port.local_addr().unwrap().port());
             weed.args([format!("-{name}.port={http}"), format!("-{name}.port.grpc={grpc}")]);
         }
+        weed.arg(format!("-s3.port.https={}", self.https_port.local_addr().unwrap().port()));
+        weed.args([
+            format!("-s3.cert.file={CERTIFICATES}/first.crt"),
+            format!("-s3.key.file={CERTIFICATES}/first.key"),
+        ]);
         let log = fs::File::create(self.folder.file("log")).unwrap();
         Running::start(weed.envs(KEYS).current_dir(self.folder.file("")).stdout(Stdio::null()).stderr(log))
     }
@@ -92,7 +101,7 @@ impl Store for Bucket {
     /// Without the endpoint a node would call AWS, and without the keys a cloud's metadata service.
     fn configure<'c>(&self, node: &'c mut Command) -> &'c mut Command {
         node.envs(KEYS).env("AWS_ENDPOINT_URL", self.endpoint());
-        node.envs([("SEPTA_SNAPSHOTS", "s3://bucket/shop"), ("NO_PROXY", "127.0.0.1")])
+        node.envs([("SEPTA_SNAPSHOTS", "s3://bucket/shop"), ("NO_PROXY", "127.0.0.1,localhost")])
     }
 
     fn objects(&self) -> BTreeMap<String, Vec<u8>> {
@@ -138,9 +147,81 @@ fn wrong_keys_or_a_wrong_bucket_keep_a_node_from_being_ready() {
         let mut node = fleet.spawn(0, bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).env(variable, value));
         assert_held_back(&node, words);
         node.stop();
-        assert!(!node.log().contains("-secret"));
+        assert!(!node.log().contains("-secret") && !node.log().contains("</"));
     }
     assert!(bucket.objects().is_empty());
+}
+
+/// Fills `root` with what the last stage of the Dockerfile copies, and with the libraries of its base image.
+///
+/// The build stage's root certificates are played by the certificate of the test's server.
+fn unpack_image(root: &Path) {
+    let dockerfile = include_str!("../../../../Dockerfile");
+    let copy = |from: &str, to: &str| {
+        let to = root.join(to.trim_start_matches('/'));
+        fs::create_dir_all(to.parent().unwrap()).unwrap();
+        fs::hard_link(fs::canonicalize(from).unwrap(), &to).or_else(|_| fs::copy(from, &to).map(drop)).unwrap();
+    };
+    for line in dockerfile.rsplit("\nFROM ").next().unwrap().lines() {
+        match line.strip_prefix("COPY --from=build ").and_then(|paths| paths.split_once(' ')) {
+            Some(("/src/target/release/septa", to)) => copy(PROGRAM, to),
+            Some(("/etc/ssl/certs/ca-certificates.crt", to)) => copy(&format!("{CERTIFICATES}/first.crt"), to),
+            Some((from, _)) => panic!("the test does not know {from}"),
+            None => {}
+        }
+    }
+    let libraries = stdout(&command_of("ldd", &[PROGRAM]).output().unwrap());
+    for library in libraries.split_whitespace().filter(|word| word.starts_with('/')) {
+        let name = library.rsplit('/').next().unwrap();
+        let is_in_base = ["ld-linux", "libc.so", "libm.so", "libgcc_s.so"].iter().any(|known| name.starts_with(known));
+        assert!(is_in_base, "the base image may lack {library}");
+        copy(library, library);
+    }
+    // The container's runtime writes this one.
+    fs::create_dir_all(root.join("etc")).unwrap();
+    fs::write(root.join("etc/hosts"), "127.0.0.1 localhost\n").unwrap();
+}
+
+#[test]
+#[ignore = "needs SeaweedFS: .ci/run s3"]
+fn the_program_of_the_image_reaches_a_bucket_over_https() {
+    let (fleet, bucket) = (Fleet::new("s3-image", 1), Bucket::new("image"));
+    let root = fleet.folder.file("");
+    unpack_image(Path::new(&root));
+    // Keys that S3 allows, and its client does not.
+    bucket.put("odd%09name", b"");
+    let https = format!("https://localhost:{}", bucket.https_port.local_addr().unwrap().port());
+    let in_image = |endpoint: &str| {
+        let mut command =
+            command_of("unshare", &["--root", &root, "/usr/local/bin/septa", "node", "--cluster", "shop"]);
+        command
+            .args(["--key-file", "/key", "--socket", "/image.sock"])
+            .env_remove("SSL_CERT_FILE")
+            .env_remove("SSL_CERT_DIR");
+        bucket.configure(&mut command).env("AWS_ENDPOINT_URL", endpoint);
+        command
+    };
+    let assert_saves = |command: &mut Command| {
+        let mut node = Node::spawn(&fleet.folder, "image", command);
+        node.ask(&["state", "set", "k", "v"]);
+        node.ask(&["state", "flush"]);
+        node.stop();
+    };
+    assert_saves(&mut in_image(&https));
+
+    println!("without root certificates, the cause is named, and the advice and plain HTTP work");
+    fs::rename(format!("{root}/etc/ssl/certs/ca-certificates.crt"), format!("{root}/authority.pem")).unwrap();
+    assert_fails(refused(&mut in_image(&https)), 2, "install the package ca-certificates");
+    assert_saves(in_image(&https).env("AWS_CA_BUNDLE", "/authority.pem"));
+    assert_saves(&mut in_image(&bucket.endpoint()));
+}
+
+#[test]
+fn a_bucket_that_is_down_is_logged_once() {
+    let (fleet, bucket) = (Fleet::new("s3-down", 1), Bucket::without_server("down"));
+    let node = fleet.spawn(0, bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])));
+    node.after("cannot list s3://bucket/shop");
+    assert_eq!(node.log().to_lowercase().matches("connect").count(), 1);
 }
 
 #[test]
