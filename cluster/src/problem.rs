@@ -110,7 +110,8 @@ pub enum Problem {
         /// The store's error.
         cause: String,
     },
-    /// A snapshot is damaged, or not of this cluster. It is never changed, and a new instance does not become ready.
+    /// A snapshot is damaged, or of a cluster with another name or key. It is never changed, and a new instance does not
+    /// become ready.
     #[error("new instances cannot start, because the snapshot {name:?} {defect}")]
     UnusableSnapshot {
         /// Its name in the store.
@@ -121,6 +122,10 @@ pub enum Problem {
     /// Stands in for [`LastMember`](Self::LastMember) where the state goes to a snapshot.
     #[error("this was the last member, so the cache is lost; {}", self.advice())]
     CacheLost,
+    /// Within the last hour, the store had none of the snapshots that it had before. The instance saves the state there
+    /// again.
+    #[error("the snapshots have vanished from the store, so the state is saved there anew; {}", self.advice())]
+    SnapshotsVanished,
 }
 
 septa_core::error_hints!(Problem {
@@ -148,6 +153,7 @@ septa_core::error_hints!(Problem {
     Self::LastMember => "to keep them, stop a member only while another one is ready",
     Self::NotHandedOff => "check the network, and whether the others run",
     Self::CacheLost => "snapshots keep only the state",
+    Self::SnapshotsVanished => "check that its volume is mounted, and that nothing else deletes them",
     Self::Refused { reason, .. } => explain(reason.hint()?),
     Self::SnapshotStore { cause } => hint_in(cause)?,
     Self::UnusableSnapshot { defect, .. } => hint_in(defect)?,

@@ -1,6 +1,6 @@
 //! The commands that talk to a running `septa node`.
 
-use std::{ffi::OsString, net::IpAddr, time::Duration};
+use std::{ffi::OsString, net::IpAddr, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
 use septa_core::node::{BanSubject, InvalidPrefix, Prefix, leading_ip};
@@ -161,6 +161,14 @@ pub(crate) enum StateCommand {
     },
     /// Wait until the node has saved the state to its --snapshots.
     Flush,
+    /// Write the whole state to one file, as a backup. The node needs no --snapshots for it.
+    ///
+    /// To restore it, stop all members, and make it the only file of their --snapshots.
+    #[command(alias = "backup")]
+    Export {
+        /// The file, such as backup.snapshot, or - for standard output. An earlier backup there is replaced.
+        file: PathBuf,
+    },
 }
 
 /// Commands for a topic.

@@ -6,7 +6,10 @@ use septa_driver::inspect::Call;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::inspect::{self, Screen};
+use super::{
+    backup,
+    inspect::{self, Screen},
+};
 use crate::{
     args::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes},
     control::{self, MAX_REQUEST_LEN, Outcome, Request},
@@ -31,6 +34,10 @@ const RECOMMENDED: [&str; 5] =
 pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), Failure> {
     let retries = matches!(command, ControlCommand::Ready { wait: true, .. });
     let mut screen = None;
+    let backup_file = match &command {
+        ControlCommand::State { command: StateCommand::Export { file }, .. } => Some(file.clone()),
+        _ => None,
+    };
     let (args, request) = match command {
         ControlCommand::Members(control) => (control, Request::Members),
         ControlCommand::State { control, command } => (control, state_request(command)?),
@@ -54,12 +61,13 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
     };
     let socket = settings::socket(args.flags(), !matches!(request, Request::Ready | Request::Inspect { .. }))?;
     let read = async || ask(&socket, &args, &request, retries).await;
-    let outcome = match screen {
-        Some(screen) => screen.show(read).await,
-        None if matches!(request, Request::TopicFollow { .. }) => {
+    let outcome = match (screen, backup_file) {
+        (Some(screen), _) => screen.show(read).await,
+        (_, Some(file)) => read().await.and_then(|response| backup::write(&file, &response, output)),
+        _ if matches!(request, Request::TopicFollow { .. }) => {
             follow(&socket, &args, &request, output.lossless()).await
         }
-        None => read().await.and_then(|response| print(&request, response, output)),
+        _ => read().await.and_then(|response| print(&request, response, output)),
     };
     outcome.map_err(|failure| failure.with_options(&RECOMMENDED, &format!("--socket {}", shell::path(&socket))))
 }
@@ -70,6 +78,7 @@ fn state_request(command: StateCommand) -> Result<Request, Failure> {
         StateCommand::Set { key, value } => Request::StateSet { key, value: or_stdin(value)? },
         StateCommand::Del { key } => Request::StateDel { key },
         StateCommand::Flush => Request::StateFlush,
+        StateCommand::Export { .. } => Request::StateExport,
         StateCommand::List { prefix } => Request::StateList { prefix: prefix.unwrap_or_default() },
     })
 }

@@ -1,5 +1,6 @@
 //! One module for each command, and the code that dialing commands share.
 
+mod backup;
 pub(crate) mod chat;
 pub(crate) mod completions;
 pub(crate) mod control;

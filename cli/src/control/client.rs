@@ -2,6 +2,7 @@
 
 use std::{hint::black_box, io::ErrorKind, path::Path, time::Duration};
 
+use septa_driver::cluster::septa_cluster::snapshots::MAX_SNAPSHOT_LEN;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::{
@@ -15,6 +16,8 @@ use crate::{failure::Failure, packages::Event};
 
 /// Maximum length of a response, in bytes. Holds a full state, and stops another program's socket from filling memory.
 const MAX_ANSWER_LEN: u64 = 128 << 20;
+/// Maximum length of a response with a backup: the longest snapshot in base64, and the rest.
+const MAX_BACKUP_LEN: u64 = MAX_SNAPSHOT_LEN / 2 * 3;
 /// Maximum length of an event, in bytes. The error about a longer line could take many times its length.
 const MAX_EVENT_LEN: usize = 4 << 20;
 
@@ -56,16 +59,17 @@ pub(crate) async fn converse(
     };
     // A node that refuses a long request stops reading, and its response explains more than the failed write.
     let _ = stream.write_all(format!("{}\n", json!(request)).as_bytes()).await;
+    let max_len = if matches!(request, Request::StateExport) { MAX_BACKUP_LEN } else { MAX_ANSWER_LEN };
     let line = loop {
         let mut line = Vec::new();
-        if timeout(idle_timeout, (&mut stream).take(MAX_ANSWER_LEN).read_until(b'\n', &mut line)).await.is_err() {
+        if timeout(idle_timeout, (&mut stream).take(max_len).read_until(b'\n', &mut line)).await.is_err() {
             return Err(Failure::new(
                 format_args!("the node at {path} does not answer"),
                 "check that it is not paused",
             )
             .with_code(("timed_out", true)));
         }
-        if !line.ends_with(b"\n") && (line.len() as u64) < MAX_ANSWER_LEN {
+        if !line.ends_with(b"\n") && (line.len() as u64) < max_len {
             return Ok(Outcome::Gone(
                 Failure::new(
                     format_args!("the node at {path} closed the connection without an answer"),
@@ -76,7 +80,7 @@ pub(crate) async fn converse(
         }
         if !line.ends_with(b"\n") {
             return Err(Failure::new(
-                format_args!("the answer from {path} exceeds {MAX_ANSWER_LEN} bytes"),
+                format_args!("the answer from {path} exceeds {max_len} bytes"),
                 "check that this is the socket of septa node",
             ));
         }

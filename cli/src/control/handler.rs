@@ -56,9 +56,8 @@ impl Target {
         if cluster.is_ready() && !cluster.problems().iter().any(|problem| matches!(problem, Problem::Split { .. })) {
             let stats = cluster.stats();
             let staying = cluster.members().iter().filter(|member| member.status != Status::Leaving).count();
-            if staying == 1
-                && (stats.cache.entries > 0 || (stats.state.keys > 0 && cluster.state().flush().await.is_err()))
-            {
+            let has_state = stats.state.keys > 0 || stats.state.tombstones > 0;
+            if staying == 1 && (stats.cache.entries > 0 || (has_state && cluster.state().flush().await.is_err())) {
                 if cluster.problems().iter().any(|problem| matches!(problem, Problem::SnapshotStore { .. })) {
                     return Err(not_saved(cluster, "this node keeps it and has not left"));
                 }
@@ -116,6 +115,7 @@ impl Target {
                 open(&cache, CacheOptions::default().writes(writes.into()))?.remove(key).await?
             }
             Request::StateFlush => state()?.flush().await?,
+            Request::StateExport => response = backup(self.ready_cluster()?),
             Request::TopicPublish { topic, message } => self.ready_cluster()?.topic(&topic).publish(&message).await?,
             Request::TopicFollow { topic, count } => follow(&self.cluster()?.topic(&topic), count, events).await?,
             Request::CacheStats => response = counters(self.cluster()?.stats().cache),
@@ -206,6 +206,12 @@ impl From<Writes> for WriteLevel {
 
 fn problems(cluster: &Cluster) -> Value {
     cluster.problems().iter().map(advice).collect()
+}
+
+/// The problems go with it, because a member that is cut off can lack the latest writes.
+fn backup(cluster: &Cluster) -> Value {
+    let (snapshot, keys) = cluster.inspect(|instance| (instance.export_state(), instance.state().stats().keys));
+    json!({ "base64": Base64::encode_string(&snapshot), "keys": keys, "problems": problems(cluster) })
 }
 
 fn entry(key: &str, value: Option<Vec<u8>>) -> Value {

@@ -45,4 +45,5 @@ pub(crate) enum Request {
     CacheWrite { cache: String, key: String, value: Option<(String, Duration)>, writes: Writes },
     TopicPublish { topic: String, message: String },
     TopicFollow { topic: String, count: Option<u64> },
+    StateExport,
 }

@@ -1,12 +1,14 @@
 //! Rewrites the advice of the libraries, which names their settings, for the users of the program.
 
 /// Each phrase of a library, with what the program offers instead.
-const PHRASES: [(&str, &str); 20] = [
+const PHRASES: [(&str, &str); 22] = [
     ("raise `max_bytes`", "raise --state-memory on all members"),
     ("raise `max_keys`", "raise --state-keys on all members"),
     ("raise max_bytes", "raise --cache-memory of septa node"),
     ("raise `max_members`", "raise --max-members"),
     ("start it with `snapshots`", "start septa node with --snapshots"),
+    ("leave out `require_snapshot`", "leave out --require-snapshot"),
+    ("with it as its second key", "with it as --second-key-file"),
     ("use `start_alone`", "start septa node with --join-timeout 10s"),
     (" and the addresses that the node listens on and announces", ", --listen and --announce"),
     ("try again, or raise max_requests", "try again"),

@@ -36,7 +36,7 @@ pub(crate) use snapshots::Snapshots;
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The settings that mean nothing to a plain node.
-const OF_CLUSTER: [&str; 12] = [
+const OF_CLUSTER: [&str; 13] = [
     "key-file",
     "second-key-file",
     "zone",
@@ -45,6 +45,7 @@ const OF_CLUSTER: [&str; 12] = [
     "state-memory",
     "state-keys",
     "snapshots",
+    "require-snapshot",
     "owners",
     "max-members",
     "join-timeout",

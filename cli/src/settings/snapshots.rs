@@ -1,4 +1,4 @@
-//! The setting `snapshots`.
+//! The settings `snapshots` and `require-snapshot`.
 
 use std::path::PathBuf;
 
@@ -7,9 +7,14 @@ use septa_driver::{
     cluster::{ClusterOptions, SnapshotDir},
 };
 
-use super::layers::Layers;
+use super::{layers::Layers, packages::switch};
 
-pub(crate) enum Snapshots {
+pub(crate) struct Snapshots {
+    store: Store,
+    is_required: bool,
+}
+
+enum Store {
     Folder(PathBuf),
     #[cfg(feature = "s3")]
     Bucket(septa_tokio::SnapshotBucket),
@@ -17,28 +22,34 @@ pub(crate) enum Snapshots {
 
 impl Snapshots {
     pub(crate) fn add_to(self, options: ClusterOptions, node: &Node) -> ClusterOptions {
-        match self {
-            Self::Folder(path) => options.snapshots(SnapshotDir::new(node, path)),
+        let options = options.require_snapshot(self.is_required);
+        match self.store {
+            Store::Folder(path) => options.snapshots(SnapshotDir::new(node, path)),
             #[cfg(feature = "s3")]
-            Self::Bucket(bucket) => options.snapshots(bucket),
+            Store::Bucket(bucket) => options.snapshots(bucket),
         }
     }
 }
 
 pub(super) fn read(layers: &mut Layers) -> Option<Snapshots> {
-    if layers.is_url("snapshots") {
+    let is_required = layers.one("require-snapshot", switch).unwrap_or_default();
+    if is_required && !layers.has("snapshots") {
+        layers.reject("require-snapshot", "add --snapshots STORE");
+    }
+    let store = if layers.is_url("snapshots") {
         layers.one("snapshots", bucket)
     } else {
-        layers.path("snapshots", |path| Ok(Snapshots::Folder(path.to_owned())))
-    }
+        layers.path("snapshots", |path| Ok(Store::Folder(path.to_owned())))
+    };
+    Some(Snapshots { store: store?, is_required })
 }
 
 #[cfg(feature = "s3")]
-fn bucket(url: &str) -> Result<Snapshots, String> {
-    septa_tokio::SnapshotBucket::from_env(url).map(Snapshots::Bucket).map_err(|error| error.to_string())
+fn bucket(url: &str) -> Result<Store, String> {
+    septa_tokio::SnapshotBucket::from_env(url).map(Store::Bucket).map_err(|error| error.to_string())
 }
 
 #[cfg(not(feature = "s3"))]
-fn bucket(_: &str) -> Result<Snapshots, String> {
+fn bucket(_: &str) -> Result<Store, String> {
     Err("this program was built without the feature s3; name a folder".to_owned())
 }

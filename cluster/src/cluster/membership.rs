@@ -95,11 +95,16 @@ impl Cluster {
         unix_time: Duration,
     ) -> Result<Self, InvalidConfig> {
         let group = options.group();
+        let requires_snapshot = options.requires_snapshot;
         let ClusterOptions { config, leave_timeout, start_alone, own_addrs, sizing, snapshots: store, .. } = options;
         let mut instance = Instance::new(group.name(), local, config, seed, now, unix_time)?;
         instance.set_size(now, sizing.max_members, sizing.owners)?;
+        instance.mark_snapshots(&group);
         if store.is_some() {
             instance.enable_snapshots(now);
+        }
+        if requires_snapshot {
+            instance.require_snapshot();
         }
 
         if start_alone {

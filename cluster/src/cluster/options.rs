@@ -32,6 +32,7 @@ pub struct ClusterOptions {
     pub(super) config: Config,
     pub(super) sizing: Sizing,
     pub(super) snapshots: Option<Store>,
+    pub(super) requires_snapshot: bool,
 }
 
 /// The machine only holds it for its carrier, so a panic there cannot leave it half changed.
@@ -59,6 +60,7 @@ impl ClusterOptions {
             config: Config::default(),
             sizing: Sizing::default(),
             snapshots: None,
+            requires_snapshot: false,
         }
     }
 
@@ -160,8 +162,9 @@ impl ClusterOptions {
 
     /// Keeps the state in a store, so that it survives a stop of all members. The caches do not.
     ///
-    /// An instance merges the store's snapshots before it is ready. They are tied to the cluster's name but not to its
-    /// key, so they outlast a new key. The instance saves the whole state:
+    /// An instance merges the store's snapshots before it is ready. It refuses those of a cluster with another name or
+    /// key. Only an instance that starts the cluster, and finds none of its own key, loads those of another, with a
+    /// warning: so the state outlasts a new key. The instance saves the state:
     ///
     /// * 1 s after a write of its own;
     /// * after a write of another member, within 2 s plus 1 s for each member;
@@ -169,12 +172,25 @@ impl ClusterOptions {
     /// * every 60 to 75 s, if the store lacks its state.
     ///
     /// A call to the store that fails or takes 10 s is reported as a problem, and a failed save is repeated every 2 s.
+    /// A call is given up after 60 s, and after twice as long the next time. Both times count once more for each 4 MiB.
     /// A running member saves beside an unusable snapshot, and reports it until the first save after its removal.
     ///
     /// Default: none.
     #[doc(alias("persistence", "backup"))]
     pub fn snapshots(mut self, store: impl SnapshotStore + 'static) -> Self {
         self.snapshots = Some(Store(Arc::new(store)));
+        self
+    }
+
+    /// Sets whether the cluster starts only from a store that has a [snapshot](Self::snapshots).
+    ///
+    /// Set it after the first start. A mistyped location or a volume that is not mounted then keeps the cluster from
+    /// starting, where it would otherwise start empty with a warning. An instance that joins running members needs no
+    /// snapshot.
+    ///
+    /// Default: false.
+    pub fn require_snapshot(mut self, is_required: bool) -> Self {
+        self.requires_snapshot = is_required;
         self
     }
 

@@ -31,7 +31,7 @@ use crate::{
     members::{Change, Members},
     placement::Placement,
     problem::Problem,
-    snapshots::{Flush, Saver, format::cluster_hash},
+    snapshots::{Fingerprints, Flush, Saver, format::cluster_hash},
     state::{self, State},
     topics::Topics,
     view::{Member, Status, View},
@@ -57,6 +57,7 @@ pub struct Instance {
     cache: Cache,
     topics: Topics,
     name_hash: [u8; 32],
+    keys: Fingerprints,
     saver: Option<Box<Saver>>,
     /// The latest save that leaving has asked for.
     last_save: Option<Flush>,
@@ -102,6 +103,7 @@ impl Instance {
             members: Members::new(local, config, run, now, unix_time),
             topics: Topics::new(local, run),
             name_hash: cluster_hash(name),
+            keys: Fingerprints::default(),
             saver: None,
             last_save: None,
             is_leaving: false,
@@ -300,6 +302,9 @@ impl Instance {
             Status::Joining if self.has_caught_up(now) => {
                 self.members.advance(now, Status::Active);
                 self.apply_changes(now);
+                if let Some(saver) = &mut self.saver {
+                    saver.report_start(&self.state, self.members.has_active_neighbour());
+                }
                 self.emit(Event::Ready);
             }
             Status::Leaving if self.has_handed_off(now) || (self.members.is_kept_out() && self.state.digest() == 0) => {
@@ -325,8 +330,11 @@ impl Instance {
     }
 
     fn has_caught_up(&self, now: Instant) -> bool {
-        self.saver.as_ref().is_none_or(|saver| saver.is_loaded())
-            && self.members.has_status_spread(now)
+        self.saver.as_ref().is_none_or(|saver| saver.is_loaded()) && self.has_caught_up_with_members(now)
+    }
+
+    fn has_caught_up_with_members(&self, now: Instant) -> bool {
+        self.members.has_status_spread(now)
             && (self.cache.is_filled() || self.members.is_held_up(now))
             && self.members.responsive().all(|peer| self.state.is_synced_with(peer))
             && self.members.has_found_cluster(now)
@@ -341,7 +349,9 @@ impl Instance {
     }
 
     fn depart(&mut self, now: Instant) {
-        let has_data = self.state.stats().keys > 0 || self.cache.stats().entries > 0;
+        // A deletion is data too: without it, an older snapshot brings the key back.
+        let state::Stats { keys, tombstones, .. } = self.state.stats();
+        let has_data = keys > 0 || tombstones > 0 || self.cache.stats().entries > 0;
         let mut loss = None;
         if has_data && !self.members.has_successor() {
             let Some(problem) = self.members.search_successor(now) else { return };

@@ -1,14 +1,40 @@
 //! The commands for snapshots of the state.
 
-use septa_core::Instant;
+use bytes::Bytes;
+use septa_core::{Instant, group::Group};
 
 use super::Instance;
-use crate::snapshots::{Flush, NotSaved, Saver, StoreCall, StoreReply};
+use crate::{
+    snapshots::{Fingerprints, Flush, Local, NotSaved, Saver, Search, StoreCall, StoreReply, format::seal},
+    state::Versions,
+    view::Status,
+};
 
 impl Instance {
     /// Makes the instance load the state from a store before it is ready, and save it there. Call it before any input.
     pub fn enable_snapshots(&mut self, now: Instant) {
         self.saver.get_or_insert_with(|| Saver::new(self.name_hash, now, self.topics.run).into());
+    }
+
+    /// Sets the keys of the instance's gate, by which it tells its snapshots from those of another cluster with the same
+    /// name. Call it before any input. [`Cluster`](crate::Cluster) does.
+    pub fn mark_snapshots(&mut self, group: &Group) {
+        self.keys = Fingerprints::new(group, &self.name_hash);
+    }
+
+    /// See [`ClusterOptions::require_snapshot`](crate::ClusterOptions::require_snapshot).
+    pub(crate) fn require_snapshot(&mut self) {
+        if let Some(saver) = &mut self.saver {
+            saver.require_snapshot();
+        }
+    }
+
+    /// Returns this instance's whole state as one snapshot, for a backup. It needs no store.
+    ///
+    /// To restore it, put it into an empty store, under a name that ends in `.snapshot`.
+    #[doc(alias("backup"))]
+    pub fn export_state(&self) -> Bytes {
+        seal(&self.name_hash, &self.state.export(&Versions::default(), self.keys.note())).into()
     }
 
     /// Returns a call to [run](StoreCall::run). Poll it after every input, like events.
@@ -19,8 +45,13 @@ impl Instance {
     /// Takes the result of a call to the store.
     pub fn handle_store(&mut self, now: Instant, reply: StoreReply) {
         self.wake(now);
+        let search = Search {
+            has_cluster: self.members.has_active_neighbour(),
+            has_ended: self.local().status == Status::Joining && self.has_caught_up_with_members(now),
+        };
         if let Some(saver) = &mut self.saver {
-            saver.handle_reply(now, reply, &mut self.state, &mut self.clock, self.members.has_active_neighbour());
+            let local = Local { state: &mut self.state, clock: &mut self.clock, keys: &self.keys, search };
+            saver.handle_reply(now, reply, local);
         }
         self.review_problems(now);
         self.settle(now);

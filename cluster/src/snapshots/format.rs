@@ -13,6 +13,9 @@ pub(crate) type Defect = &'static str;
 pub(crate) const DAMAGED: Defect =
     "is damaged or cut short; restore it from a backup, or move it away to go on without it";
 
+pub(crate) const OTHER_KEY: Defect = "was saved by a cluster with another key; give each cluster its own store and move \
+    it there, or if that key was this cluster's, start a member with it as its second key";
+
 pub(crate) fn cluster_hash(name: &str) -> [u8; 32] {
     Sha256::new_with_prefix(MAGIC).chain_update(name).finalize().into()
 }

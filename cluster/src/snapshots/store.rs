@@ -5,7 +5,8 @@ use core::{fmt, pin::Pin};
 
 use bytes::Bytes;
 
-use super::format::{self as layout, Defect};
+use super::format::{self as layout, DAMAGED, Defect};
+use crate::state::Versions;
 
 /// Maximum length of a snapshot, in bytes. A store must not read a longer one, which could fill memory.
 pub const MAX_SNAPSHOT_LEN: u64 = 1 << 30;
@@ -16,7 +17,7 @@ pub type StoreFuture<'s, T> = Pin<Box<dyn Future<Output = Result<T, String>> + S
 /// A flat set of named objects, such as a directory or a prefix in a bucket. Members can share one.
 pub trait SnapshotStore: fmt::Debug + Send + Sync {
     /// Returns the names of all objects, including every finished put. A store that is out of reach must fail, and
-    /// never look empty.
+    /// never look empty. Names of folders, with a `/` at their end, help to find a misplaced backup.
     fn list(&self) -> StoreFuture<'_, Vec<String>>;
 
     /// Reads an object. `None` if there is none.
@@ -53,9 +54,21 @@ pub struct StoreReply {
 
 pub(super) enum Reply {
     Listed(Vec<String>),
-    Got(String, Option<Result<Bytes, Defect>>),
-    Put(String),
+    Got(String, Option<Result<Content, Defect>>),
+    Put(String, Content),
     Deleted,
+}
+
+/// The entries of an intact snapshot.
+pub(super) struct Content {
+    pub(super) entries: Bytes,
+    pub(super) versions: Versions,
+}
+
+impl Content {
+    fn new(entries: Bytes) -> Result<Self, Defect> {
+        Ok(Self { versions: Versions::of(&entries).map_err(|_| DAMAGED)?, entries })
+    }
 }
 
 impl StoreCall {
@@ -64,19 +77,23 @@ impl StoreCall {
         let result = match self.operation {
             Operation::List => store.list().await.map(Reply::Listed),
             Operation::Get(name) => {
-                let open = |bytes: Bytes| layout::open(&self.cluster, &bytes).map(|entries| bytes.slice_ref(entries));
+                let open = |bytes: Bytes| Content::new(bytes.slice_ref(layout::open(&self.cluster, &bytes)?));
                 store.get(&name).await.map(|found| Reply::Got(name.clone(), found.map(open)))
             }
-            Operation::Put(name, entries) => match layout::seal(&self.cluster, &entries) {
-                long if long.len() as u64 > MAX_SNAPSHOT_LEN => {
-                    Err(format!("the state exceeds {MAX_SNAPSHOT_LEN} bytes"))
-                }
-                content => store.put(&name, content.into()).await.map(|()| Reply::Put(name.clone())),
-            },
+            Operation::Put(name, entries) => put(store, &self.cluster, name, entries).await,
             Operation::Delete(name) => store.delete(&name).await.map(|()| Reply::Deleted),
         };
         StoreReply { id: self.id, result }
     }
+}
+
+async fn put(store: &dyn SnapshotStore, cluster: &[u8; 32], name: String, entries: Bytes) -> Result<Reply, String> {
+    let snapshot = layout::seal(cluster, &entries);
+    if snapshot.len() as u64 > MAX_SNAPSHOT_LEN {
+        return Err(format!("the state exceeds {MAX_SNAPSHOT_LEN} bytes"));
+    }
+    store.put(&name, snapshot.into()).await?;
+    Ok(Reply::Put(name, Content::new(entries)?))
 }
 
 /// Omits the state.

@@ -103,7 +103,7 @@ impl Leaf {
 }
 
 /// No two writes have the same stamp, so the value is left out.
-fn summand(id: Id, stamp: Stamp) -> u128 {
+pub(super) fn summand(id: Id, stamp: Stamp) -> u128 {
     SipHasher::new_with_key(&id.0).hash(&stamp.to_bytes()).as_u128()
 }
 

@@ -12,6 +12,7 @@
 
 mod backlog;
 mod config;
+mod entries;
 mod links;
 mod map;
 mod message;
@@ -20,5 +21,6 @@ mod replica;
 mod tests;
 
 pub use config::{Config, Error, MAX_CLEARED, MAX_KEY_LEN, MAX_VALUE_LEN};
+pub(crate) use entries::{Versions, note_in};
 pub use map::Stats;
 pub use replica::State;

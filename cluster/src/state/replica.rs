@@ -10,13 +10,14 @@ use septa_core::{
 
 use super::{
     config::{Config, Error, MAX_CLEARED, MAX_KEY_LEN, MAX_VALUE_LEN},
+    entries::{self, Versions},
     links::Links,
     map::{Change, Id, Map, Stats, Write},
     message::Message,
 };
 use crate::{
     clock::{Clock, Stamp},
-    wire::{MAX_MESSAGE_LEN, Reader, Writer},
+    wire::Writer,
 };
 
 /// One instance's copy of the shared map. Reading never waits for the network.
@@ -124,29 +125,24 @@ impl State {
         Some((bucket, stamp))
     }
 
-    /// Returns all entries, including deletions and clears, for a snapshot.
-    pub(crate) fn export(&self) -> Vec<u8> {
-        let mut all = Writer::default();
-        let mut one = Writer::default();
-        for id in (0..=u8::MAX).flat_map(|leaf| self.map.ids(leaf)) {
-            all.bytes(Message::Entry(self.map.stamp(id).unwrap_or_default(), self.map.write(id)).encode(&mut one));
-        }
-        all.into_bytes()
+    /// Returns the entries that `known` lacks, including deletions and clears, for a snapshot with this `note`.
+    pub(crate) fn export(&self, known: &Versions, note: &[u8]) -> Vec<u8> {
+        entries::encode(&self.map, known, note)
+    }
+
+    /// Whether a merge of these writes would change nothing.
+    pub(crate) fn includes(&self, versions: &Versions) -> bool {
+        versions.are_in(&self.map)
     }
 
     /// Merges the result of [`export`](Self::export), and tells the peers what is new.
-    pub(crate) fn import(&mut self, now: Instant, clock: &mut Clock, entries: &[u8]) -> Result<(), Violation> {
-        let mut entries = Reader::new(entries);
-        while !entries.is_empty() {
-            let Some(Message::Entry(stamp, write)) = Message::decode(entries.bytes(MAX_MESSAGE_LEN)?)? else {
-                return Err(Violation);
-            };
+    pub(crate) fn import(&mut self, now: Instant, clock: &mut Clock, entries: &[u8]) {
+        for (stamp, write) in entries::decode(entries).map_while(Result::ok) {
             clock.observe(now, stamp);
             if self.merge(stamp, write) {
                 self.links.broadcast(write.id());
             }
         }
-        Ok(())
     }
 
     /// Whether this instance has everything that the peer had when the link began.

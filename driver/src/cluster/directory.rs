@@ -1,9 +1,11 @@
 //! A directory as the store of snapshots.
 
 use std::{
+    ffi::OsString,
     fs::{self, File},
     io::{self, ErrorKind, Read, Write},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -19,17 +21,19 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 /// Keeps [snapshots](super::ClusterOptions::snapshots) as files that only their owner can read.
 ///
-/// The directory is created, but not its parent: a volume that is not mounted must not look like an empty store.
+/// The directory is created at the start, but not its parent, and never again: a volume that is not mounted must not
+/// look like an empty store.
 #[derive(Debug)]
 pub struct SnapshotDir {
     disk: Disk,
     path: PathBuf,
+    has_existed: AtomicBool,
 }
 
 impl SnapshotDir {
     /// Names a directory on the node's disk, which can be that of a simulated host.
     pub fn new(node: &Node, path: impl Into<PathBuf>) -> Self {
-        Self { disk: Disk::new(node.runtime().clone()), path: path.into() }
+        Self { disk: Disk::new(node.runtime().clone()), path: path.into(), has_existed: AtomicBool::new(false) }
     }
 
     fn explain<'s, T>(
@@ -38,7 +42,8 @@ impl SnapshotDir {
         work: impl Future<Output = io::Result<T>> + Send + 's,
     ) -> StoreFuture<'s, T> {
         let advice = |kind| match kind {
-            ErrorKind::NotFound => "create the directory, or mount its volume",
+            ErrorKind::NotFound => "mount its volume, or create the directory",
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there for one more snapshot",
             _ => "check the directory, its permissions and the free space",
         };
         Box::pin(async move {
@@ -50,11 +55,15 @@ impl SnapshotDir {
 impl SnapshotStore for SnapshotDir {
     fn list(&self) -> StoreFuture<'_, Vec<String>> {
         self.explain("", async {
-            let names = self.disk.run(&self.path, false, |files, path| match files {
-                Some(files) => files.create_dir_all(path).and_then(|()| files.list(path)),
-                None => open_dir(path)?.map(|entry| Ok(sweep(entry?).file_name())).collect(),
+            let may_create = !self.has_existed.load(Relaxed);
+            let names = self.disk.run(&self.path, false, move |files, path| match files {
+                Some(files) if may_create => files.create_dir_all(path).and_then(|()| files.list(path)),
+                Some(files) => files.list(path),
+                None if may_create => create_dir(path).and_then(|()| list(path)),
+                None => list(path),
             });
             let names = names.await?;
+            self.has_existed.store(true, Relaxed);
             // A listed snapshot counts as saved, even if its writer has died before this step.
             self.disk.sync(&self.path).await?;
             Ok(names.into_iter().filter_map(|name| name.into_string().ok()).collect())
@@ -99,13 +108,23 @@ impl SnapshotStore for SnapshotDir {
     }
 }
 
-fn open_dir(path: &Path) -> io::Result<fs::ReadDir> {
+fn create_dir(path: &Path) -> io::Result<()> {
     match fs::create_dir(path) {
-        Ok(()) if cfg!(unix) => File::open(path.join(".."))?.sync_all()?,
-        Err(error) if !path.exists() => return Err(error),
-        _ => {}
+        Ok(()) if cfg!(unix) => File::open(path.join(".."))?.sync_all(),
+        Err(error) if !path.exists() => Err(error),
+        _ => Ok(()),
     }
-    fs::read_dir(path)
+}
+
+fn list(path: &Path) -> io::Result<Vec<OsString>> {
+    let name = |entry: fs::DirEntry| {
+        let mut name = entry.file_name();
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            name.push("/");
+        }
+        name
+    };
+    fs::read_dir(path)?.map(|entry| entry.map(sweep).map(name)).collect()
 }
 
 /// Deletes the file if a crash has left it.

@@ -2,7 +2,8 @@
 
 use std::{fmt, sync::Arc};
 
-use septa_cluster::{Decode, Encode, Error, Tag};
+use bytes::Bytes;
+use septa_cluster::{Decode, Encode, Error, Instance, Tag};
 
 use super::shared::Shared;
 
@@ -50,6 +51,14 @@ impl State {
         };
         self.0.machine.until(is_decided).await;
         Ok(result.ok_or(Error::Closed)??)
+    }
+
+    /// Returns the whole state as one snapshot, for a backup. It needs no store.
+    ///
+    /// To restore it, put it into an empty store, under a name that ends in `.snapshot`.
+    #[doc(alias("backup"))]
+    pub fn export(&self) -> Bytes {
+        self.0.read(Instance::export_state)
     }
 
     /// Returns the keys that begin with `prefix`, in order. It visits all keys.

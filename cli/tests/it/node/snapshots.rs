@@ -1,6 +1,12 @@
 //! `--snapshots`: scenarios for any store, and their runs with a directory.
 
-use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, path::PathBuf, process::Command};
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use serde_json::{Value, json};
 
@@ -8,7 +14,7 @@ use super::{
     client::assert_fails,
     fleet::{Fleet, stop_all, wait_for_members},
 };
-use crate::support::{PROGRAM, node::Node};
+use crate::support::{PROGRAM, command_of, node::Node, stderr};
 
 /// A store of snapshots, as its operator sees it.
 pub(super) trait Store {
@@ -154,4 +160,122 @@ fn a_full_stop_keeps_the_state() {
 fn a_bad_store_keeps_a_node_from_being_ready_and_is_not_changed() {
     let fleet = Fleet::new("bad-store", 1);
     bad_store(&fleet, &mut Directory::new(&fleet));
+}
+
+#[test]
+fn a_directory_that_vanishes_is_not_created_again() {
+    let fleet = Fleet::new("vanishing", 1);
+    let store = Directory::new(&fleet);
+    let node = start(&fleet, &store, 0, &[]);
+    node.ask(&["state", "set", "k", "v"]);
+    let away = fleet.folder.file("away");
+    fs::rename(&store.0, &away).unwrap();
+    assert_fails(node.run(&["state", "flush"]), 1, "mount its volume");
+    assert!(!store.0.exists());
+    fs::rename(&away, &store.0).unwrap();
+    node.ask(&["state", "flush"]);
+    node.after("cluster problem resolved");
+}
+
+#[test]
+fn a_store_without_the_state_never_looks_like_a_first_start() {
+    let fleet = Fleet::new("misplaced", 2);
+    let store = Directory::new(&fleet);
+    fs::create_dir_all(store.0.join("backup")).unwrap();
+    store.put("old.snapshot.gz", b"packed");
+    let mut node = start(&fleet, &store, 0, &["--require-snapshot"]);
+    assert_held_back(&node, r#"no snapshot, only ["backup/", "old.snapshot.gz"]"#);
+    assert_fails(node.run(&["ready"]), 1, "leave out --require-snapshot");
+    node.stop();
+
+    // The empty snapshot of the first run does not silence the second.
+    for _ in 0..2 {
+        let mut node = start(&fleet, &store, 0, &[]);
+        node.after("the cluster starts without state");
+        assert!(node.after("these were not loaded").contains("backup/"));
+        node.stop();
+    }
+
+    let first = start(&fleet, &store, 0, &["--require-snapshot"]);
+    first.ask(&["state", "set", "k", "v"]);
+    let mistyped = Directory(fleet.folder.file("volume/snapshost").into());
+    start(&fleet, &mistyped, 1, &["--require-snapshot"]).after("this member's store had none");
+}
+
+#[test]
+fn another_key_is_told_and_the_advice_for_an_earlier_key_works() {
+    let fleet = Fleet::new("other-key", 2);
+    let (store, other_key) = (Directory::new(&fleet), fleet.folder.key("other-key"));
+    let mut first = start(&fleet, &store, 0, &[]);
+    first.ask(&["state", "set", "a", "v"]);
+    first.ask(&["state", "flush"]);
+    let mut other =
+        fleet.spawn(1, store.configure(&mut fleet.command(&[PROGRAM], 1, &[])).args(["--key-file", &other_key]));
+    other.after("loading a snapshot that was saved with another key");
+    other.ask(&["state", "set", "b", "v"]);
+    other.stop();
+    first.ask(&["state", "flush"]);
+    assert!(first.after("was saved by a cluster with another key").contains("--second-key-file"));
+    assert_state(&first, &["a"]);
+    first.stop();
+    assert_state(&start(&fleet, &store, 0, &["--second-key-file", &other_key]), &["a", "b"]);
+}
+
+/// Returns the commands of a section of the runbook, one script for each block.
+fn runbook(section: &str) -> Vec<String> {
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli/runbook.md")).unwrap();
+    let section = page.split("\n## ").find(|text| text.starts_with(section)).unwrap();
+    section.split("```sh\n").skip(1).map(|block| block.split_once("```").unwrap().0.to_owned()).collect()
+}
+
+#[test]
+fn the_runbook_restores_a_backup() {
+    let fleet = Fleet::new("restore", 2);
+    let store = Directory::new(&fleet);
+    let [back_up, restore, check] = &runbook("The state must be restored")[..] else { panic!("three blocks") };
+    let run = |script: &str| {
+        let mut shell = command_of("sh", &["-ec", &format!("septa() {{ \"$PROGRAM\" \"$@\"; }}\n{script}")]);
+        shell.env("PROGRAM", PROGRAM).env("SEPTA_SOCKET", fleet.socket(0)).env("STORE", &store.0);
+        let output = shell.current_dir(fleet.folder.file("")).output().unwrap();
+        assert!(output.status.success(), "{script}: {}", stderr(&output));
+    };
+
+    let nodes = [0, 1].map(|slot| start(&fleet, &store, slot, &[]));
+    ["deleted later", "kept"].into_iter().for_each(|key| drop(nodes[0].ask(&["state", "set", key, "v"])));
+    run(back_up);
+    wait_for_members(&nodes);
+    nodes[1].ask(&["state", "del", "deleted later"]);
+    nodes[1].ask(&["state", "set", "added later", "v"]);
+    stop_all(nodes);
+
+    run(restore);
+    let nodes = [0, 1].map(|slot| start(&fleet, &store, slot, &["--require-snapshot"]));
+    run(check);
+    nodes.iter().for_each(|node| assert_state(node, &["deleted later", "kept"]));
+}
+
+#[test]
+fn an_export_needs_no_store_and_replaces_only_a_backup() {
+    let fleet = Fleet::new("export", 1);
+    let node = fleet.join(0, &[], &[]);
+    let file = fleet.folder.file("backup.snapshot");
+    for key in ["a", "b"] {
+        node.ask(&["state", "set", key, "v"]);
+        node.ask(&["state", "export", &file]);
+    }
+    assert_eq!(node.ask(&["state", "export", &file])["keys"], 2);
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(node.run(&["state", "export", "-"]).stdout, fs::read(&file).unwrap());
+    for other in [&fleet.key, &fleet.folder.file("")] {
+        assert_fails(node.run(&["state", "export", other]), 1, "is no backup");
+    }
+    assert_fails(node.run(&["state", "export", &fleet.folder.file("missing/backup.snapshot")]), 1, "cannot write");
+}
+
+#[test]
+fn the_last_member_keeps_a_deletion_that_it_cannot_save() {
+    let fleet = Fleet::new("last-deletion", 1);
+    let node = fleet.join(0, &[], &[]);
+    node.ask(&["state", "del", "token"]);
+    assert_fails(node.run(&["leave"]), 1, "this is the last member");
 }

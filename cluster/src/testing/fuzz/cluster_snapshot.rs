@@ -7,6 +7,7 @@ use super::{cluster_faults::damage, instances::instance};
 use crate::{
     cache::{Bucket, Command},
     snapshots::format::{cluster_hash, seal},
+    state::Versions,
     testing::MemoryStore,
 };
 
@@ -17,7 +18,7 @@ pub fn cluster_snapshot(data: &[u8]) {
     old.set_state(now, "kept", b"value").unwrap();
     old.delete_state(now, "deleted").unwrap();
     old.request(now, &Bucket::new("cleared"), Command::Clear).unwrap();
-    let (entries, is_forged) = (old.state().export(), input.bool());
+    let (entries, is_forged) = (old.state().export(&Versions::default(), &[7; 64]), input.bool());
     let snapshot = Bytes::from(if is_forged {
         seal(&hash, &damage(&entries, input))
     } else {

@@ -5,6 +5,7 @@
 mod commands;
 mod faults;
 mod process;
+mod store;
 
 use std::{
     cell::{Cell, RefCell},
@@ -26,6 +27,7 @@ use septa_core::{
     machine::Protocol,
     testing::swarm::Swarm,
 };
+pub(crate) use store::Quirks;
 
 use crate::seeds::{Rng, chosen_seed, size, with_seeds};
 
@@ -50,6 +52,7 @@ pub(crate) struct Network {
     pub(crate) processes: Vec<Process>,
     /// The store of snapshots that all processes share. A call takes a random time.
     pub(crate) store: Option<MemoryStore>,
+    pub(crate) quirks: Quirks,
     /// The bytes of all messages so far.
     pub(crate) sent: Rc<Cell<usize>>,
     is_traced: bool,
@@ -86,6 +89,7 @@ impl Network {
             swarm,
             processes: Vec::new(),
             store: None,
+            quirks: Quirks::default(),
             sent,
             is_traced: chosen_seed().is_some(),
         }
@@ -102,12 +106,19 @@ impl Network {
             time -= 10 * MS;
             self.run_machines(10 * MS);
             for node in self.running() {
-                if let Some(call) = self.processes[node].store_call.take_if(|_| self.rng.below(2) == 0) {
-                    self.call(node, |instance, now| instance.handle_store(now, store.serve(call)));
+                if self.processes[node].store_call.is_some() && self.rng.below(2) == 0 {
+                    self.serve_store_call(node, &store);
                 }
             }
         }
         self.run_machines(time);
+    }
+
+    /// Answers the call that a node waits for. It goes to the node's own store, or else to `shared`.
+    pub(crate) fn serve_store_call(&mut self, node: usize, shared: &MemoryStore) {
+        let process = &mut self.processes[node];
+        let reply = self.quirks.serve(process.own_store.as_ref().unwrap_or(shared), process.store_call.take().unwrap());
+        self.call(node, |instance, now| instance.handle_store(now, reply));
     }
 
     fn run_machines(&mut self, time: Duration) {

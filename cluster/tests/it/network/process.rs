@@ -6,6 +6,7 @@ use septa_cluster::{
     Config, Event, Instance, MAX_MEMBERS, MemberEvent,
     cache::{Outcome, RequestId},
     snapshots::StoreCall,
+    testing::MemoryStore,
 };
 use septa_core::{
     Multiaddr, PeerId,
@@ -39,6 +40,10 @@ pub(crate) struct Spec {
     pub(crate) clock_offset: i64,
     pub(crate) max_members: usize,
     pub(crate) owners: usize,
+    /// A store to use instead of the shared one.
+    pub(crate) own_store: Option<MemoryStore>,
+    /// Whether its snapshots lack the fingerprints of its keys, like those of older versions.
+    pub(crate) leaves_no_mark: bool,
 }
 
 impl Default for Spec {
@@ -52,6 +57,8 @@ impl Default for Spec {
             clock_offset: 0,
             max_members: MAX_MEMBERS,
             owners: 2,
+            own_store: None,
+            leaves_no_mark: false,
         }
     }
 }
@@ -66,6 +73,7 @@ pub(crate) struct Process {
     pub(super) outcomes: BTreeMap<RequestId, (Duration, Outcome)>,
     pub(super) host: usize,
     pub(super) store_call: Option<StoreCall>,
+    pub(super) own_store: Option<MemoryStore>,
 }
 
 impl Process {
@@ -103,6 +111,9 @@ impl Network {
         if self.store.is_some() {
             instance.enable_snapshots(self.swarm.now());
         }
+        if !spec.leaves_no_mark {
+            instance.mark_snapshots(&spec.group);
+        }
         let host = spec.host_of.map_or(node, |old| self.processes[old].host);
         self.processes.push(Process {
             id,
@@ -111,6 +122,7 @@ impl Network {
             outcomes: BTreeMap::new(),
             host,
             store_call: None,
+            own_store: spec.own_store,
         });
         self.trace(node, format_args!("STARTS as {id}, clock {:+} s", spec.clock_offset));
         self.swarm.add(Gate::new(instance, Some(spec.group)).unwrap(), id, host)

@@ -12,6 +12,8 @@ mod mixes;
 mod problems;
 mod replicas;
 mod rollouts;
+mod snapshot_changes;
+mod snapshot_keys;
 mod snapshots;
 mod state;
 mod topics;

@@ -1,25 +1,25 @@
 //! The state across full stops.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use septa_cluster::{Instance, Problem, cache::Command, testing::MemoryStore};
 
-use crate::network::{MS, Network, SECOND, group, scenario};
+use crate::network::{HOUR, MS, Network, SECOND, group, scenario};
 
-fn form(net: &mut Network, count: u32) -> MemoryStore {
+pub(super) fn form(net: &mut Network, count: u32) -> MemoryStore {
     let store = net.store.insert(MemoryStore::default()).clone();
     net.form(count);
     net.set_state(0, "flag", "on");
     store
 }
 
-fn flush(net: &mut Network, node: usize) -> bool {
+pub(super) fn flush(net: &mut Network, node: usize) -> bool {
     let flush = net.call(node, Instance::flush);
     net.wait("a flush ends", 5 * SECOND, |net| net[node].flushed(flush).is_some());
     net[node].flushed(flush).unwrap().is_ok()
 }
 
-fn stop_all(net: &mut Network) {
+pub(super) fn stop_all(net: &mut Network) {
     net.running().into_iter().for_each(|node| net.leave(node));
     net.wait("all have left", 10 * SECOND, |net| net.running().is_empty());
 }
@@ -61,32 +61,38 @@ fn a_write_is_saved_soon_and_an_older_snapshot_revives_no_key() {
 fn flushed_writes_survive_savers_that_are_killed_at_any_call() {
     scenario(|net| {
         form(net, 3);
-        let mut flushed = BTreeMap::new();
-        for round in 0..30 {
-            // Each has writes that the others can learn only from the store.
-            let nodes = net.running();
-            net.cut(&nodes, &nodes);
-            let mut pending = Vec::new();
-            for (index, &node) in nodes.iter().enumerate() {
-                let (key, value) = (format!("{index}/{}", round % 5), (round % 3 > 0).then(|| round.to_string()));
-                flushed.remove(&key);
-                match &value {
-                    Some(value) => net.set_state(node, &key, value),
-                    None => net.delete_state(node, &key),
-                }
-                pending.push((node, net.call(node, Instance::flush), key, value));
-                net.run_up_to(50 * MS);
-            }
-            for (node, flush, key, value) in pending {
-                net.run_up_to(50 * MS);
-                net.kill(node);
-                flushed.extend((net[node].flushed(flush) == Some(Ok(()))).then_some((key, value)));
-            }
-            net.form(3);
-            flushed.iter().for_each(|(key, value)| net.assert_state(key, value.as_deref()));
-        }
-        assert!(flushed.len() > 3);
+        kill_savers_at_any_call(net, 30, 1, 50 * MS);
     });
+}
+
+/// Checks in each round that no flushed write is lost.
+pub(super) fn kill_savers_at_any_call(net: &mut Network, rounds: usize, value_len: usize, pause: Duration) {
+    let mut flushed = BTreeMap::new();
+    for round in 0..rounds {
+        // Each has writes that the others can learn only from the store.
+        let nodes = net.running();
+        net.cut(&nodes, &nodes);
+        let mut pending = Vec::new();
+        for (index, &node) in nodes.iter().enumerate() {
+            let (key, value) =
+                (format!("{index}/{}", round % 5), (round % 3 > 0).then(|| format!("{round:value_len$}")));
+            flushed.remove(&key);
+            match &value {
+                Some(value) => net.set_state(node, &key, value),
+                None => net.delete_state(node, &key),
+            }
+            pending.push((node, net.call(node, Instance::flush), key, value));
+            net.run_up_to(pause);
+        }
+        for (node, flush, key, value) in pending {
+            net.run_up_to(pause);
+            net.kill(node);
+            flushed.extend((net[node].flushed(flush) == Some(Ok(()))).then_some((key, value)));
+        }
+        net.form(3);
+        flushed.iter().for_each(|(key, value)| net.assert_state(key, value.as_deref()));
+    }
+    assert!(flushed.len() > 3);
 }
 
 #[test]
@@ -168,7 +174,7 @@ fn the_last_save_outlasts_a_short_failure_of_the_store() {
 }
 
 #[test]
-fn a_store_can_have_4096_snapshots() {
+fn a_store_can_have_4096_snapshots_that_people_have_named() {
     let net = &mut Network::new(0);
     let store = form(net, 1);
     for count in [4097, 4096] {
@@ -221,4 +227,124 @@ fn a_store_that_hangs_is_reported_until_it_responds() {
         net.store = Some(store);
         net.wait("the problem ends", 2 * SECOND, |net| net[0].problems().is_empty());
     });
+}
+
+#[test]
+fn a_store_with_more_snapshots_than_can_be_cleaned_up_says_which_can_go() {
+    let net = &mut Network::new(0);
+    let store = form(net, 1);
+    *store.objects() = (0..=1 << 18).map(|number| (format!("{number:032x}.snapshot"), Default::default())).collect();
+    let flush = net.call(0, Instance::flush);
+    net.wait("a flush ends", SECOND, |net| net[0].flushed(flush).is_some());
+    assert!(net[0].flushed(flush).unwrap().unwrap_err().to_string().contains("delete the oldest"));
+}
+
+#[test]
+fn a_store_with_thousands_of_old_snapshots_is_cleaned_up() {
+    let net = &mut Network::new(0);
+    let store = form(net, 1);
+    stop_all(net);
+    let (_, snapshot) = store.objects().pop_first().unwrap();
+    *store.objects() = (0..4200).map(|number| (format!("{number:032x}.snapshot"), snapshot.clone())).collect();
+    let new = net.start();
+    net.wait("one is left", 300 * SECOND, |_| store.objects().len() == 1);
+    assert!(net[new].is_ready());
+    net.assert_state("flag", Some("on"));
+}
+
+#[test]
+fn a_store_that_is_full_of_old_snapshots_recovers_once_they_can_be_deleted() {
+    scenario(|net| {
+        let store = form(net, 1);
+        net.quirks.denies_deleting = true;
+        net.quirks.capacity = Some(1000);
+        for index in 0..10 {
+            net.set_state(0, "flag", &index.to_string());
+            net.run(2 * SECOND);
+        }
+        assert!(!flush(net, 0) && net[0].problems()[0].to_string().contains("the store is full"), "{net}");
+        net.quirks.denies_deleting = false;
+        net.wait("the problem ends", 10 * SECOND, |net| net[0].problems().is_empty());
+        assert_eq!(store.objects().len(), 1);
+        net.kill(0);
+        net.form(1);
+        net.assert_state("flag", Some("9"));
+    });
+}
+
+#[test]
+fn members_that_put_one_name_together_all_succeed() {
+    scenario(|net| {
+        form(net, 3);
+        net.quirks.throttles_names = true;
+        for round in 0..5 {
+            net.set_state(0, "flag", &round.to_string());
+            net.run(100 * MS);
+            let flushes = [0, 1, 2].map(|node| (node, net.call(node, Instance::flush)));
+            net.wait("they end", SECOND, |net| flushes.iter().all(|&(node, it)| net[node].flushed(it).is_some()));
+            assert_eq!(flushes.map(|(node, flush)| net[node].flushed(flush)), [const { Some(Ok(())) }; 3]);
+            net.run(5 * SECOND);
+        }
+    });
+}
+
+#[test]
+fn a_store_that_is_emptied_is_reported_and_filled_again() {
+    scenario(|net| {
+        let store = form(net, 1);
+        assert!(flush(net, 0));
+        net.run(SECOND);
+        store.objects().clear();
+        assert!(!flush(net, 0));
+        net.run(3 * SECOND);
+        assert_eq!((net[0].problems(), store.objects().len()), (vec![Problem::SnapshotsVanished], 1));
+        assert!(flush(net, 0));
+        net.store = None;
+        net.run(HOUR);
+        assert!(!net[0].problems().contains(&Problem::SnapshotsVanished));
+    });
+}
+
+#[test]
+fn a_call_that_needs_longer_than_its_timeout_gets_more_time() {
+    let net = &mut Network::new(0);
+    let store = form(net, 1);
+    net.run(2 * SECOND);
+    net.store = None;
+    let flush = net.call(0, Instance::flush);
+    net.run(61 * SECOND);
+    assert!(net[0].flushed(flush).unwrap().is_err());
+    let flush = net.call(0, Instance::flush);
+    net.run(110 * SECOND);
+    assert_eq!(net[0].flushed(flush), None);
+    net.store = Some(store);
+    net.wait("it is saved", SECOND, |net| net[0].flushed(flush) == Some(Ok(())));
+}
+
+#[test]
+fn a_large_put_has_time_for_its_size() {
+    let net = &mut Network::new(0);
+    let store = form(net, 1);
+    net.run(2 * SECOND);
+    net.store = None;
+    (0..70).for_each(|index| net.set_state(0, &index.to_string(), &"v".repeat(64 << 10)));
+    let flush = net.call(0, Instance::flush);
+    // The listing, and the snapshot that a flush reads again.
+    for _ in 0..2 {
+        net.run(MS);
+        net.serve_store_call(0, &store);
+    }
+    net.run(110 * SECOND);
+    assert_eq!(net[0].flushed(flush), None);
+    net.store = Some(store);
+    net.wait("it is saved", SECOND, |net| net[0].flushed(flush) == Some(Ok(())));
+}
+
+#[test]
+fn the_last_member_without_a_store_reports_the_loss_of_a_deletion() {
+    let net = &mut Network::new(0);
+    net.form(1);
+    net.delete_state(0, "token");
+    stop_all(net);
+    assert_eq!(net[0].problems(), [Problem::LastMember]);
 }

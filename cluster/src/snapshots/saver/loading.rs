@@ -1,0 +1,106 @@
+//! Which snapshots an instance merges, and when a new one has all of them.
+
+use alloc::{format, string::String};
+
+use septa_core::{Instant, log};
+
+use super::{Local, Round, Saver};
+use crate::snapshots::{
+    format::OTHER_KEY,
+    inventory::Standing,
+    keys::Shared,
+    start::Search,
+    store::{Content, Operation},
+};
+
+/// Maximum number of listings in the first round. Stops a store that lists what it does not have from causing a loop.
+const MAX_LISTINGS: usize = 16;
+
+impl Saver {
+    pub(super) fn merge(&mut self, now: Instant, round: &Round, name: String, content: Content, local: &mut Local<'_>) {
+        let shared = local.keys.compare(&content.entries);
+        self.start.has_own_key |= matches!(shared, Shared::All | Shared::One);
+        let standing = match shared {
+            Shared::None => Standing::Foreign,
+            // In every round, each save of an older member would be repeated.
+            Shared::One | Shared::Unknown if round.is_check => Standing::Outdated,
+            _ => Standing::Valid,
+        };
+
+        if standing == Standing::Foreign && !local.state.includes(&content.versions) {
+            match self.start.takes_other_keys {
+                None => {
+                    self.start.undecided.insert(name);
+                    return;
+                }
+                Some(false) => return self.inventory.add_unusable(name, OTHER_KEY),
+                Some(true) => log!(
+                    WARN,
+                    "loading a snapshot that was saved with another key; if you have changed the key, flush the state \
+                     and delete it, and if not, stop this cluster and give it its own store",
+                    snapshot = name
+                ),
+            }
+        }
+        local.state.import(now, local.clock, &content.entries);
+        self.inventory.add(name, content, standing);
+    }
+
+    /// Goes on with a round of a new instance that has read all of a listing.
+    pub(super) fn finish_loading(&mut self, now: Instant, mut round: Round, local: &Local<'_>) {
+        let Search { has_cluster, has_ended } = local.search;
+        if self.inventory.first_unusable().is_some() {
+            return self.fail(now, None);
+        }
+        // One listing can miss both a snapshot and its replacement. Busy members can keep any two from being equal.
+        if !round.is_stable && !has_cluster {
+            return self.list_again(now, round);
+        }
+        if !self.start.undecided.is_empty() {
+            round.unread = self.start.decide(local.search);
+            return match round.unread.pop() {
+                Some(name) => self.begin_call(now, round, Operation::Get(name)),
+                None => self.postpone(now),
+            };
+        }
+        if let Some(name) = self.inventory.orphan(local.state.digest()).filter(|_| !has_cluster) {
+            let cause = format!(
+                "{name:?} has only the latest changes, and the snapshot before them is missing; restore that, or \
+                 rename this one to rest.snapshot to go on without it"
+            );
+            return self.fail(now, Some(cause));
+        }
+
+        let snapshots = self.inventory.merged_count();
+        if snapshots == 0 && self.start.requires_snapshot && !has_cluster {
+            return if has_ended { self.fail(now, Some(self.start.missing_snapshot())) } else { self.postpone(now) };
+        }
+        // An empty store counts as loaded only once it has shown that it keeps a snapshot.
+        self.start.was_empty |= snapshots == 0;
+        if snapshots > 0 {
+            self.mark_loaded();
+        }
+        if !self.start.was_empty {
+            log!(INFO, "snapshots loaded", snapshots = snapshots, keys = local.state.stats().keys);
+        }
+        self.save(now, round, local);
+    }
+
+    pub(super) fn mark_loaded(&mut self) {
+        self.is_loaded = true;
+        self.start.takes_other_keys = Some(false);
+    }
+
+    pub(super) fn list_again(&mut self, now: Instant, round: Round) {
+        if round.listings < MAX_LISTINGS {
+            return self.begin_call(now, round, Operation::List);
+        }
+        let is_unread =
+            |name: &&String| self.inventory.standing(name).is_none() && !self.start.undecided.contains(*name);
+        let cause = match round.listing.iter().flatten().find(is_unread) {
+            Some(name) => format!("{name:?} is listed but not found; remove it if it is a dead link"),
+            None => "other instances keep replacing them".into(),
+        };
+        self.fail(now, Some(cause));
+    }
+}
