@@ -51,6 +51,21 @@ fn a_snapshot_of_version_1_is_loaded_whole() {
     assert!(fs::exists(format!("{store}/20ad796d9e3d0b40105aea2b2896145f.snapshot")).unwrap());
 }
 
+/// The base has the keys `large` and `banner`. The changes set `checkout` and delete `banner`.
+#[cfg(unix)]
+#[test]
+fn a_snapshot_with_changes_and_fingerprints_is_loaded_whole() {
+    let folder = Folder::for_sockets("snapshot-changes-1");
+    unpack("snapshot-changes-1.tar.gz", folder.file(""));
+    let (store, key) = (folder.file("store"), sample("cluster-key-1.txt"));
+    let args = ["--cluster", "shop", "--key-file", &key, "--snapshots", &store];
+    let node = crate::support::node::Node::start(&folder, "a", &args);
+    let entries =
+        serde_json::json!([{ "key": "checkout", "value": "on" }, { "key": "large", "value": "v".repeat(40_000) }]);
+    assert_eq!(node.ask(&["state", "list"])["entries"], entries);
+    assert!(!node.log().contains("another key"));
+}
+
 #[test]
 fn a_plan_of_version_1_is_read_whole_and_played() {
     let (file, millis) = (sample("plan-1.plan"), Duration::from_millis);

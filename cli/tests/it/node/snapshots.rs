@@ -14,7 +14,7 @@ use super::{
     client::assert_fails,
     fleet::{Fleet, stop_all, wait_for_members},
 };
-use crate::support::{PROGRAM, command_of, node::Node, stderr};
+use crate::support::{PROGRAM, command_of, node::Node, released_program, stderr};
 
 /// A store of snapshots, as its operator sees it.
 pub(super) trait Store {
@@ -219,6 +219,31 @@ fn another_key_is_told_and_the_advice_for_an_earlier_key_works() {
     assert_state(&first, &["a"]);
     first.stop();
     assert_state(&start(&fleet, &store, 0, &["--second-key-file", &other_key]), &["a", "b"]);
+}
+
+#[test]
+#[ignore = "needs the released program: .ci/run released-tests"]
+fn the_released_program_shares_a_store_of_changes() {
+    let fleet = Fleet::new("mixed-store", 2);
+    let store = Directory::new(&fleet);
+    let released = released_program("f49c62b8");
+    let start_old = |slot| fleet.spawn(slot, store.configure(&mut fleet.command(&[&released], slot, &[0])));
+    let save = |node: &Node, args: &[&str]| {
+        node.ask(args);
+        node.ask(&["state", "flush"]);
+    };
+
+    let (new, old) = (start(&fleet, &store, 0, &[]), start_old(1));
+    wait_for_members([&new, &old]);
+    save(&old, &["state", "set", "large", &"v".repeat(40_000)]);
+    save(&new, &["state", "set", "a", "v"]);
+    save(&old, &["state", "set", "b", "v"]);
+    drop(old);
+    save(&new, &["state", "del", "large"]);
+    drop(new);
+    assert!(store.objects().keys().any(|name| name.contains("-since-")));
+    assert_state(&start_old(0), &["a", "b"]);
+    assert_state(&start(&fleet, &store, 0, &[]), &["a", "b"]);
 }
 
 /// Returns the commands of a section of the runbook, one script for each block.
