@@ -204,11 +204,14 @@ fn one_file_cannot_be_named_for_two_outputs() {
 #[test]
 fn a_plan_that_an_editor_of_windows_has_saved_is_the_same() {
     let text = "scenario restart\r\nnodes 2\r\n# caf\u{e9}  \r\nseed 3 \r\nheal 5s\r\nat 1s for 2s crash 2 new";
+    let with_cr = text.replace("\r\n", "\n").replace('\n', "\r");
     let marked = format!("\u{feff}{text}");
     let plain = seeds(&["--plan", &file("plain.plan", &text.replace('\r', ""))]);
     let saved = file("saved.plan", "");
     let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-    for bytes in [text.into(), marked.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+    for bytes in
+        [text.into(), marked.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), with_cr.into()]
+    {
         fs::write(&saved, &bytes).unwrap();
         assert_eq!(seeds(&["--plan", &saved]), plain);
     }

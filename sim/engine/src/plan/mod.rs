@@ -170,8 +170,9 @@ impl FromStr for Plan {
         let mut has_heal = false;
         // The line number of each fault.
         let mut lines = Vec::new();
-        // Editors may save a byte-order mark at the beginning.
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        // Editors may save a byte-order mark at the beginning, and end lines with CR alone.
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        for (index, line) in text.split(['\n', '\r']).enumerate() {
             let line = line.trim();
             if !line.is_empty() && !line.starts_with('#') {
                 plan.read(line).map_err(|why| ParseError { line: index + 1, why })?;
