@@ -12,6 +12,7 @@ mod escape;
 mod failure;
 #[cfg(test)]
 mod fuzz;
+mod git_pattern;
 mod http;
 mod identity_file;
 mod key_file;

@@ -14,7 +14,7 @@ pub(crate) struct SendArgs {
     /// The files and folders, or - for standard input. They must not change until they are sent.
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
-    /// Leave out what this matches, as a line of .gitignore does: node_modules, '*.log'. Can be repeated.
+    /// Leave out what this matches, as a line of a .gitignore in the folder does: node_modules, '*.log'. Can be repeated.
     #[arg(long, value_name = "PATTERN")]
     pub(crate) exclude: Vec<String>,
     #[command(flatten)]

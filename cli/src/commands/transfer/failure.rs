@@ -7,7 +7,7 @@ use septa_driver::{
     offer::{Code, OfferError, SenderError},
 };
 
-use crate::{commands::hints, failure::Failure};
+use crate::{commands::hints, failure::Failure, shell};
 
 pub(super) const RESUME: &str = "run the same command again to resume";
 
@@ -25,8 +25,9 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
             Failure::explain(&error, error.hint(), "send it in parts")
         }
-        OfferError::Content(ContentError::Io { .. }) => {
-            Failure::new(error, "check its permissions, or leave it out with --exclude and its path")
+        OfferError::Content(ContentError::Io { ref path, .. }) => {
+            let hint = format!("check its permissions, or leave it out with --exclude {}", shell::path(path));
+            Failure::new(error, hint)
         }
         _ => Failure::new(error, "run septa send again"),
     }

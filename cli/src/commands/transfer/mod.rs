@@ -1,5 +1,6 @@
 //! `septa send` and `septa recv`.
 
+mod archive;
 mod excludes;
 mod failure;
 mod pipe;

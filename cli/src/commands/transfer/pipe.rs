@@ -8,7 +8,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{failure::Failure, signals};
+use super::archive;
+use crate::{failure::Failure, output::warn, signals};
 
 pub(super) const NEEDS_ROOM: &str = "a pipe goes through a temporary folder, so set TMPDIR to one that has room";
 
@@ -41,14 +42,19 @@ impl Spool {
                 Some("-" | "/dev/stdin") => io::copy(&mut io::stdin().lock(), &mut file),
                 _ => io::copy(&mut File::open(from)?, &mut file),
             }
-            .map(|_| path)
+            .map(|len| (path, len))
         };
-        blocking(copy).await.map_err(|error| match error.kind() {
+        let (path, len) = blocking(copy).await.map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 Failure::new(format_args!("the disk is full at {:?}", self.path()), NEEDS_ROOM)
             }
             _ => Failure::new(format_args!("cannot read {stream:?}: {error}"), "check the program that writes to it"),
-        })
+        })?;
+        if len == 0 {
+            let name = if stream == Path::new("-") { "standard input".to_owned() } else { format!("{stream:?}") };
+            warn(format_args!("{name} was empty, and is sent as an empty file; check the program that writes to it"));
+        }
+        Ok(path)
     }
 }
 
@@ -86,16 +92,7 @@ pub(super) async fn deliver(paths: Vec<PathBuf>, is_file: bool) -> Result<(), Fa
         if let ([path], true) = (&paths[..], is_file) {
             return io::copy(&mut File::open(path)?, &mut out).and_then(|_| out.flush());
         }
-        let mut archive = tar::Builder::new(out);
-        archive.follow_symlinks(false);
-        for path in &paths {
-            let name = path.file_name().unwrap_or_default();
-            match path.symlink_metadata()?.is_dir() {
-                true => archive.append_dir_all(name, path)?,
-                false => archive.append_path_with_name(path, name)?,
-            }
-        }
-        archive.into_inner()?.flush()
+        archive::write(&paths, out)
     };
     let hint = "check the program or file that takes it, and run the same command again";
     blocking(write).await.map_err(|error| Failure::new(format_args!("the output could not be written: {error}"), hint))

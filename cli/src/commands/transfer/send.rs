@@ -4,8 +4,8 @@ use std::{cmp::Ordering, mem, sync::Arc};
 
 use septa_core::{Multiaddr, multiaddr::notation::over_other_transport};
 use septa_driver::{
-    content::Info,
-    offer::{Code, Notice, Sending, Stage},
+    content::{ContentError, Info},
+    offer::{Code, Notice, OfferError, Sending, Stage},
 };
 use serde_json::json;
 
@@ -115,7 +115,15 @@ async fn send(sending: &Sending, sources: Vec<Source>, excludes: Arc<Excludes>) 
         };
         paths.push((name, path));
     }
-    sending.send_all(paths, move |path, is_dir| excludes.includes(path, is_dir)).await.map_err(failure::of_sender)
+    let only = if let [(_, path)] = &paths[..] { Some(path.clone()) } else { None };
+    let sent = sending.send_all(paths, move |path, is_dir| excludes.includes(path, is_dir)).await;
+    sent.map_err(|error| match &error {
+        // The only path cannot be excluded.
+        OfferError::Content(ContentError::Io { path, .. }) if Some(path) == only.as_ref() => {
+            Failure::new(error, "check its permissions")
+        }
+        _ => failure::of_sender(error),
+    })
 }
 
 /// The state that the user was last told.
@@ -133,9 +141,8 @@ impl Screen {
     fn tell_news(&mut self, sending: &Sending) {
         if let Some((left_out, excludes)) = sending.left_out().and_then(|paths| Some((paths, self.excludes.take()?))) {
             self.bar.clear();
-            for pattern in excludes.unused() {
-                let advice = if pattern.to_string_lossy().contains(',') { "; give one --exclude for each" } else { "" };
-                warn(format_args!("--exclude {pattern:?} matches nothing{advice}"));
+            for warning in excludes.warnings() {
+                warn(warning);
             }
             left_out.iter().for_each(|path| warn(format_args!("{path:?} is left out: it is a socket, pipe or device")));
         }

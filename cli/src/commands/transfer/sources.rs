@@ -53,10 +53,14 @@ pub(super) fn find(paths: &[PathBuf], excludes: &mut Excludes, tell: impl Fn(&So
         sources.push(source);
     }
     let arrives = |path: &Path| path.is_file() || path.is_dir() || path.is_symlink();
-    if sources.iter().any(|source| source.real.as_deref().is_none_or(arrives)) {
-        return Ok(sources);
+    if !sources.iter().any(|source| source.real.as_deref().is_none_or(arrives)) {
+        return Err(Failure::usage("there is nothing to send: each path is excluded, or is a socket, pipe or device"));
     }
-    Err(Failure::usage("there is nothing to send: each path is excluded, or is a socket, pipe or device"))
+    if sources.iter().all(|source| source.real.as_deref().is_some_and(|real| excludes.empties(real))) {
+        let what = format!("there is nothing to send: --exclude leaves out everything in {:?}", sources[0].typed);
+        return Err(Failure::usage(what).with_hint("check the patterns"));
+    }
+    Ok(sources)
 }
 
 fn numbered(name: &OsString, number: usize) -> OsString {
