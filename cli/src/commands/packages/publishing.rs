@@ -23,7 +23,7 @@ pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, out
     let (is_dry, obeys_ignore_files) = (args.dry_run, !args.no_ignore);
     let mut publication = publication(args)?;
     let source = PathBuf::from(&publication.path);
-    let selection = source.is_dir().then(|| Selection::of(&source, obeys_ignore_files, link.home())).transpose()?;
+    let selection = Selection::of(&source, obeys_ignore_files, link.home())?;
     if let Some(count @ 1..) = selection.as_ref().map(|chosen| chosen.left_out).filter(|_| obeys_ignore_files) {
         let hint = "--dry-run lists what is published, and --no-ignore includes more";
         warn(format_args!(

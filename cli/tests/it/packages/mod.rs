@@ -6,5 +6,6 @@ mod cargo;
 mod files;
 mod manual;
 mod person;
+mod selection;
 mod sharing;
 mod team;

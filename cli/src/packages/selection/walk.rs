@@ -1,0 +1,162 @@
+//! Lists the entries of a folder that its ignore rules leave.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, FileType},
+    io,
+    path::{Path, PathBuf},
+};
+
+use septa_driver::content::folder::{MAX_FILES, MAX_FOLDERS};
+
+use super::{git, ignore_file::IgnoreFile};
+use crate::{args::PACKAGES_FOLDER, failure::Failure, git_pattern::names};
+
+/// The folders of version control, and that of `septa get`.
+const NEVER: [&str; 5] = [".git", ".hg", ".jj", ".svn", PACKAGES_FOLDER];
+pub(super) const MAX_ENTRIES: usize = MAX_FILES + MAX_FOLDERS;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Rules {
+    /// The ignore files of a git repository, which do not apply to tracked files.
+    Repository,
+    /// The ignore files that apply, less the rules that ignore the folder as a whole. Hidden files are left out, too.
+    Folder,
+    None,
+}
+
+/// What the rules choose at a path.
+#[derive(Default)]
+pub(super) struct Chosen {
+    /// The files, links and empty folders.
+    pub(super) leaves: BTreeSet<PathBuf>,
+    /// The paths there that git tracks.
+    pub(super) tracked: BTreeSet<PathBuf>,
+    /// Whether a rule from above ignores the folder that is published, or all that is in it.
+    pub(super) is_root_ignored: bool,
+}
+
+pub(super) struct Walk<'a> {
+    rules: Rules,
+    /// The folder that is published.
+    root: &'a Path,
+    start: &'a Path,
+    /// The files that apply in the current folder. Later ones take precedence.
+    files: Vec<IgnoreFile>,
+    ignores_case: bool,
+    chosen: Chosen,
+}
+
+impl<'a> Walk<'a> {
+    /// Lists `start`. The walk begins at `top`, the repository or else `root`, because the folders between have rules.
+    pub(super) fn run(rules: Rules, top: &Path, root: &'a Path, start: &'a Path) -> Result<Chosen, Failure> {
+        let mut walk = Self { rules, root, start, files: Vec::new(), ignores_case: false, chosen: Chosen::default() };
+        if rules == Rules::Repository {
+            walk.chosen.tracked = git::list(top, start, &["--recurse-submodules"])?;
+        }
+        walk.visit(top, true, false)?;
+
+        // Git can have further rules, such as those of a `.gitignore` that a sparse checkout omits.
+        let Chosen { leaves, tracked, .. } = &mut walk.chosen;
+        if rules == Rules::Repository && leaves.difference(tracked).any(|leaf| !leaf.is_dir()) {
+            let ignored = git::list(top, start, &["--others", "--ignored", "--exclude-standard", "--directory"])?;
+            leaves.retain(|leaf| !leaf.ancestors().any(|path| ignored.contains(path)));
+        }
+        Ok(walk.chosen)
+    }
+
+    fn visit(&mut self, folder: &Path, is_top: bool, is_ignored: bool) -> Result<(), Failure> {
+        let outer = (self.files.len(), self.ignores_case);
+        if folder == self.root {
+            self.enter_root(is_ignored);
+        }
+        if self.rules != Rules::None && !is_ignored {
+            self.load_rules(folder, is_top)?;
+        }
+
+        let entries = self.entries(folder).map_err(|why| {
+            Failure::new(format_args!("cannot read {}: {why}", folder.display()), "check its permissions")
+        })?;
+        if entries.is_empty() && !is_ignored {
+            self.choose(folder.into())?;
+        }
+        for (path, kind) in entries {
+            let is_above = self.root.starts_with(&path);
+            if !is_above && NEVER.iter().any(|name| path.ends_with(name)) {
+                continue;
+            }
+            let is_named = is_above && self.rules == Rules::Folder;
+            let is_ignored = !is_named && (is_ignored || self.ignores(&path, kind.is_dir()));
+            let is_tracked = self.chosen.tracked.range(path.clone()..).next().is_some_and(|it| it.starts_with(&path));
+            if kind.is_dir() && (!is_ignored || is_tracked || is_above) {
+                self.visit(&path, false, is_ignored)?;
+            } else if (kind.is_file() || kind.is_symlink()) && (!is_ignored || self.chosen.tracked.contains(&path)) {
+                self.choose(path)?;
+            }
+        }
+
+        self.files.truncate(outer.0);
+        self.ignores_case = outer.1;
+        Ok(())
+    }
+
+    /// Finds the rules from above that ignore the root as a whole, and drops them unless it is part of a repository.
+    fn enter_root(&mut self, is_ignored: bool) {
+        self.chosen.is_root_ignored = is_ignored;
+        for IgnoreFile { folder, patterns } in &mut self.files {
+            let root = names(self.root.strip_prefix(folder).unwrap_or(self.root));
+            self.chosen.is_root_ignored |= patterns.iter().any(|it| !it.is_negated && it.covers(&root));
+            if self.rules == Rules::Folder {
+                patterns.retain(|it| it.is_negated || !it.covers(&root));
+            }
+        }
+    }
+
+    /// Git's rules end at a nested repository, but the user expects those of the project to reach into it.
+    fn load_rules(&mut self, folder: &Path, is_top: bool) -> Result<(), Failure> {
+        let mut files = Vec::new();
+        if is_top || git::is_top(folder) {
+            let settings = git::Settings::of(folder)?;
+            self.ignores_case = settings.ignores_case;
+            files = settings.exclude_files;
+        }
+        files.push(folder.join(".gitignore"));
+
+        for file in files {
+            let file = IgnoreFile::load(&file, folder, self.ignores_case)?;
+            if !file.patterns.is_empty() {
+                self.files.push(file);
+            }
+        }
+        Ok(())
+    }
+
+    /// Above the start, only the entry that leads to it.
+    fn entries(&self, folder: &Path) -> io::Result<Vec<(PathBuf, FileType)>> {
+        if let Some(next) = self.start.ancestors().find(|path| path.parent() == Some(folder)) {
+            return Ok(vec![(next.into(), next.symlink_metadata()?.file_type())]);
+        }
+        fs::read_dir(folder)?.map(|entry| entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))).collect()
+    }
+
+    fn ignores(&self, path: &Path, is_dir: bool) -> bool {
+        let is_hidden = self.rules == Rules::Folder
+            && path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+        match self.files.iter().rev().find_map(|file| Some((file, file.matching(path, is_dir)?))) {
+            // The rules from above were written for a repository, in which hidden files are not special.
+            Some((file, pattern)) if pattern.is_negated => is_hidden && !file.folder.starts_with(self.root),
+            Some(_) => true,
+            None => is_hidden,
+        }
+    }
+
+    fn choose(&mut self, leaf: PathBuf) -> Result<(), Failure> {
+        self.chosen.leaves.insert(leaf);
+        if self.chosen.leaves.len() > MAX_ENTRIES { Err(too_many(self.root)) } else { Ok(()) }
+    }
+}
+
+pub(super) fn too_many(root: &Path) -> Failure {
+    let what = format!("{} has more than {MAX_FILES} files or folders", root.display());
+    Failure::new(what, "name some in a .gitignore, or publish an archive")
+}
