@@ -17,6 +17,9 @@ pub(crate) struct SshArgs {
     /// The public keys of the guests, in OpenSSH's format. It is reread every 5 s.
     #[arg(long, value_name = "FILE", requires = "ssh")]
     pub(crate) authorized_keys: Option<PathBuf>,
+    /// Close the room to all but the guests: connect to no other node, whatever the other options say.
+    #[arg(long, requires = "ssh")]
+    pub(crate) guests_only: bool,
     /// The key by which ssh recognises this chat. It is created if it is missing. Default: ~/.septa/ssh_host.key.
     #[arg(long, value_name = "FILE", requires = "ssh")]
     pub(crate) host_key: Option<PathBuf>,

@@ -66,7 +66,13 @@ fn the_ssh_command_follows_the_address_as_multicast_does() {
     shell("ip -n desk address flush dev eth0; ip -n desk address add 10.9.1.9/24 dev eth0");
     desk.stderr.find("ssh -p 2222 NICK@10.9.1.9");
     shell("ip -n desk address add fd00::1/64 nodad dev eth0; ip -n desk -4 address flush dev eth0");
-    desk.stderr.find("guests there need --ssh [::]:2222");
+    let advice = desk.stderr.find("guests there need --ssh [::]:2222");
+    drop(desk);
+
+    let address = advice.rsplit(' ').next().unwrap();
+    let desk = cable.septa("desk", &["chat", "--ssh", address, "--authorized-keys", &keys, "--host-key", &host_key]);
+    desk.stderr.find("ssh -p 2222 NICK@fd00::1");
+    shell("ip netns exec desk bash -c 'head -c 4 </dev/tcp/fd00::1/2222' | grep -q SSH-");
 }
 
 #[test]

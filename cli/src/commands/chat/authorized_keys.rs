@@ -42,21 +42,27 @@ impl AuthorizedKeys {
 /// Returns `None` for a key of another type.
 fn key_of(line: &str) -> Result<Option<KeyData>, &'static str> {
     let is_type = |word: &str| ["ssh-", "ecdsa-", "sk-"].iter().any(|start| word.starts_with(start));
-    // These only forbid what no guest can do anyway. Ignoring another one, such as `from=`, would admit too many.
-    let is_harmless = |option: &str| {
-        let option = option.to_ascii_lowercase();
-        option == "restrict" || (option.starts_with("no-") && !option.contains(['=', '"']))
-    };
     if line.starts_with("----") {
-        return Err(if line.contains("PRIVATE") {
-            "is no public key, but the start of a private one"
-        } else {
-            "is no public key in OpenSSH's format; convert it with ssh-keygen -i"
+        return Err(match line {
+            _ if line.contains("PRIVATE") => "is no public key, but the start of a private one",
+            _ if line.contains("SSH2") => "is no public key in OpenSSH's format; convert it with ssh-keygen -i -f KEY",
+            _ if line.contains("RSA") => {
+                "is no public key in OpenSSH's format; convert it with ssh-keygen -i -m PEM -f KEY"
+            }
+            _ => "is no public key in OpenSSH's format; convert it with ssh-keygen -i -m PKCS8 -f KEY",
         });
     }
-    let mut words = line.split_whitespace().peekable();
-    if words.next_if(|word| !is_type(word)).is_some_and(|options| !options.split(',').all(is_harmless)) {
-        return Err(if words.any(is_type) { "has an option other than restrict and no-*" } else { "is no public key" });
+    let mut words = split_unquoted(line, char::is_whitespace).filter(|word| !word.is_empty());
+    let options = words.next().filter(|word| !is_type(word)).unwrap_or_default();
+    // A comment can have a single quote mark.
+    let mut words = line[options.len()..].split_whitespace();
+    if !options.is_empty() && !split_unquoted(options, |it| it == ',').all(is_harmless) {
+        let is_key = words.any(is_type);
+        return Err(if is_key {
+            "has an option other than restrict and the like, which cannot be enforced"
+        } else {
+            "is no public key"
+        });
     }
     let key = words.next().filter(|word| is_type(word)).zip(words.next());
     match key {
@@ -70,6 +76,29 @@ fn key_of(line: &str) -> Result<Option<KeyData>, &'static str> {
         Some(_) => Ok(None),
         None => Err("is no public key"),
     }
+}
+
+/// Whether an option only concerns what no guest can do anyway. Ignoring another, such as `from=`, would admit too many.
+fn is_harmless(option: &str) -> bool {
+    const FLAGS: [&str; 6] = ["restrict", "pty", "agent-forwarding", "port-forwarding", "x11-forwarding", "user-rc"];
+    const WITH_VALUES: [&str; 4] = ["environment", "permitlisten", "permitopen", "tunnel"];
+
+    let option = option.to_ascii_lowercase();
+    match option.split_once('=') {
+        Some((name, value)) => WITH_VALUES.contains(&name) && value.starts_with('"') && value.ends_with('"'),
+        None => FLAGS.contains(&option.as_str()) || option.starts_with("no-") && !option.contains('"'),
+    }
+}
+
+/// Splits at the separators that are not between double quotes.
+fn split_unquoted(text: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let mut previous = ' ';
+    text.split(move |character| {
+        is_quoted ^= character == '"' && previous != '\\';
+        previous = character;
+        !is_quoted && is_separator(character)
+    })
 }
 
 #[cfg(test)]
@@ -88,10 +117,21 @@ mod tests {
     }
 
     #[test]
+    fn options_that_allow_or_limit_what_no_guest_can_do_are_taken() {
+        for options in ["restrict,pty", "X11-forwarding,user-rc", r#"permitopen="a:1",environment="A=b, \"c\" d""#] {
+            let file = AuthorizedKeys::parse(&format!("{options} {KEY} the 13\" laptop"));
+            assert!(file.keys.len() == 1 && file.mistake.is_none(), "{options}");
+        }
+    }
+
+    #[test]
     fn one_wrong_line_admits_no_one() {
         for (line, mistake) in [
             (format!("from=\"10.0.0.1\" {KEY}"), "has an option"),
             (format!("no-pty,command=\"a b\" {KEY}"), "has an option"),
+            (format!("expiry-time=\"20200101\" {KEY}"), "has an option"),
+            (format!("environment=\"A=b\",from=\"10.0.0.1\" {KEY}"), "has an option"),
+            (format!("environment=\"A=b {KEY}"), "is no public key"),
             (format!("cert-authority {KEY}"), "has an option"),
             (KEY[..KEY.len() - 4].to_owned(), "has a damaged"),
             (format!("{KEY} ann@home{KEY} bob@work"), "has two keys"),

@@ -54,7 +54,7 @@ const TICK: Duration = Duration::from_millis(500);
 const FAREWELL: Duration = Duration::from_millis(500);
 
 /// Publishes the lines of standard input and prints those of others, until the input ends.
-pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Failure> {
     let is_dialable = |address: &Multiaddr| super::is_dialable(address) || address.to_string().starts_with("/dnsaddr/");
     if let Some(address) = args.address.iter().find(|address| !is_dialable(address)) {
         return Err(Failure::usage(format_args!(
@@ -65,6 +65,12 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     let websocket = crate::websocket::config(&args.websocket, listeners.clone())?;
     super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
+    if args.ssh.guests_only {
+        args.address.clear();
+        args.relays.relay.clear();
+        args.port_map.port_map = false;
+        args.no_mdns = true;
+    }
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let builder = args.port_map.configure(builder.transport_fallback(FALLBACK));
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
@@ -73,7 +79,9 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     let listening = |address: Multiaddr| {
         context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     };
-    own_sockets::listen(&node, &args.listen).await?.into_iter().for_each(listening);
+    if !args.ssh.guests_only {
+        own_sockets::listen(&node, &args.listen).await?.into_iter().for_each(listening);
+    }
     args.relays.reserve(&node).await?.into_iter().for_each(listening);
     let mapped = port_map::addresses(&node).await?;
     for address in &mapped {
@@ -84,6 +92,9 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     let name = Name::of_node(node.peer_id(), Some(args.nick.clone().unwrap_or_else(|| login_name(server.is_some()))));
     let owner = Person::new(name, Outlet::Screen(Screen::new(context.output)), io::stdin().is_terminal());
     let room = Room::join(&node, &mesh, &args.topic, owner, Network::new(&node, &mesh, &args), server.is_some())?;
+    if server.is_some() {
+        room.owner.notice(room.network.audience(args.port_map.port_map));
+    }
     // Those in other networks cannot find this chat by themselves.
     if !args.relays.relay.is_empty() || !mapped.is_empty() {
         room.network.invite(&room.owner).await;

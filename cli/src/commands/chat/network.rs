@@ -53,6 +53,8 @@ pub(super) struct Network {
     names_ids: bool,
     has_mdns: bool,
     has_guests: bool,
+    /// Whether the node neither listens nor dials.
+    is_closed: bool,
     /// The addresses of the last invitation.
     invited: RefCell<Option<Vec<Multiaddr>>>,
     alone_since: Cell<Instant>,
@@ -88,11 +90,34 @@ impl Network {
             names_ids: args.address.iter().any(|address| address.peer_id().is_some()),
             has_mdns: !args.no_mdns,
             has_guests: args.ssh.ssh.is_some(),
+            is_closed: args.ssh.guests_only,
             invited: RefCell::default(),
             alone_since: node.runtime().now().into(),
             explained: RefCell::default(),
             dials: RefCell::default(),
         }
+    }
+
+    /// Tells the owner of a guest list who else can read the room.
+    pub(super) fn audience(&self, maps_ports: bool) -> String {
+        let who = match () {
+            () if self.is_closed => {
+                return "only you and your guests can read this room; no other node can join".into();
+            }
+            () if maps_ports || !self.relays.is_empty() => "on the Internet who learns its address",
+            () if self.has_addresses => "who reaches this node or another of the room",
+            () if self.has_mdns => "on this network, or who reaches this node,",
+            () if self.listens_only_locally() => "on this machine",
+            () => "who reaches this node",
+        };
+        format!(
+            "the guest list restricts only SSH: anyone {who} can read and write in this room without a key; \
+             to close it, add --guests-only"
+        )
+    }
+
+    fn listens_only_locally(&self) -> bool {
+        self.node.listen_addrs().iter().filter_map(ip_of).all(|ip| ip.is_loopback())
     }
 
     /// Describes an event of the node, if it concerns the chat.
@@ -141,7 +166,9 @@ impl Network {
 
     /// Prints the commands with which others can join.
     pub(super) async fn invite(&self, owner: &Person) {
-        self.print_invitation(owner, "", self.addresses().await);
+        if !self.is_closed {
+            self.print_invitation(owner, "", self.addresses().await);
+        }
     }
 
     fn print_invitation(&self, owner: &Person, lead: &str, addresses: Vec<Multiaddr>) {
@@ -164,7 +191,7 @@ impl Network {
     pub(super) async fn report(&self, owner: &Person, has_neighbours: bool, company: Company) {
         let now = self.node.runtime().now();
         let mut is_first = false;
-        if has_neighbours {
+        if has_neighbours || self.is_closed {
             self.alone_since.set(now);
             if self.explained.take().is_some() && company == Company::Lost {
                 owner.notice("the chat is connected again");
@@ -191,7 +218,7 @@ impl Network {
     async fn why_alone(&self, company: Company) -> String {
         let is_link_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
         let is_offline = self.ips().await.is_some_and(|ips| ips.iter().all(|ip| ip.is_loopback() || is_link_local(ip)));
-        let is_local = self.node.listen_addrs().iter().filter_map(ip_of).all(|ip| ip.is_loopback());
+        let is_local = self.listens_only_locally();
         let alone = if self.has_guests { "no other node is here" } else { "no one else is here" };
         let advice = match company {
             _ if is_offline && !is_local => {

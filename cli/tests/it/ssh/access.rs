@@ -84,3 +84,32 @@ fn the_file_is_reread_and_a_wrong_one_admits_no_one() {
     let _cem = hub.enter("cem", "c", &[]);
     bob.stdout.find("cem#");
 }
+
+#[test]
+#[ignore = "needs OpenSSH: .ci/run ssh"]
+fn a_key_that_is_removed_between_login_and_shell_gets_no_shell() {
+    let hub = Hub::start("ssh-late-shell", &[]);
+    let sockets = Folder::for_sockets("ssh-late-shell");
+    let control = format!("-S{}", sockets.file("control"));
+    let login = Chat::run(hub.client("ann", "a", &["-v", "-M", "-N", &control]));
+    login.stderr.find("Entering interactive session");
+    fs::copy(hub.folder.file("b.pub"), hub.folder.file("keys")).unwrap();
+    hub.chat.stderr.find("keys: 1");
+
+    assert!(hub.refuse(hub.client("ann", "a", &[&control])).contains("your key is no longer authorized"));
+}
+
+#[test]
+#[ignore = "needs OpenSSH: .ci/run ssh"]
+fn a_pasted_rsa_host_key_works_and_never_signs_with_sha1() {
+    let folder = Folder::new("ssh-rsa-host");
+    fs::write(folder.file("keys"), keygen(&folder, "a", "ed25519")).unwrap();
+    fs::create_dir(folder.file(".septa")).unwrap();
+    keygen(&folder, ".septa/ssh_host.key", "rsa -b 2048");
+    let key = folder.file(".septa/ssh_host.key");
+    fs::write(&key, fs::read_to_string(&key).unwrap().replace('\n', " \t\r\n  ")).unwrap();
+
+    let hub = Hub::start_in(folder, &[]);
+    hub.enter("ann", "a", &[]);
+    assert!(hub.refuse(hub.client("ann", "a", &["-oHostKeyAlgorithms=ssh-rsa"])).contains("no matching host key type"));
+}

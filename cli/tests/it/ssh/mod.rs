@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads and a clock")]
 
 mod access;
+mod advice;
 mod limits;
 mod room;
 

@@ -21,7 +21,10 @@ pub(super) fn load_or_create(file: Option<PathBuf>, seed: Seed) -> Result<Privat
         create(&file, seed)?;
     }
     let text = Zeroizing::new(small_file::read_text(&file, MAX_LEN)?);
-    let key = PrivateKey::from_openssh(text.trim()).ok().filter(|key| !key.is_encrypted()).ok_or_else(|| {
+    // A key that was pasted can have spaces around its lines.
+    let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+    let text = Zeroizing::new(lines.join("\n"));
+    let key = PrivateKey::from_openssh(text.as_str()).ok().filter(|key| !key.is_encrypted()).ok_or_else(|| {
         Failure::new(
             format_args!("{} holds no private OpenSSH key without a passphrase", file.display()),
             "name the private key, or a missing file to get a new key, about which the guests' ssh will warn",

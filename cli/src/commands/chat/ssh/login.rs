@@ -21,6 +21,8 @@ const WINDOW: u32 = 64 * 1024;
 pub(super) fn config(host_key: PrivateKey) -> Config {
     let mut config = Config::default();
     config.keys = vec![host_key];
+    // The library would also sign with SHA-1, and invite clients to.
+    config.preferred.key = config.preferred.key.iter().filter(|algorithm| !is_sha1(algorithm)).cloned().collect();
     config.methods = [MethodKind::PublicKey][..].into();
     // The request with which a client asks for the methods counts, too.
     config.max_auth_attempts = MAX_ATTEMPTS + 1;
@@ -33,6 +35,10 @@ pub(super) fn config(host_key: PrivateKey) -> Config {
     (config.keepalive_interval, config.keepalive_max) = (Some(Duration::from_secs(30)), 3);
     config.nodelay = true;
     config
+}
+
+fn is_sha1(algorithm: &Algorithm) -> bool {
+    *algorithm == Algorithm::Rsa { hash: None }
 }
 
 /// A client that has proved its key, and has opened its channel.
@@ -62,8 +68,7 @@ impl Login {
     }
 
     fn judge(&mut self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
-        let is_sha1 = *algorithm == Algorithm::Rsa { hash: None };
-        self.is_refused = is_sha1 || !self.keys.borrow().admits(key.key_data());
+        self.is_refused = is_sha1(algorithm) || !self.keys.borrow().admits(key.key_data());
         if self.is_refused { only_keys() } else { Auth::Accept }
     }
 }

@@ -11,7 +11,6 @@ use std::{
     convert::Infallible,
     fmt::Display,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -27,6 +26,7 @@ use tokio::{
 
 use super::{authorized_keys::AuthorizedKeys, conversation, person::Person, room::Room};
 use crate::{args::SshArgs, context::Context, failure::Failure, own_sockets::served_sockets};
+use key_file::KeyFile;
 use places::Gate;
 
 /// Pause after a failure to accept, which would otherwise repeat at once.
@@ -40,7 +40,7 @@ pub(super) struct Server {
     listener: TcpListener,
     local: SocketAddr,
     fingerprint: String,
-    key_file: PathBuf,
+    key_file: KeyFile,
     config: Arc<Config>,
     gate: Arc<Gate>,
     keys: watch::Sender<AuthorizedKeys>,
@@ -53,7 +53,7 @@ impl Server {
     /// Returns `None` without `--ssh`.
     pub(super) async fn bind(context: &Context, args: &SshArgs) -> Result<Option<Self>, Failure> {
         let Some((address, key_file)) = args.ssh.zip(args.authorized_keys.clone()) else { return Ok(None) };
-        let keys = key_file::load(&key_file)?;
+        let (key_file, keys) = KeyFile::load(key_file)?;
         let host_key = host_key::load_or_create(args.host_key.clone(), context.seed())?;
         let cannot = |error: std::io::Error| {
             let hint = match error.kind() {
@@ -93,15 +93,13 @@ impl Server {
                 }
             }
         };
-        let watch_keys = key_file::watch(&self.key_file, &self.keys, |text| room.owner.notice(text));
+        let watch_keys = self.key_file.watch(&self.keys, |text| room.owner.notice(text));
         let (refused, mut refusals) = mpsc::channel(1);
         let report = async {
             while let Some(ip) = refusals.recv().await {
-                self.report_refusal(
-                    &room.owner,
-                    ip,
-                    format_args!("none of its keys is in {}", self.key_file.display()),
-                );
+                let advice = "a guest with more than six keys adds -o IdentitiesOnly=yes -i KEY";
+                let why = format!("none of its keys is in {}; {advice}", self.key_file.path.display());
+                self.report_refusal(&room.owner, ip, why);
             }
         };
         let (accept, invite) = (self.accept(&room.owner, door, refused), self.invite(context, &room.owner));

@@ -44,6 +44,7 @@ const COLUMNS: (usize, usize) = (20, 500);
 /// For a terminal that states no width.
 const USUAL_COLUMNS: usize = 80;
 const CTRL_C: u8 = 3;
+const REMOVED: &str = "your key is no longer authorized; goodbye";
 
 /// What a session needs of its server.
 pub(super) struct Shared {
@@ -84,7 +85,10 @@ async fn attend(
     let Client { user, key, channel } = timeout_at(deadline, client).await.ok()?.ok()?;
     let (mut input, output) = channel.split();
     let columns = timeout_at(deadline, wait_for_shell(&mut input)).await.ok()??;
-    let nick = args::nick(&user).map_err(|rule| format!("{rule}; write ssh NICK@HOST"));
+    let nick = args::nick(&user).map_err(|rule| format!("{rule}; write NICK@ before the host"));
+    // A client can wait between its login and its shell.
+    let is_listed = shared.keys.borrow().keys.contains(key.key_data());
+    let nick = if is_listed { nick } else { Err(REMOVED.to_owned()) };
     let admitted = nick.and_then(|nick| Ok((nick, shared.gate.admit_session(ip, key.key_data().clone())?)));
     let (nick, _places) = match admitted {
         Ok(admitted) => admitted,
@@ -107,18 +111,20 @@ async fn attend(
     let (mut writing, mut status) = (pin!(write(&outbox, &output)), 0);
     let is_removed = async { shared.keys.wait_for(|file| !file.keys.contains(key.key_data())).await.is_ok() };
     let is_closing = async { shared.is_closing.wait_for(|is_closing| *is_closing).await.is_ok() };
-    // Each of the later branches drops the keyboard, upon which the room lets the guest go.
+    // Each branch drops the keyboard, upon which the room lets the guest go.
     let goodbye = tokio::select! {
+        // A removal comes before the input that is waiting.
+        biased;
+        _ = is_removed => {
+            status = 1;
+            Some(REMOVED)
+        }
+        _ = is_closing => Some("this node is closing its chat; goodbye"),
         written = &mut writing => return end(&output, written.map(|()| 0)?).await,
         is_whole = keyboard.read(&mut input) => {
             status = u32::from(!is_whole && columns.is_none());
             None
         }
-        _ = is_removed => {
-            status = 1;
-            Some("your key is no longer authorized; goodbye")
-        }
-        _ = is_closing => Some("this node is closing its chat; goodbye"),
     };
     // Unread requests would stop the library from reading the client's window.
     drop(input);
