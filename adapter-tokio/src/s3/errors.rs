@@ -65,7 +65,11 @@ fn refusal(status: &str, body: &str, permission: &str) -> (String, String) {
 }
 
 fn advice_without_response(cause: &str) -> &'static str {
-    if cause.contains("certificate") {
+    if cause.contains("CaUsedAsEndEntity") {
+        "make the server's certificate with `openssl req -addext basicConstraints=CA:FALSE`, and name it in AWS_CA_BUNDLE"
+    } else if cause.contains("InvalidContentType") {
+        "the server does not speak TLS there, so begin AWS_ENDPOINT_URL with http://, or check its port"
+    } else if cause.contains("certificate") {
         "check the server's name and this machine's clock, or name the certificate's authority in AWS_CA_BUNDLE"
     } else if cause.contains("region") {
         "set AWS_REGION to the bucket's region"

@@ -57,7 +57,7 @@ fn quote_odd_keys(xml: &str, tag: &str) -> String {
         if unescape(key).is_ok_and(|key| Path::parse(key).is_ok()) {
             result.push_str(key);
         } else {
-            result.push_str(&escape(format!("'{}'", key.escape_debug()).replace('/', "%2F")));
+            result.push_str(&escape(format!("odd key '{}'", key.escape_debug()).replace('/', "%2F")));
         }
         result.push_str(rest);
     }

@@ -97,7 +97,16 @@ async fn a_listing_has_every_page_and_survives_odd_keys() {
                    <NextContinuationToken>2</NextContinuationToken>";
     let first = listing(&["shop/", "shop/..", "shop/a&#9;b.snapshot"], folders);
     let names = served(vec![first, listing(&["shop/Bob&#39;s.snapshot"], "")]).list().await.unwrap();
-    assert_eq!(names, ["'shop%2F..'", "'shop%2Fa&#9;b.snapshot'", "'shop%2F%2F'/", "backup/", "Bob's.snapshot"]);
+    assert_eq!(
+        names,
+        [
+            "odd key 'shop%2F..'",
+            "odd key 'shop%2Fa&#9;b.snapshot'",
+            "odd key 'shop%2F%2F'/",
+            "backup/",
+            "Bob's.snapshot"
+        ]
+    );
 }
 
 #[tokio::test]

@@ -72,7 +72,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("state-memory", "BYTES", "Maximum size of the state's keys and values. Default: 16M"),
     one("state-keys", "COUNT", "Maximum number of the state's keys, including deleted ones. Default: 100000"),
     one("snapshots", "STORE", "Keep the state across a full stop, in a folder or in s3://BUCKET/PREFIX"),
-    one("require-snapshot", SWITCH, "Refuse to start the cluster from an empty store. Set it after the first start"),
+    one("require-snapshot", SWITCH, "Start only if the store has state of this cluster. Set it after the first write"),
     one("owners", "COUNT", "Copies of each cache entry, 1 to 5. The greatest value of all members applies. Default: 2"),
     one("max-members", "COUNT", "Admit up to 1024 members. The least value of all members applies. Default: 64"),
     one("join-timeout", "TIME", "Run alone if no seed answers within this time. Default: 10 s for a seed, else never"),

@@ -56,7 +56,7 @@ fn write_to_stdout(snapshot: &[u8]) -> Result<(), Failure> {
 /// A slip of the hand must not destroy a key, or put a file in the place of a device.
 fn check_replaceable(file: &Path) -> Result<(), Failure> {
     let is_backup = match fs::metadata(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return check_folder(file),
         Err(error) => return Err(cannot_write(file, error)),
         Ok(metadata) if metadata.is_file() => {
             let mut head = Vec::new();
@@ -73,6 +73,13 @@ fn check_replaceable(file: &Path) -> Result<(), Failure> {
         format_args!("{} exists and is no backup, so it was left as it is", file.display()),
         "name a new file, such as backup.snapshot, or - for standard output",
     ))
+}
+
+fn check_folder(file: &Path) -> Result<(), Failure> {
+    match file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists()) {
+        Some(folder) => Err(Failure::new(format_args!("there is no folder {}", folder.display()), "create it first")),
+        None => Ok(()),
+    }
 }
 
 /// A crash leaves the earlier backup or the new one. Only this user can read it.

@@ -234,12 +234,12 @@ fn counters(stats: CacheStats) -> Value {
 
 impl From<cluster::Error> for Failure {
     fn from(error: cluster::Error) -> Self {
-        Self::explain(
-            &error,
-            error.hint(),
-            if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" },
-        )
-        .with_code(error.classify())
+        let consequence = match error {
+            cluster::Error::Closed => "ask another member",
+            cluster::Error::NotSaved(_) => "the node keeps the writes, and goes on trying",
+            _ => "nothing was changed",
+        };
+        Self::explain(&error, error.hint(), consequence).with_code(error.classify())
     }
 }
 

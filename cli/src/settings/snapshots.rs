@@ -1,6 +1,6 @@
 //! The settings `snapshots` and `require-snapshot`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use septa_driver::{
     Node,
@@ -8,6 +8,7 @@ use septa_driver::{
 };
 
 use super::{layers::Layers, packages::switch};
+use crate::failure::Failure;
 
 pub(crate) struct Snapshots {
     store: Store,
@@ -36,12 +37,17 @@ pub(super) fn read(layers: &mut Layers) -> Option<Snapshots> {
     if is_required && !layers.has("snapshots") {
         layers.reject("require-snapshot", "add --snapshots STORE");
     }
-    let store = if layers.is_url("snapshots") {
-        layers.one("snapshots", bucket)
-    } else {
-        layers.path("snapshots", |path| Ok(Store::Folder(path.to_owned())))
-    };
+    let store =
+        if layers.is_url("snapshots") { layers.one("snapshots", bucket) } else { layers.path("snapshots", folder) };
     Some(Snapshots { store: store?, is_required })
+}
+
+/// A mistyped URL must not become a folder on a disk that the operator does not mean to keep.
+fn folder(path: &Path) -> Result<Store, Failure> {
+    if !path.exists() && path.iter().any(|name| name.to_ascii_lowercase().as_encoded_bytes().starts_with(b"s3:")) {
+        return Err(Failure::new("this is no URL", "write s3://BUCKET/PREFIX, with two slashes"));
+    }
+    Ok(Store::Folder(path.to_owned()))
 }
 
 #[cfg(feature = "s3")]

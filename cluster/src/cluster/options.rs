@@ -163,8 +163,8 @@ impl ClusterOptions {
     /// Keeps the state in a store, so that it survives a stop of all members. The caches do not.
     ///
     /// An instance merges the store's snapshots before it is ready. It refuses those of a cluster with another name or
-    /// key. Only an instance that starts the cluster, and finds none of its own key, loads those of another, with a
-    /// warning: so the state outlasts a new key. The instance saves the state:
+    /// key. Only an instance that starts the cluster, and finds none of its own key, loads those of another, and reports
+    /// that as a problem: so the state outlasts a new key. The instance saves the state:
     ///
     /// * 1 s after a write of its own;
     /// * after a write of another member, within 2 s plus 1 s for each member;
@@ -182,11 +182,10 @@ impl ClusterOptions {
         self
     }
 
-    /// Sets whether the cluster starts only from a store that has a [snapshot](Self::snapshots).
+    /// Sets whether the instance starts only from a [store](Self::snapshots) that has state, saved with its key.
     ///
-    /// Set it after the first start. A mistyped location or a volume that is not mounted then keeps the cluster from
-    /// starting, where it would otherwise start empty with a warning. An instance that joins running members needs no
-    /// snapshot.
+    /// Set it once the cluster has saved a write. A mistyped location, a volume that is not mounted or a wrong key then
+    /// keeps the instance from becoming ready, where it would otherwise give a warning.
     ///
     /// Default: false.
     pub fn require_snapshot(mut self, is_required: bool) -> Self {

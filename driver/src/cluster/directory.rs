@@ -5,7 +5,7 @@ use std::{
     fs::{self, File},
     io::{self, ErrorKind, Read, Write},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -22,18 +22,34 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 /// Keeps [snapshots](super::ClusterOptions::snapshots) as files that only their owner can read.
 ///
 /// The directory is created at the start, but not its parent, and never again: a volume that is not mounted must not
-/// look like an empty store.
+/// look like an empty store. On Unix, neither does its bare mount point.
 #[derive(Debug)]
 pub struct SnapshotDir {
     disk: Disk,
     path: PathBuf,
-    has_existed: AtomicBool,
+    seen: Mutex<Seen>,
 }
+
+/// What the latest listing has found at the path.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Seen {
+    NothingYet,
+    Directory(Identity),
+    /// The directory was there, and is gone.
+    Gone,
+}
+
+/// The numbers of a directory's device and inode, where the system has them.
+type Identity = Option<(u64, u64)>;
 
 impl SnapshotDir {
     /// Names a directory on the node's disk, which can be that of a simulated host.
     pub fn new(node: &Node, path: impl Into<PathBuf>) -> Self {
-        Self { disk: Disk::new(node.runtime().clone()), path: path.into(), has_existed: AtomicBool::new(false) }
+        Self { disk: Disk::new(node.runtime().clone()), path: path.into(), seen: Mutex::new(Seen::NothingYet) }
+    }
+
+    fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn explain<'s, T>(
@@ -43,6 +59,7 @@ impl SnapshotDir {
     ) -> StoreFuture<'s, T> {
         let advice = |kind| match kind {
             ErrorKind::NotFound => "mount its volume, or create the directory",
+            ErrorKind::StaleNetworkFileHandle => "mount its volume again, or export a backup of the state into it",
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there for one more snapshot",
             _ => "check the directory, its permissions and the free space",
         };
@@ -55,15 +72,20 @@ impl SnapshotDir {
 impl SnapshotStore for SnapshotDir {
     fn list(&self) -> StoreFuture<'_, Vec<String>> {
         self.explain("", async {
-            let may_create = !self.has_existed.load(Relaxed);
-            let names = self.disk.run(&self.path, false, move |files, path| match files {
-                Some(files) if may_create => files.create_dir_all(path).and_then(|()| files.list(path)),
-                Some(files) => files.list(path),
-                None if may_create => create_dir(path).and_then(|()| list(path)),
-                None => list(path),
+            let before = *self.seen();
+            let listing = self.disk.run(&self.path, false, move |files, path| match files {
+                Some(files) if before == Seen::NothingYet => {
+                    Ok((files.create_dir_all(path).and(files.list(path))?, None))
+                }
+                Some(files) => Ok((files.list(path)?, None)),
+                None => list(path, before),
             });
-            let names = names.await?;
-            self.has_existed.store(true, Relaxed);
+            let (names, identity) = listing.await.inspect_err(|error| {
+                if before != Seen::NothingYet && error.kind() == ErrorKind::NotFound {
+                    *self.seen() = Seen::Gone;
+                }
+            })?;
+            *self.seen() = Seen::Directory(identity);
             // A listed snapshot counts as saved, even if its writer has died before this step.
             self.disk.sync(&self.path).await?;
             Ok(names.into_iter().filter_map(|name| name.into_string().ok()).collect())
@@ -116,7 +138,10 @@ fn create_dir(path: &Path) -> io::Result<()> {
     }
 }
 
-fn list(path: &Path) -> io::Result<Vec<OsString>> {
+fn list(path: &Path, before: Seen) -> io::Result<(Vec<OsString>, Identity)> {
+    if before == Seen::NothingYet {
+        create_dir(path)?;
+    }
     let name = |entry: fs::DirEntry| {
         let mut name = entry.file_name();
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -124,7 +149,26 @@ fn list(path: &Path) -> io::Result<Vec<OsString>> {
         }
         name
     };
-    fs::read_dir(path)?.map(|entry| entry.map(sweep).map(name)).collect()
+    let names = fs::read_dir(path)?.map(|entry| entry.map(sweep).map(name)).collect::<io::Result<Vec<_>>>()?;
+
+    // The mount point of a volume that is gone. A volume that is mounted again can have other numbers, too.
+    let identity = identity(&fs::metadata(path)?);
+    let is_another = matches!(before, Seen::Directory(known) if known != identity);
+    if is_another && !names.iter().any(|name| name.as_encoded_bytes().ends_with(b".snapshot")) {
+        return Err(io::Error::new(ErrorKind::StaleNetworkFileHandle, "another directory has taken its place"));
+    }
+    Ok((names, identity))
+}
+
+#[cfg(unix)]
+fn identity(metadata: &fs::Metadata) -> Identity {
+    use std::os::unix::fs::MetadataExt;
+    Some((metadata.dev(), metadata.ino()))
+}
+
+#[cfg(not(unix))]
+fn identity(_: &fs::Metadata) -> Identity {
+    None
 }
 
 /// Deletes the file if a crash has left it.

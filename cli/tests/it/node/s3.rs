@@ -227,7 +227,14 @@ fn a_bucket_that_is_down_is_logged_once() {
 #[test]
 fn a_url_that_names_no_bucket_is_refused() {
     let (fleet, bucket) = (Fleet::new("s3-url", 1), Bucket::without_server("url"));
-    for url in ["s3://", "s3:///shop", &bucket.endpoint(), &bucket.endpoint().replace("http", "s3")] {
+    for url in [
+        "s3://",
+        "s3:///shop",
+        "s3:/bucket/shop",
+        "S3:bucket",
+        &bucket.endpoint(),
+        &bucket.endpoint().replace("http", "s3"),
+    ] {
         let output = refused(bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).args(["--snapshots", url]));
         assert_fails(output, 2, "s3://BUCKET/PREFIX");
     }

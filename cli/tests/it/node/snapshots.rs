@@ -162,6 +162,7 @@ fn a_bad_store_keeps_a_node_from_being_ready_and_is_not_changed() {
     bad_store(&fleet, &mut Directory::new(&fleet));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_directory_that_vanishes_is_not_created_again() {
     let fleet = Fleet::new("vanishing", 1);
@@ -175,6 +176,20 @@ fn a_directory_that_vanishes_is_not_created_again() {
     fs::rename(&away, &store.0).unwrap();
     node.ask(&["state", "flush"]);
     node.after("cluster problem resolved");
+
+    println!("an empty directory in its place is the mount point of a volume that is gone");
+    let mount_point = fleet.folder.file("mount point");
+    fs::create_dir(&mount_point).unwrap();
+    node.pause();
+    fs::rename(&store.0, &away).unwrap();
+    fs::rename(&mount_point, &store.0).unwrap();
+    node.process.signal("CONT");
+    for _ in 0..2 {
+        assert_fails(node.run(&["state", "flush"]), 1, "another directory has taken its place");
+    }
+    assert!(store.objects().is_empty());
+    node.ask(&["state", "export", store.0.join("backup.snapshot").to_str().unwrap()]);
+    node.ask(&["state", "flush"]);
 }
 
 #[test]
@@ -184,7 +199,7 @@ fn a_store_without_the_state_never_looks_like_a_first_start() {
     fs::create_dir_all(store.0.join("backup")).unwrap();
     store.put("old.snapshot.gz", b"packed");
     let mut node = start(&fleet, &store, 0, &["--require-snapshot"]);
-    assert_held_back(&node, r#"no snapshot, only ["backup/", "old.snapshot.gz"]"#);
+    assert_held_back(&node, r#"no state, only ["backup/", "old.snapshot.gz"]"#);
     assert_fails(node.run(&["ready"]), 1, "leave out --require-snapshot");
     node.stop();
 
@@ -196,10 +211,13 @@ fn a_store_without_the_state_never_looks_like_a_first_start() {
         node.stop();
     }
 
-    let first = start(&fleet, &store, 0, &["--require-snapshot"]);
+    assert_held_back(&start(&fleet, &store, 0, &["--require-snapshot"]), "the store has no state");
+
+    let first = start(&fleet, &store, 0, &[]);
     first.ask(&["state", "set", "k", "v"]);
     let mistyped = Directory(fleet.folder.file("volume/snapshost").into());
-    start(&fleet, &mistyped, 1, &["--require-snapshot"]).after("this member's store had none");
+    assert_held_back(&start(&fleet, &mistyped, 1, &["--require-snapshot"]), "the store has no state");
+    start(&fleet, &mistyped, 1, &[]).after("this member's store had none");
 }
 
 #[test]
@@ -209,9 +227,15 @@ fn another_key_is_told_and_the_advice_for_an_earlier_key_works() {
     let mut first = start(&fleet, &store, 0, &[]);
     first.ask(&["state", "set", "a", "v"]);
     first.ask(&["state", "flush"]);
-    let mut other =
-        fleet.spawn(1, store.configure(&mut fleet.command(&[PROGRAM], 1, &[])).args(["--key-file", &other_key]));
-    other.after("loading a snapshot that was saved with another key");
+    let start_other = |args: &[&str]| {
+        fleet.spawn(
+            1,
+            store.configure(&mut fleet.command(&[PROGRAM], 1, &[])).args(["--key-file", &other_key]).args(args),
+        )
+    };
+    assert_held_back(&start_other(&["--require-snapshot"]), "another key");
+    let mut other = start_other(&[]);
+    assert!(other.ask(&["ready"])["problems"][0].as_str().unwrap().contains("saved with another key"));
     other.ask(&["state", "set", "b", "v"]);
     other.stop();
     first.ask(&["state", "flush"]);
@@ -260,7 +284,7 @@ fn the_runbook_restores_a_backup() {
     let [back_up, restore, check] = &runbook("The state must be restored")[..] else { panic!("three blocks") };
     let run = |script: &str| {
         let mut shell = command_of("sh", &["-ec", &format!("septa() {{ \"$PROGRAM\" \"$@\"; }}\n{script}")]);
-        shell.env("PROGRAM", PROGRAM).env("SEPTA_SOCKET", fleet.socket(0)).env("STORE", &store.0);
+        shell.env("PROGRAM", PROGRAM).env("SEPTA_SOCKET", fleet.socket(0)).env("STORE", store.0.join(""));
         let output = shell.current_dir(fleet.folder.file("")).output().unwrap();
         assert!(output.status.success(), "{script}: {}", stderr(&output));
     };
@@ -275,8 +299,10 @@ fn the_runbook_restores_a_backup() {
 
     run(restore);
     let nodes = [0, 1].map(|slot| start(&fleet, &store, slot, &["--require-snapshot"]));
+    wait_for_members(&nodes);
     run(check);
     nodes.iter().for_each(|node| assert_state(node, &["deleted later", "kept"]));
+    assert!(!store.0.join("backup.snapshot").exists());
 }
 
 #[test]
@@ -294,7 +320,11 @@ fn an_export_needs_no_store_and_replaces_only_a_backup() {
     for other in [&fleet.key, &fleet.folder.file("")] {
         assert_fails(node.run(&["state", "export", other]), 1, "is no backup");
     }
-    assert_fails(node.run(&["state", "export", &fleet.folder.file("missing/backup.snapshot")]), 1, "cannot write");
+    assert_fails(
+        node.run(&["state", "export", &fleet.folder.file("missing/backup.snapshot")]),
+        1,
+        "there is no folder",
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Which snapshots an instance merges, and when a new one has all of them.
 
 use alloc::{format, string::String};
+use core::mem;
 
 use septa_core::{Instant, log};
 
@@ -9,7 +10,6 @@ use crate::snapshots::{
     format::OTHER_KEY,
     inventory::Standing,
     keys::Shared,
-    start::Search,
     store::{Content, Operation},
 };
 
@@ -34,21 +34,29 @@ impl Saver {
                     return;
                 }
                 Some(false) => return self.inventory.add_unusable(name, OTHER_KEY),
-                Some(true) => log!(
-                    WARN,
-                    "loading a snapshot that was saved with another key; if you have changed the key, flush the state \
-                     and delete it, and if not, stop this cluster and give it its own store",
-                    snapshot = name
-                ),
+                Some(true) => self.start.adopted = Some(name.clone()),
             }
         }
+        if shared == Shared::Unknown
+            && self.is_loaded
+            && !local.state.includes(&content.versions)
+            && !mem::replace(&mut self.has_told_of_unmarked, true)
+        {
+            log!(
+                WARN,
+                "merging writes from the snapshot of an older version, which does not show its key; check that no \
+                 other cluster uses this store",
+                snapshot = name
+            );
+        }
+        self.start.has_state |= !content.entries.is_empty();
         local.state.import(now, local.clock, &content.entries);
         self.inventory.add(name, content, standing);
     }
 
     /// Goes on with a round of a new instance that has read all of a listing.
     pub(super) fn finish_loading(&mut self, now: Instant, mut round: Round, local: &Local<'_>) {
-        let Search { has_cluster, has_ended } = local.search;
+        let has_cluster = local.search.has_cluster;
         if self.inventory.first_unusable().is_some() {
             return self.fail(now, None);
         }
@@ -71,16 +79,16 @@ impl Saver {
             return self.fail(now, Some(cause));
         }
 
-        let snapshots = self.inventory.merged_count();
-        if snapshots == 0 && self.start.requires_snapshot && !has_cluster {
-            return if has_ended { self.fail(now, Some(self.start.missing_snapshot())) } else { self.postpone(now) };
+        if let Some(cause) = self.start.missing_state() {
+            return self.fail(now, Some(cause));
         }
+
+        let snapshots = self.inventory.merged_count();
         // An empty store counts as loaded only once it has shown that it keeps a snapshot.
-        self.start.was_empty |= snapshots == 0;
         if snapshots > 0 {
             self.mark_loaded();
         }
-        if !self.start.was_empty {
+        if self.start.has_state {
             log!(INFO, "snapshots loaded", snapshots = snapshots, keys = local.state.stats().keys);
         }
         self.save(now, round, local);

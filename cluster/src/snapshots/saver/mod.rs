@@ -16,6 +16,7 @@ use septa_core::{Instant, hints::hint_in, metrics::Metrics};
 use super::{
     inventory::Inventory,
     keys::Fingerprints,
+    name::Name,
     start::{Search, Start},
     store::{Operation, StoreCall},
 };
@@ -72,6 +73,10 @@ pub(crate) struct Saver {
     error: Option<String>,
     /// When the store was last found empty under this instance, while that is reported.
     vanished_at: Option<Instant>,
+    /// Whether no flush has failed for that yet.
+    is_loss_untold: bool,
+    /// Whether the log has said that a snapshot without fingerprints had new writes.
+    has_told_of_unmarked: bool,
     round: Option<Round>,
     next_round: Instant,
     /// Whether the next round reads every snapshot again.
@@ -119,6 +124,10 @@ impl Round {
         self.listing.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
+    fn has_listed_whole(&self) -> bool {
+        self.listing.iter().flatten().any(|name| matches!(Name::parse(name), Some(Name::Whole(_))))
+    }
+
     fn slow_after(&self) -> Duration {
         SLOW_CALL.saturating_mul(self.weight)
     }
@@ -136,6 +145,8 @@ impl Saver {
             inventory: Inventory::default(),
             error: None,
             vanished_at: None,
+            is_loss_untold: false,
+            has_told_of_unmarked: false,
             round: None,
             next_round,
             is_check_due: false,
@@ -208,7 +219,8 @@ impl Saver {
         let unusable = self.inventory.first_unusable();
         let unusable = unusable.map(|(name, defect)| Problem::UnusableSnapshot { name: name.clone(), defect });
         let loss = self.vanished_at.map(|_| Problem::SnapshotsVanished);
-        [failure, unusable, loss].into_iter().flatten()
+        let adopted = self.start.adopted.clone().map(|name| Problem::SnapshotOfOtherKey { name });
+        [failure, unusable, loss, adopted].into_iter().flatten()
     }
 
     pub(crate) fn poll_call(&mut self) -> Option<StoreCall> {

@@ -1,6 +1,7 @@
 //! The steps of a round: list, merge the unknown snapshots, put the state, and delete what it replaces.
 
 use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
+use core::mem;
 
 use septa_core::Instant;
 
@@ -47,7 +48,7 @@ impl Saver {
             Some(name) => self.begin_call(now, round, Operation::Get(name)),
             None if round.put != Put::NotYet => self.verify_put(now, round, &local),
             None if !self.is_loaded => self.finish_loading(now, round, &local),
-            None if round.has_listed_nothing() => self.handle_empty_store(now, round, &local),
+            None if self.saved > 0 && !round.has_listed_whole() => self.handle_loss(now, round, &local),
             None => self.save(now, round, &local),
         }
     }
@@ -76,9 +77,7 @@ impl Saver {
         }
 
         let names = BTreeSet::from_iter(names);
-        if !self.is_loaded {
-            self.start.handle_listing(&names, skipped);
-        }
+        self.start.handle_listing(&names, skipped);
         round.unread = self.inventory.handle_listing(&names);
         round.unread.retain(|name| !self.start.undecided.contains(name));
         round.is_stable = round.listing.as_ref() == Some(&names);
@@ -87,16 +86,13 @@ impl Saver {
         Ok(())
     }
 
-    /// The store had a snapshot, and now has none. The state is saved all the same, since it may be the only copy.
-    fn handle_empty_store(&mut self, now: Instant, round: Round, local: &Local<'_>) {
+    /// The store had a whole snapshot, and now has none. The state is saved all the same, since it may be the only copy.
+    fn handle_loss(&mut self, now: Instant, round: Round, local: &Local<'_>) {
         if !round.is_stable {
-            self.list_again(now, round);
-        } else if self.vanished_at.replace(now).is_none() {
-            // Whoever waits for a flush must hear of it.
-            self.fail(now, None);
-        } else {
-            self.save(now, round, local);
+            return self.list_again(now, round);
         }
+        self.is_loss_untold |= self.vanished_at.replace(now).is_none();
+        self.save(now, round, local);
     }
 
     pub(super) fn save(&mut self, now: Instant, mut round: Round, local: &Local<'_>) {
@@ -132,6 +128,10 @@ impl Saver {
     }
 
     fn succeed(&mut self, now: Instant, mut round: Round) {
+        // Whoever relies on flushes must hear that earlier ones were undone.
+        if round.is_check && mem::take(&mut self.is_loss_untold) && self.vanished_at.is_some() {
+            return self.fail(now, None);
+        }
         self.saved = self.begun;
         self.mark_loaded();
         round.put = Put::Done;

@@ -76,15 +76,19 @@ fn a_member_with_the_store_of_another_cluster_does_not_bring_its_state_in() {
 #[test]
 fn the_state_outlasts_a_new_key_at_a_full_stop() {
     scenario(|net| {
-        form(net, 2);
-        for key in [2, 2, 3] {
+        let store = form(net, 2);
+        for key in [2, 3] {
             stop_all(net);
+            let of_old_key = store.objects().clone();
             net.spec.group = group("shop", key);
             net.form(2);
             net.assert_state("flag", Some("on"));
-            net.set_state(net.running()[0], "key", &key.to_string());
-            net.run(5 * SECOND);
-            assert!(net.running().into_iter().all(|node| net[node].problems().is_empty()), "{net}");
+            let problems = |net: &Network| Vec::from_iter(net.running().into_iter().flat_map(|it| net[it].problems()));
+            assert!(matches!(problems(net)[..], [Problem::SnapshotOfOtherKey { .. }, ..]), "{net}");
+
+            assert!(flush(net, net.running()[0]));
+            store.objects().retain(|name, _| !of_old_key.contains_key(name));
+            net.wait("the problem ends", 80 * SECOND, |net| problems(net).is_empty());
         }
     });
 }

@@ -294,10 +294,13 @@ fn a_store_that_is_emptied_is_reported_and_filled_again() {
         let store = form(net, 1);
         assert!(flush(net, 0));
         net.run(SECOND);
-        store.objects().clear();
-        assert!(!flush(net, 0));
+        // A backup that was restored long ago must not hide the loss.
+        let (_, backup) = store.objects().pop_first().unwrap();
+        store.objects().insert("backup.snapshot".into(), backup);
+        net.set_state(0, "flag", "off");
         net.run(3 * SECOND);
-        assert_eq!((net[0].problems(), store.objects().len()), (vec![Problem::SnapshotsVanished], 1));
+        assert_eq!((net[0].problems(), store.objects().len()), (vec![Problem::SnapshotsVanished], 2));
+        assert!(!flush(net, 0));
         assert!(flush(net, 0));
         net.store = None;
         net.run(HOUR);
