@@ -47,7 +47,7 @@ impl Kademlia {
             }
         }
 
-        self.providers.expire(now);
+        self.providers.expire(now, &self.config);
         match goal {
             Goal::Peer(peer) if peer == self.local.id => _ = query.report(&self.local, &mut self.events),
             Goal::Peer(peer) => match self.neighbours.get(&peer) {

@@ -20,10 +20,13 @@ pub struct Config {
     /// Maximum number of keys that this node provides. Each costs a lookup every 22 hours. Default: 1000.
     pub max_own_keys: usize,
     /// Maximum number of stored pairs of a key and a provider. Stops a crowd from filling memory. Default: 100000.
+    ///
+    /// One provider can use all free room. In a full store, a new record displaces one of the provider that has the
+    /// most, but never one of a provider with at most 1000.
     pub max_records: usize,
     /// Maximum number of providers stored for a key. The oldest stay, so a flood displaces none. Default: 100.
     pub max_records_per_key: usize,
-    /// Maximum number of keys stored for a provider. Stops one peer from filling the store. Default: 1000.
+    /// Maximum number of keys stored for a provider, even while the store has room. Default: no limit.
     pub max_records_per_peer: usize,
 }
 
@@ -48,7 +51,7 @@ impl Config {
             max_own_keys: 1000,
             max_records: 100_000,
             max_records_per_key: 100,
-            max_records_per_peer: 1000,
+            max_records_per_peer: usize::MAX,
         })
     }
 }

@@ -22,7 +22,7 @@ use super::{
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
-    providers::Providers,
+    providers::{LOSSES, Providers},
     query::{Goal, Origin, Query},
     refresh::Refresh,
     table::Table,
@@ -286,6 +286,10 @@ impl Protocol for Kademlia {
         let protocol = ("protocol", self.config.protocol.as_str());
         metrics.add("septa_dht_peers", "Servers in the routing table.", &[protocol], self.table.len());
         metrics.add("septa_dht_records", "Provider records that this node stores.", &[protocol], self.records());
+        for (reason, count) in self.providers.dropped.with(LOSSES) {
+            let help = "Provider records of peers that a limit has refused or displaced.";
+            metrics.add("septa_dht_records_dropped_total", help, &[protocol, ("reason", reason)], count);
+        }
         metrics.add("septa_dht_own_keys", "Keys that this node announces.", &[protocol], self.own_keys.len());
         let help = "Requests of peers that this server has handled.";
         metrics.add("septa_dht_requests_served_total", help, &[protocol], self.requests_served);
@@ -338,7 +342,7 @@ impl Protocol for Kademlia {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        self.providers.expire(now);
+        self.providers.expire(now, &self.config);
         while let Some(open) = self.pending.pop_overdue(now) {
             // A server need neither answer an announcement nor close its stream.
             if let Purpose::Announce(query) = open.purpose {

@@ -4,15 +4,31 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::time::Duration;
+use core::{mem, time::Duration};
 
-use septa_core::{Instant, PeerId, node::Prefix};
+use septa_core::{Instant, PeerId, log, metrics::Tally, node::Prefix};
 
 use super::{Config, Contact, key::Point};
 
 const LIFETIME: Duration = Duration::from_secs(48 * 3600);
 /// Maximum number of a key's providers in one public IP group. Stops one network from taking all places.
 const MAX_OF_GROUP: usize = 3;
+/// The number of records that a provider keeps in a full store. Stops a flood from displacing small providers.
+const SHARE: usize = 1000;
+
+/// Why a record was dropped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Loss {
+    StoreFull,
+    /// It has made room in a full store for the record of a smaller provider.
+    Displaced,
+    PeerLimit,
+    /// Its key has enough providers, in all or from its IP group.
+    KeyFull,
+}
+
+/// The labels of [`Loss`].
+pub(super) const LOSSES: &[&str] = &["store_full", "displaced", "peer_limit", "key_full"];
 
 #[derive(Default, Debug)]
 pub(super) struct Providers {
@@ -20,6 +36,12 @@ pub(super) struct Providers {
     /// Each provider's latest addresses, and the number of its records.
     by_peer: BTreeMap<PeerId, (Contact, usize)>,
     by_expiry: BTreeSet<(Instant, Point, PeerId)>,
+    /// For each provider with more than [`SHARE`] records, as many of its keys as it has beyond that.
+    surplus: BTreeMap<PeerId, BTreeSet<Point>>,
+    pub(super) dropped: Tally,
+    /// The log has told that the store is full, and a fifth of it has not been free since.
+    is_full_logged: bool,
+    is_peer_limit_logged: bool,
 }
 
 #[derive(Debug)]
@@ -58,25 +80,74 @@ impl Providers {
 
         let others = self.by_key.get(&key).map_or(&[][..], Vec::as_slice);
         let held = self.by_peer.get(&peer).map_or(0, |(_, held)| *held);
-        let fits = self.len() < config.max_records
-            && others.len() < config.max_records_per_key
-            && held < config.max_records_per_peer
-            && (group.is_none() || others.iter().filter(|other| other.group == group).count() < MAX_OF_GROUP);
-        if fits {
-            self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, expires });
-            self.by_peer.insert(peer, (provider, held.saturating_add(1)));
-            self.by_expiry.insert((expires, key, peer));
+        let is_key_full = others.len() >= config.max_records_per_key
+            || (group.is_some() && others.iter().filter(|other| other.group == group).count() >= MAX_OF_GROUP);
+        let refusal = match () {
+            () if is_key_full => Some(Loss::KeyFull),
+            () if held >= config.max_records_per_peer => Some(Loss::PeerLimit),
+            () if self.len() >= config.max_records && !self.make_room(config, held) => Some(Loss::StoreFull),
+            () => None,
+        };
+        if let Some(loss) = refusal {
+            self.report(config, loss, peer);
+            return false;
         }
-        fits
+
+        self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, expires });
+        self.by_peer.insert(peer, (provider, held.saturating_add(1)));
+        self.by_expiry.insert((expires, key, peer));
+        if held >= SHARE {
+            self.surplus.entry(peer).or_default().insert(key);
+        }
+        true
+    }
+
+    /// Removes a record of the largest provider, for one that has `held` records. False if that would not be fairer.
+    fn make_room(&mut self, config: &Config, held: usize) -> bool {
+        let Some((&largest, keys)) = self.surplus.iter().max_by_key(|(_, keys)| keys.len()) else { return false };
+        let is_fairer = keys.len().saturating_add(SHARE) > held.saturating_add(1);
+        let Some(&key) = keys.first().filter(|_| is_fairer) else { return false };
+        self.remove(key, largest);
+        self.report(config, Loss::Displaced, largest);
+        true
+    }
+
+    /// Counts a dropped record of `peer`, and logs the first of a lasting cause.
+    fn report(&mut self, config: &Config, loss: Loss, peer: PeerId) {
+        self.dropped.count(LOSSES.get(loss as usize).copied().unwrap_or_default());
+        match loss {
+            Loss::StoreFull | Loss::Displaced if !mem::replace(&mut self.is_full_logged, true) => {
+                log!(
+                    WARN,
+                    "the DHT store is full and drops provider records; raise `max_records`",
+                    limit = config.max_records,
+                    peer = peer,
+                );
+            }
+            Loss::PeerLimit if !mem::replace(&mut self.is_peer_limit_logged, true) => {
+                log!(
+                    WARN,
+                    "the DHT store drops provider records of a peer; raise `max_records_per_peer`",
+                    limit = config.max_records_per_peer,
+                    peer = peer,
+                );
+            }
+            // A popular key is found without its further providers.
+            _ => {}
+        }
     }
 
     pub(super) fn next_expiry(&self) -> Option<Instant> {
         self.by_expiry.first().map(|(at, ..)| *at)
     }
 
-    pub(super) fn expire(&mut self, now: Instant) {
+    pub(super) fn expire(&mut self, now: Instant, config: &Config) {
         while let Some(&(_, key, peer)) = self.by_expiry.first().filter(|(at, ..)| *at <= now) {
             self.remove(key, peer);
+        }
+        if self.is_full_logged && self.len().saturating_mul(5) < config.max_records.saturating_mul(4) {
+            self.is_full_logged = false;
+            log!(INFO, "the DHT store has room again");
         }
     }
 
@@ -92,6 +163,15 @@ impl Providers {
         match self.by_peer.get_mut(&peer) {
             Some((_, held @ 2..)) => *held = held.saturating_sub(1),
             _ => _ = self.by_peer.remove(&peer),
+        }
+
+        if let Some(keys) = self.surplus.get_mut(&peer) {
+            if !keys.remove(&key) {
+                keys.pop_first();
+            }
+            if keys.is_empty() {
+                self.surplus.remove(&peer);
+            }
         }
     }
 }

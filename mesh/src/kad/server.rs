@@ -20,7 +20,7 @@ use crate::sample::shuffled;
 impl Kademlia {
     pub(crate) fn answer(&mut self, now: Instant, from: PeerId, request: &[u8]) -> Result<Reply, Violation> {
         let Message { kind, key, providers, is_truncated, .. } = wire::decode(request, self.scope_of(&from))?;
-        self.providers.expire(now);
+        self.providers.expire(now, &self.config);
         // A server that was silent for a while gets its place back this way.
         if self.neighbours.contains_key(&from) {
             self.unprobed.insert(from);

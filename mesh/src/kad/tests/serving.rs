@@ -2,12 +2,33 @@
 
 use alloc::collections::BTreeSet;
 
+use septa_core::metrics::{Metrics, Value};
+
 use super::*;
 
 impl Scene {
     fn tell(&mut self, from: usize, key: &[u8], provider: &Contact) {
         let request = wire::encode(Kind::AddProvider, key, &[], &[provider], Scope::Machine);
         assert_eq!(self.node.answer(self.now, peer_id(from), &request), Ok(Reply::Never));
+    }
+
+    fn announce_keys(&mut self, peer: usize, count: u16) {
+        let provider = contact(peer);
+        for [high, low] in (0..count).map(u16::to_be_bytes) {
+            self.tell(peer, &[peer as u8, high, low], &provider);
+        }
+    }
+
+    /// The numbers of records that were dropped: `store_full`, `displaced`, `peer_limit` and `key_full`.
+    fn dropped(&self) -> [u64; 4] {
+        let mut metrics = Metrics::default();
+        self.node.collect_metrics(self.now, &mut metrics);
+        ["store_full", "displaced", "peer_limit", "key_full"].map(|reason| {
+            match metrics.get("septa_dht_records_dropped_total", &[("reason", reason)]) {
+                Some(Value::Count(count)) => count,
+                other => panic!("{other:?}"),
+            }
+        })
     }
 
     fn providers(&mut self, key: &[u8]) -> Vec<usize> {
@@ -110,6 +131,7 @@ fn a_key_keeps_its_oldest_100_providers_and_tells_a_random_20() {
     let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
     (1..=101).for_each(|peer| s.tell(peer, b"k", &contact(peer)));
     assert!(!s.node.has_refused);
+    assert_eq!(s.dropped(), [0, 0, 0, 1]);
     assert_eq!(s.providers(b"k").len(), 20);
     assert_eq!(BTreeSet::from_iter((0..100).flat_map(|_| s.providers(b"k"))), (1..=100).collect());
 }
@@ -147,9 +169,10 @@ fn only_ipfs_limits_the_peers_and_providers_of_one_hosting_provider() {
 fn a_flooded_store_stays_within_its_limits_and_still_renews() {
     let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
     for peer in 1..=101 {
-        (0..=1000_u16).map(u16::to_be_bytes).for_each(|[a, b]| s.tell(peer, &[peer as u8, a, b], &contact(peer)));
-        assert_eq!((s.node.records(), s.node.has_refused), (peer.min(100) * 1000, true));
+        s.announce_keys(peer, 1000);
+        assert_eq!((s.node.records(), s.node.has_refused), (peer.min(100) * 1000, peer > 100));
     }
+    assert_eq!(s.dropped(), [1000, 0, 0, 0]);
     s.run(48 * HOUR - MILLI, nothing);
     s.tell(7, &[7, 0, 0], &contact(7));
     assert_eq!(s.node.records(), 100_000);
@@ -166,4 +189,34 @@ fn a_record_has_expired_when_the_clock_has_jumped() {
         s.now = s.now.saturating_add(jump);
         assert!(s.providers(b"k").is_empty());
     }
+}
+
+#[test]
+fn a_provider_uses_free_room_and_gives_it_up_down_to_1000_records() {
+    let s = &mut Scene::knowing(&[1, 2, 3, 4]);
+    s.node.config.max_records = 3000;
+    s.announce_keys(1, 3001);
+    assert_eq!((s.node.records(), s.node.has_refused, s.dropped()), (3000, true, [1, 0, 0, 0]));
+    // Renewals displace nothing.
+    s.announce_keys(1, 500);
+
+    // Two large providers end up with equal parts.
+    s.announce_keys(2, 1501);
+    assert_eq!(s.dropped(), [2, 1500, 0, 0]);
+    s.announce_keys(3, 1000);
+    assert_eq!((s.node.has_refused, s.dropped()), (false, [2, 2500, 0, 0]));
+    s.announce_keys(4, 1);
+    assert_eq!((s.node.records(), s.node.has_refused, s.dropped()), (3000, true, [3, 2500, 0, 0]));
+
+    s.run(48 * HOUR, nothing);
+    s.announce_keys(4, 1001);
+    assert_eq!((s.node.records(), s.node.has_refused), (1001, false));
+}
+
+#[test]
+fn a_limit_for_each_provider_holds_while_the_store_has_room() {
+    let s = &mut Scene::knowing(&[1]);
+    s.node.config.max_records_per_peer = 10;
+    s.announce_keys(1, 11);
+    assert_eq!((s.node.records(), s.node.has_refused, s.dropped()), (10, true, [0, 0, 1, 0]));
 }
