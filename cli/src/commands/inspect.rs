@@ -67,7 +67,7 @@ fn text(report: &Value) -> String {
         let path = cell(if it["path"].is_null() { &it["state"] } else { &it["path"] });
         let [received, sent] = RATES.map(|(_, rate)| bytes(&it[rate]) + "/s");
         let [peer, streams, score, address] = ["peer", "streams", "score", "address"].map(|name| cell(&it[name]));
-        [peer, path, milliseconds(&it["rtt_ms"]), received, sent, streams, score, address]
+        [peer, path, milliseconds(&it["rtt_ms"]), received, sent, streams, score, address, messages(it)]
     };
     let with_bytes = |it: &Value, names: [&str; 3]| {
         let [name, first, second] = names.map(|name| cell(&it[name]));
@@ -84,7 +84,7 @@ fn text(report: &Value) -> String {
         ),
         section(
             &report["peers"],
-            ["PEER", "PATH", "RTT", "IN", "OUT", "STREAMS", "SCORE", "ADDRESS"],
+            ["PEER", "PATH", "RTT", "IN", "OUT", "STREAMS", "SCORE", "ADDRESS", "MESSAGES IN/OUT"],
             |it| (number(&it["score"]), RATES.iter().map(|(_, rate)| number(&it[rate])).max(), traffic(it)),
             peer_row,
         ),
@@ -101,21 +101,31 @@ fn text(report: &Value) -> String {
         ),
         section(
             &report["bans"],
-            ["BANNED", "REASON", "ENDS IN"],
+            ["BANNED", "REASON", "ENDS IN", "CAUSE"],
             |_| (),
             |it| {
                 [
                     cell(&it["subject"]),
                     cell(&it["reason"]),
                     it["seconds_left"].as_u64().map_or("never".to_owned(), time),
+                    cell(&it["cause"]),
                 ]
             },
         ),
         section(
+            &report["closed"],
+            ["CONNECTIONS CLOSED", "IN HANDSHAKE", "AFTER OPENING"],
+            |it| number(&it["handshake"]).saturating_add(number(&it["open"])),
+            |it| ["reason", "handshake", "open"].map(|name| cell(&it[name])),
+        ),
+        section(
             &report["left"],
-            ["PEER THAT LEFT", "CONNECTIONS", "SCORE", "IN", "OUT"],
+            ["PEER THAT LEFT", "CONNECTIONS", "SCORE", "IN", "OUT", "MESSAGES IN/OUT"],
             |it| (number(&it["score"]), traffic(it)),
-            |it| with_bytes(it, ["peer", "connections", "score"]),
+            |it| {
+                let [peer, connections, score, received, sent] = with_bytes(it, ["peer", "connections", "score"]);
+                [peer, connections, score, received, sent, messages(it)]
+            },
         ),
     ];
     Vec::from_iter(sections.into_iter().flatten()).join("\n\n")
@@ -143,6 +153,12 @@ fn number(value: &Value) -> u64 {
 
 fn bytes(value: &Value) -> String {
     value.as_u64().map(|bytes| DecimalBytes(bytes).to_string()).unwrap_or_default()
+}
+
+/// Empty for the node of an earlier release, which counts no messages.
+fn messages(peer: &Value) -> String {
+    let counts = peer["messages_received"].as_u64().zip(peer["messages_sent"].as_u64());
+    counts.map(|(received, sent)| format!("{received}/{sent}")).unwrap_or_default()
 }
 
 fn milliseconds(value: &Value) -> String {

@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::{BufRead, BufReader, ErrorKind, Read, Write},
+    net::{TcpListener, TcpStream},
     os::unix::{
         fs::PermissionsExt,
         net::{UnixListener, UnixStream},
@@ -84,6 +85,61 @@ fn a_listener_shows_a_busy_peer_and_keeps_its_totals_after_a_ban() {
     assert!(listen.process.wait().success() && !fs::exists(&socket).unwrap());
     let _again = Listen::start(&args);
     assert_eq!(ask(&socket, &["unban", peer])["ok"], true);
+}
+
+/// Passes one connection on to `target`, and flips a bit of the dialer's data after the handshake. Returns its port.
+#[allow(clippy::disallowed_methods, reason = "the line runs beside the test")]
+fn faulty_line(target: u16) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    thread::spawn(move || {
+        let dialer = listener.accept()?.0;
+        let target = TcpStream::connect(("127.0.0.1", target))?;
+        let (mut from, mut to) = (target.try_clone()?, dialer.try_clone()?);
+        thread::spawn(move || std::io::copy(&mut from, &mut to));
+
+        std::io::copy(&mut (&dialer).take(10_000), &mut &target)?;
+        let mut byte = [0];
+        (&dialer).read_exact(&mut byte)?;
+        (&target).write_all(&[byte[0] ^ 1])?;
+        std::io::copy(&mut &dialer, &mut &target)
+    });
+    port
+}
+
+#[test]
+fn a_connection_whose_bytes_are_altered_counts_as_failed_decryption() {
+    let folder = Folder::for_sockets("decryption");
+    let socket = folder.file("a.sock");
+    let listen = Listen::start(&["--socket", &socket, "--echo", "/e"]);
+    let (address, peer) = listen.parts();
+    let _echoes = ["noise", "tls"].map(|security| {
+        let port = faulty_line(address.rsplit('/').next().unwrap().parse().unwrap());
+        let line = format!("/ip4/127.0.0.1/tcp/{port}/p2p/{peer}");
+        Running::start(&mut command(&["echo", &line, "--protocol", "/e", "--bytes", "1M", "--security", security]))
+    });
+
+    let expected = json!({ "reason": "decryption_failed", "handshake": 0, "open": 2 });
+    report(&socket, |it| *find(&it["closed"], "reason", "decryption_failed") == expected);
+    assert!(stdout(&run(&socket, &["inspect", "--interval", "1ms"])).contains("\ndecryption_failed "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_report_has_the_messages_of_a_peer_and_the_cause_of_its_ban() {
+    let folder = Folder::for_sockets("cause");
+    let socket = folder.file("a.sock");
+    let [node, other] = [1, 2].map(|it| septa_tokio::build_node(septa_driver::Node::builder(identity(it))).unwrap());
+    let _served = node.serve_inspection(&socket).unwrap();
+    other.connect_to(&node.listen(&ANY_PORT[1].parse().unwrap()).await.unwrap()).await.unwrap();
+    let [near, far] = [&node, &other].map(|node| node.channel("news").unwrap());
+    far.send(node.peer_id(), &b"one"[..]).await.unwrap();
+    near.recv().await.unwrap();
+    node.report(other.peer_id(), Misbehaviour::ForgedData).unwrap();
+
+    let seen = report(&socket, |it| it["left"][0]["messages_received"] == 1);
+    assert_eq!([&seen["bans"][0]["reason"], &seen["bans"][0]["cause"]], ["score", "forged_data"]);
+    let text = stdout(&run(&socket, &["inspect", "--interval", "1ms"]));
+    assert!(text.contains("forged_data") && text.contains(" 1/0"), "{text}");
 }
 
 #[test]

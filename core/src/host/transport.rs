@@ -10,7 +10,7 @@ use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
     machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
-    node::{self, DialFailure, DialId, Endpoints, Scope},
+    node::{self, DialFailure, DialId, Endpoints, MessageCounts, Scope},
     services::Services,
     yamux::MemoryPool,
 };
@@ -83,6 +83,10 @@ impl Transport for Host {
 
     fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
         Some(self.connection(connection)?.protocol_stats())
+    }
+
+    fn count_messages(&mut self, peer: &PeerId, connection: ConnectionId, messages: MessageCounts) {
+        self.node.count_messages(peer, connection, messages);
     }
 
     fn grant(&mut self, now: Instant, command: &Wish) {

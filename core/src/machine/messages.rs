@@ -113,11 +113,13 @@ pub struct Out {
     gathered: Vec<u8>,
     /// Grows by at least 1 with each message, and by at least its length.
     written: usize,
+    /// The number of messages since the last [`drain`](Self::drain).
+    pub(crate) count: u64,
 }
 
 impl Out {
     pub(crate) fn framed() -> Self {
-        Self { is_framed: true, chunks: VecDeque::new(), gathered: Vec::new(), written: 0 }
+        Self { is_framed: true, chunks: VecDeque::new(), gathered: Vec::new(), written: 0, count: 0 }
     }
 
     /// Creates a collector whose [`drain`](Self::drain) returns single messages, for a unit test of a machine.
@@ -151,6 +153,7 @@ impl Out {
     #[inline]
     fn begin(&mut self, len: usize) {
         self.written = self.written.saturating_add(len).saturating_add(1);
+        self.count = self.count.saturating_add(1);
         if self.is_framed {
             varint::encode_to(u64::try_from(len).unwrap_or(u64::MAX), &mut self.gathered);
         }
@@ -180,6 +183,7 @@ impl Out {
     pub fn drain(&mut self) -> impl Iterator<Item = Bytes> {
         self.end_chunk();
         self.written = 0;
+        self.count = 0;
         self.chunks.drain(..)
     }
 }

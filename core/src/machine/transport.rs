@@ -9,7 +9,7 @@ use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, WriteError},
-    node::{DialFailure, DialId, Event, Node, PeerState, Scope},
+    node::{DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope},
     stream_id::StreamId,
     yamux::MemoryPool,
 };
@@ -62,6 +62,10 @@ pub trait Transport {
     fn may_have_backlog(&mut self, _connection: ConnectionId) -> bool {
         false
     }
+
+    /// Calls [`Node::count_messages`].
+    #[doc(hidden)]
+    fn count_messages(&mut self, _peer: &PeerId, _connection: ConnectionId, _messages: MessageCounts) {}
 
     /// Calls [`Wish::apply`].
     #[doc(alias = "run_command")]

@@ -2,7 +2,7 @@
 
 use core::{fmt, time::Duration};
 
-use super::{Prefix, WallTime};
+use super::{Misbehaviour, Prefix, WallTime};
 use crate::{Instant, PeerId};
 
 /// A peer or a network that is banned.
@@ -47,6 +47,9 @@ impl fmt::Display for BanSubject {
 }
 
 /// Why a peer or network is banned.
+///
+/// A [`Ban`] is always `Manual` or `Score`. The other variants occur only in a [`BanRecord`], where they stand for
+/// `Score` and keep its [cause](Self::cause) across a restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
@@ -55,13 +58,65 @@ pub enum BanReason {
     Manual,
     /// The score reached [`ScoreConfig::ban`](super::ScoreConfig::ban).
     Score,
+    /// The same, through [`Misbehaviour::ProtocolViolation`].
+    ProtocolViolation,
+    /// The same, through [`Misbehaviour::BadSignature`].
+    BadSignature,
+    /// The same, through [`Misbehaviour::Flood`].
+    Flood,
+    /// The same, through [`Misbehaviour::HandshakeRejected`].
+    HandshakeRejected,
+    /// The same, through [`Misbehaviour::HandshakeTimeout`].
+    HandshakeTimeout,
+    /// The same, through [`Misbehaviour::InvalidMessage`].
+    InvalidMessage,
+    /// The same, through [`Misbehaviour::ForgedData`].
+    ForgedData,
+    /// The same, through [`Misbehaviour::TooManyRequests`].
+    TooManyRequests,
+}
+
+impl BanReason {
+    /// Returns the reason to store for a score that `cause` has raised to the threshold.
+    pub(super) fn of(cause: Misbehaviour) -> Self {
+        match cause {
+            Misbehaviour::ProtocolViolation => Self::ProtocolViolation,
+            Misbehaviour::BadSignature => Self::BadSignature,
+            Misbehaviour::Flood => Self::Flood,
+            Misbehaviour::HandshakeRejected => Self::HandshakeRejected,
+            Misbehaviour::HandshakeTimeout => Self::HandshakeTimeout,
+            Misbehaviour::InvalidMessage => Self::InvalidMessage,
+            Misbehaviour::ForgedData => Self::ForgedData,
+            Misbehaviour::TooManyRequests => Self::TooManyRequests,
+        }
+    }
+
+    /// Returns the offence that has led to a stored ban. `None` for `Manual` and `Score`.
+    pub fn cause(self) -> Option<Misbehaviour> {
+        Some(match self {
+            Self::Manual | Self::Score => return None,
+            Self::ProtocolViolation => Misbehaviour::ProtocolViolation,
+            Self::BadSignature => Misbehaviour::BadSignature,
+            Self::Flood => Misbehaviour::Flood,
+            Self::HandshakeRejected => Misbehaviour::HandshakeRejected,
+            Self::HandshakeTimeout => Misbehaviour::HandshakeTimeout,
+            Self::InvalidMessage => Misbehaviour::InvalidMessage,
+            Self::ForgedData => Misbehaviour::ForgedData,
+            Self::TooManyRequests => Misbehaviour::TooManyRequests,
+        })
+    }
+
+    /// Returns `Manual` or `Score`, which are all that existing programs and earlier releases know.
+    pub(super) fn without_cause(self) -> Self {
+        if self == Self::Manual { self } else { Self::Score }
+    }
 }
 
 impl fmt::Display for BanReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Manual => "banned manually",
-            Self::Score => "misbehaved too often",
+            _ => "misbehaved too often",
         })
     }
 }
@@ -71,7 +126,7 @@ impl fmt::Display for BanReason {
 pub struct Ban {
     /// The banned peer or network.
     pub subject: BanSubject,
-    /// The reason.
+    /// The reason. [`Node::ban_cause`](super::Node::ban_cause) returns the offence.
     pub reason: BanReason,
     /// When it ends; `None` if it is permanent.
     pub ends: Option<Instant>,
@@ -88,7 +143,7 @@ pub struct Ban {
 pub struct BanRecord {
     /// The banned peer or network.
     pub subject: BanSubject,
-    /// The reason.
+    /// The reason, with its [cause](BanReason::cause).
     pub reason: BanReason,
     /// Number of consecutive automatic bans of the subject.
     pub offences: u32,

@@ -93,6 +93,13 @@ impl Node {
         self.bans.iter(self.now)
     }
 
+    /// Returns the offence that raised a banned peer's score to the threshold. It is stored with the ban.
+    ///
+    /// `None` if no ban is in force, if it is manual, or if it was stored without a cause.
+    pub fn ban_cause(&self, subject: BanSubject) -> Option<Misbehaviour> {
+        self.bans.cause(self.now, subject)
+    }
+
     /// Returns a peer's current misbehaviour score; see [`ScoreConfig`].
     pub fn score(&self, peer: &PeerId) -> u32 {
         self.scores.value(&self.config.score, self.now, peer)
@@ -134,7 +141,7 @@ impl Node {
         if !must_ban {
             return None;
         }
-        Some(self.bans.offence(self.now, peer.into(), BanReason::Score))
+        Some(self.bans.offence(self.now, peer.into(), BanReason::of(misbehaviour)))
     }
 
     /// Reports a new ban and ends the connections and dials that it forbids.
@@ -165,6 +172,13 @@ impl Node {
         if let Some(ban) = displaced {
             self.unbanned(ban);
         }
+        crate::log!(
+            INFO,
+            "ban began",
+            subject = ban.subject,
+            reason = ban.reason,
+            cause = self.ban_cause(ban.subject).map_or("none", Misbehaviour::label),
+        );
         self.tell(Event::Banned { ban });
 
         match ban.subject {

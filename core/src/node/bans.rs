@@ -4,8 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::{net::IpAddr, time::Duration};
 
 use super::{
-    Ban, BanPhase, BanReason, BanRecord, BanSubject, InvalidValue, InvalidValues, Prefix, WallTime, backoff::doubled,
-    changed::Changed,
+    Ban, BanPhase, BanReason, BanRecord, BanSubject, InvalidValue, InvalidValues, Misbehaviour, Prefix, WallTime,
+    backoff::doubled, changed::Changed,
 };
 use crate::{Instant, PeerId};
 
@@ -169,6 +169,11 @@ impl Bans {
     pub(super) fn get(&self, now: Instant, subject: BanSubject) -> Option<Ban> {
         let entry = self.entries.get(&subject)?;
         entry.runs(now.max(self.latest)).then(|| entry.ban(subject))
+    }
+
+    /// Returns the offence that has led to the ban of exactly `subject`, if an automatic one is in force.
+    pub(super) fn cause(&self, now: Instant, subject: BanSubject) -> Option<Misbehaviour> {
+        self.entries.get(&subject).filter(|entry| entry.runs(now.max(self.latest)))?.reason.cause()
     }
 
     /// Returns the ban of `peer`, if one is in force.
@@ -377,7 +382,7 @@ impl Entry {
             Phase::ForEver => None,
             Phase::Until(ends) | Phase::Remembered(ends) => Some(ends),
         };
-        Ban { subject, reason: self.reason, ends, offences: self.offences }
+        Ban { subject, reason: self.reason.without_cause(), ends, offences: self.offences }
     }
 }
 

@@ -53,10 +53,34 @@ pub(super) struct Entry {
     pub(super) report: Option<Box<Report>>,
     /// The part of its traffic that is in the node's sums.
     pub(super) counted: Option<Box<Usage>>,
+    pub(super) messages: MessageCounts,
     /// When its transport was connected.
     pub(super) created: Instant,
     /// Lasts until it has opened.
     pub(super) handshake: Span,
+}
+
+/// Numbers of messages that were exchanged with a peer.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[doc(hidden)]
+pub struct MessageCounts {
+    pub(crate) received: u64,
+    pub(crate) sent: u64,
+}
+
+impl MessageCounts {
+    pub(crate) fn received(count: u64) -> Self {
+        Self { received: count, sent: 0 }
+    }
+
+    pub(crate) fn sent(count: u64) -> Self {
+        Self { received: 0, sent: count }
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.received = self.received.saturating_add(other.received);
+        self.sent = self.sent.saturating_add(other.sent);
+    }
 }
 
 /// The phase of a connection, which only advances.
@@ -103,6 +127,7 @@ impl Entry {
             outbox: Mailbox::default(),
             report: None,
             counted: None,
+            messages: MessageCounts::default(),
             created: Instant::EPOCH,
             handshake: Span::default(),
         }
@@ -274,8 +299,8 @@ impl Node {
     fn closed(&mut self, id: ConnectionId, reason: CloseReason, loss: Loss) {
         let Some(mut entry) = self.connections.remove(&id) else { return };
         entry.handshake.end(Err(reason.code()));
-        self.traffic.get_or_insert_default().handle_closed(self.now, &entry);
         let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
+        self.traffic.get_or_insert_default().handle_closed(self.now, &entry, &reported);
         // A connection refuses its own identity without asking the node.
         if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {
             self.counters.refused.count(DenyReason::SelfDial);

@@ -6,7 +6,9 @@
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
-use super::{BanReason, BanSubject, Intent, LimitNear, Node, NodeStats, Path, PeerState, connections::Entry};
+use super::{
+    BanReason, BanSubject, Intent, LimitNear, Misbehaviour, Node, NodeStats, Path, PeerState, connections::Entry,
+};
 use crate::{
     ConnectionId, Multiaddr, PeerId, Role,
     connection::{ProtocolStats, Stats},
@@ -119,6 +121,9 @@ pub struct BanInfo {
     pub left: Option<Duration>,
     /// Number of consecutive automatic bans of the subject, including this one.
     pub offences: u32,
+    /// The offence that has led to an automatic ban; see [`Node::ban_cause`].
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub cause: Option<Misbehaviour>,
 }
 
 impl Node {
@@ -189,6 +194,7 @@ impl Node {
             reason: ban.reason,
             left: ban.ends.map(|ends| ends.saturating_duration_since(self.now)),
             offences: ban.offences,
+            cause: self.ban_cause(ban.subject),
         })
     }
 }

@@ -16,7 +16,8 @@ pub(super) fn log_event(event: &Event) {
         }
         Event::DialFailed { attempts, .. } => log_attempts(attempts),
         Event::AddrDialed { outcome, .. } => log_attempts(&outcome.failed),
-        Event::Banned { ban } => log!(INFO, "ban began", subject = ban.subject, reason = ban.reason),
+        // Logged where its cause is known.
+        Event::Banned { .. } => {}
         Event::Unbanned { ban } => log!(INFO, "ban ended", subject = ban.subject),
         Event::AddrRefused { peer, addr, error } => {
             log!(WARN, "address refused", peer = peer, addr = addr, reason = error);

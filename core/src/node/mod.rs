@@ -17,6 +17,7 @@ pub mod book_file;
 mod changed;
 mod changes;
 mod circuits;
+mod closes;
 mod commands;
 mod component;
 mod config;
@@ -85,6 +86,8 @@ pub use circuits::{MAX_PENDING_CIRCUITS, Route};
 pub use commands::{KeepError, SetBackoffError};
 pub use component::Component;
 pub use config::Config;
+#[doc(hidden)]
+pub use connections::MessageCounts;
 #[doc(hidden)]
 pub use dial::Race;
 pub use event_kind::EventKind;

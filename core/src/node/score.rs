@@ -15,6 +15,7 @@ pub const MAX_SCORE: u32 = 1000;
 
 /// An offence that only a faulty or hostile peer commits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Misbehaviour {
     /// The peer violated the handshake or multiplexer protocol.

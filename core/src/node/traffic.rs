@@ -5,10 +5,10 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use super::{Node, connections::Entry};
+use super::{MessageCounts, Node, closes::Closes, connections::Entry};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
-    connection::{ProtocolStats, Usage},
+    connection::{CloseReason, ProtocolStats, Usage},
     metrics::{Histogram, Metrics},
     multiaddr::Transport,
 };
@@ -31,6 +31,13 @@ pub struct PeerTotals {
     pub bytes_received: u64,
     /// Bytes sent, including handshakes and overhead.
     pub bytes_sent: u64,
+    /// Messages received: those of channels, requests and responses, and those of machines such as gossip, the DHT and
+    /// a cluster. Ping, identify and the application's own streams count only as bytes.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub messages_received: u64,
+    /// Messages of the same kinds that were handed to a connection. One that is sent again counts again.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub messages_sent: u64,
 }
 
 #[derive(Default, Debug)]
@@ -40,6 +47,7 @@ pub(super) struct Traffic {
     /// A list, because there are few.
     protocols: Vec<(Option<ProtocolId>, Way, Sums)>,
     round_trips: Histogram,
+    closes: Closes,
     /// Each with when its last connection closed. An index by that would double the memory, and save little beside a
     /// handshake.
     past: BTreeMap<PeerId, (Instant, PeerTotals)>,
@@ -118,8 +126,10 @@ impl Traffic {
         self.protocols.get_mut(index).map(|(_, _, sums)| sums)
     }
 
-    /// Keeps the totals of a connection for its peer.
-    pub(super) fn handle_closed(&mut self, now: Instant, entry: &Entry) {
+    /// Counts the end of a connection, and keeps its totals for its peer.
+    pub(super) fn handle_closed(&mut self, now: Instant, entry: &Entry, reason: &CloseReason) {
+        self.closes.count(reason, entry.since().is_some());
+
         let Some(peer) = entry.peer.filter(|_| entry.since().is_some()) else { return };
         let (_, mut totals) = self.past.remove(&peer).unwrap_or((now, PeerTotals::default()));
         totals.add(entry);
@@ -145,10 +155,27 @@ impl PeerTotals {
             self.bytes_received = self.bytes_received.saturating_add(usage.bytes_received);
             self.bytes_sent = self.bytes_sent.saturating_add(usage.bytes_sent);
         }
+        self.add_messages(entry.messages);
+    }
+
+    fn add_messages(&mut self, messages: MessageCounts) {
+        self.messages_received = self.messages_received.saturating_add(messages.received);
+        self.messages_sent = self.messages_sent.saturating_add(messages.sent);
     }
 }
 
 impl Node {
+    /// Counts messages that a machine has read from a connection or written to it.
+    #[doc(hidden)]
+    pub fn count_messages(&mut self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
+        if let Some(entry) = self.connections.get_mut(&id) {
+            entry.messages.add(messages);
+        } else if let Some((_, totals)) = self.traffic.as_mut().and_then(|traffic| traffic.past.get_mut(peer)) {
+            // The last messages of a connection can be read after it has closed.
+            totals.add_messages(messages);
+        }
+    }
+
     /// Takes the current counters of a connection. Schedulers call it before they read metrics or totals.
     #[doc(hidden)]
     pub fn handle_usage(&mut self, id: ConnectionId, usage: &Usage) {
@@ -173,6 +200,8 @@ impl Node {
     pub(super) fn collect_traffic(&self, metrics: &mut Metrics) {
         let empty = Traffic::default();
         let traffic = self.traffic.as_deref().unwrap_or(&empty);
+        traffic.closes.collect_metrics(metrics);
+
         let transport = |way: Way| ("transport", WAYS.get(way as usize).map_or("", |(_, name)| name));
         let directions = |sums: &Sums| [(("direction", "in"), sums.received), (("direction", "out"), sums.sent)];
         for ((way, _), sums) in WAYS.into_iter().zip(&traffic.all) {

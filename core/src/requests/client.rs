@@ -21,6 +21,7 @@ use crate::{
     },
     connection::codes::stream::NO_ERROR,
     machine::{Io, Status, UniqueQueue},
+    node::MessageCounts,
     stream_id::StreamId,
 };
 
@@ -232,7 +233,7 @@ impl Client {
             let stream = io.open((id, connection), protocols, setup.options.priority)?;
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
-            let shared = Multiplexed { client, calls: BTreeMap::new(), takes_contexts };
+            let shared = Multiplexed { client, calls: BTreeMap::new(), takes_contexts, uncounted: 0 };
             self.streams.insert(stream, (id, Outbound::Multiplexed(Box::new(shared))));
             peer.current = Some(stream);
             peer.streams = peer.streams.saturating_add(1);
@@ -253,6 +254,7 @@ impl Client {
             let timeout = call.deadline.saturating_duration_since(io.now);
             let number = shared.client.request_in(call.span.context(propagator), io.now, &body, timeout).ok()?;
             shared.calls.insert(number, id);
+            shared.uncounted = shared.uncounted.saturating_add(1);
             call.sent = Some((stream, Some(number)));
             self.due_streams.push(stream);
         }
@@ -276,6 +278,7 @@ impl Client {
 
             self.streams.insert(stream, (id, Outbound::Exchange(Box::new(Exchange::new(call_id, requester)))));
             call.sent = Some((stream, None));
+            io.count_messages(&id, stream, MessageCounts::sent(1));
             peer.streams = peer.streams.saturating_add(1);
             self.due_streams.push(stream);
         }
@@ -299,20 +302,30 @@ impl Client {
         let Some((id, outbound)) = self.streams.get_mut(&stream) else { return };
         let id = *id;
         let peer = self.peers.get_mut(&id);
+        let is_abandoned =
+            matches!(outbound, Outbound::Exchange(exchange) if !self.calls.open.contains_key(&exchange.id));
         let calls = &mut self.calls;
         let now = io.now;
+        let mut messages = MessageCounts::default();
+        let mut finish = |id, result: Result<Bytes, RequestError>| {
+            messages.add(MessageCounts::received(result.is_ok().into()));
+            let _ = calls.finish(now, id, result);
+        };
         let next = match outbound {
             _ if self.is_closed => Next::Release(Some(NO_ERROR)),
             Outbound::Multiplexed(shared) => {
                 let is_current = peer.as_ref().is_some_and(|peer| peer.current == Some(stream));
-                shared.drive(io, (id, stream), is_current, &mut |id, result| _ = calls.finish(now, id, result))
+                shared.drive(io, (id, stream), is_current, &mut finish)
             }
             // Merely giving up a finished stream would leave it waiting, and the peer would go on working.
-            Outbound::Exchange(exchange) if !calls.open.contains_key(&exchange.id) => Next::Release(Some(NO_ERROR)),
-            Outbound::Exchange(exchange) => {
-                exchange.drive(io, (id, stream), &mut |id, result| _ = calls.finish(now, id, result))
-            }
+            Outbound::Exchange(_) if is_abandoned => Next::Release(Some(NO_ERROR)),
+            Outbound::Exchange(exchange) => exchange.drive(io, (id, stream), &mut finish),
         };
+        if let Outbound::Multiplexed(shared) = outbound {
+            messages.sent = mem::take(&mut shared.uncounted);
+        }
+        io.count_messages(&id, stream, messages);
+
         let has_room = matches!(outbound, Outbound::Multiplexed(shared) if shared.client.is_ready());
 
         match next {

@@ -44,6 +44,8 @@ pub(super) struct Multiplexed {
     pub(super) calls: BTreeMap<RequestId, OutboundId>,
     /// Whether the peer understands trace contexts. `None` until the version is agreed.
     pub(super) takes_contexts: Option<bool>,
+    /// Requests that are not yet in the totals of the peer.
+    pub(super) uncounted: u64,
 }
 
 impl Multiplexed {

@@ -115,6 +115,7 @@ macro_rules! contract {
                 a_peer_asks_no_faster_than_its_rate
                 timeouts_open_the_circuit_breaker
                 traffic_counts_at_once_and_outlives_its_connection
+                requests_count_as_messages
             }
         }
     };

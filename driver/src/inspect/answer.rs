@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::report::report;
-use crate::{Node, node::BanError};
+use crate::{Node, node::BanError, storage::StorageError};
 
 /// A request.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -71,8 +71,10 @@ pub fn answer(node: &Node, call: Call, cluster_problems: Option<Vec<String>>) ->
 /// Stores the bans, and adds the outcome to the response.
 fn stored(node: &Node, mut response: Value) -> Value {
     let outcome = node.store_now();
-    response["stored"] = matches!(outcome, Some(Ok(()))).into();
-    if let Some(Err(error)) = outcome {
+    response["stored"] = outcome.is_ok().into();
+    if let Err(error) = outcome
+        && error != StorageError::NoStorage
+    {
         response["storage_error"] = error.to_string().into();
     }
     response

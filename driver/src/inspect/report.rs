@@ -1,6 +1,6 @@
 //! Describes a node for `septa inspect`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use septa_core::node::{BanInfo, ConnectionPhase, Path, PeerInfo, PeerTotals};
 use serde_json::{Value, json};
@@ -35,6 +35,8 @@ pub(super) fn report(node: &Node, cluster_problems: Option<Vec<String>>) -> Valu
             "connections": totals.connections,
             "bytes_received": totals.bytes_received,
             "bytes_sent": totals.bytes_sent,
+            "messages_received": totals.messages_received,
+            "messages_sent": totals.messages_sent,
         })
     }));
 
@@ -57,6 +59,7 @@ pub(super) fn report(node: &Node, cluster_problems: Option<Vec<String>>) -> Valu
         "protocols": protocols(&snapshot.peers),
         "queues": queues(&metrics),
         "bans": Vec::from_iter(snapshot.bans.iter().map(ban)),
+        "closed": closed(&metrics),
         "left": left,
     })
 }
@@ -76,6 +79,8 @@ fn peer(info: &PeerInfo, totals: Option<PeerTotals>) -> Value {
         "score": info.score,
         "bytes_received": totals.bytes_received,
         "bytes_sent": totals.bytes_sent,
+        "messages_received": totals.messages_received,
+        "messages_sent": totals.messages_sent,
     })
 }
 
@@ -114,13 +119,30 @@ fn queues(metrics: &Metrics) -> Vec<Value> {
     queues
 }
 
+/// Lists the reasons for which connections have closed.
+fn closed(metrics: &Metrics) -> Vec<Value> {
+    const NAME: &str = "septa_connections_ended_total";
+    let labels = metrics.families().filter(|family| family.name == NAME).flat_map(|family| family.samples.keys());
+    let reasons = BTreeSet::from_iter(labels.flatten().filter(|(key, _)| *key == "reason").map(|(_, reason)| reason));
+
+    let mut closed = Vec::new();
+    for reason in reasons {
+        let in_phase = |phase| count(metrics, NAME, &[("phase", phase), ("reason", reason)]).unwrap_or(0);
+        let [handshake, open] = ["handshake", "open"].map(in_phase);
+        if handshake > 0 || open > 0 {
+            closed.push(json!({ "reason": reason, "handshake": handshake, "open": open }));
+        }
+    }
+    closed
+}
+
 fn count(metrics: &Metrics, name: &str, labels: &[(&str, &str)]) -> Option<u64> {
     if let metrics::Value::Count(count) = metrics.get(name, labels)? { Some(count) } else { None }
 }
 
 fn ban(ban: &BanInfo) -> Value {
     let seconds = ban.left.map(|left| left.as_secs_f64().ceil() as u64);
-    json!({ "subject": ban.subject.to_string(), "reason": ban.reason, "seconds_left": seconds })
+    json!({ "subject": ban.subject.to_string(), "reason": ban.reason, "cause": ban.cause, "seconds_left": seconds })
 }
 
 fn problems(health: &Health) -> Vec<String> {

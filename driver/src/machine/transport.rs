@@ -12,7 +12,7 @@ use septa_core::{
     connection::{DenyReason, Priority, ReadError, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
-    node::{DialFailure, DialId, Event, Scope},
+    node::{DialFailure, DialId, Event, MessageCounts, Scope},
     yamux::MemoryPool,
 };
 
@@ -150,6 +150,10 @@ impl Transport for NodeTransport {
             .handle()
             .shared()
             .with_lock(|inner| Some(inner.core().ok()?.protocol_stats()))
+    }
+
+    fn count_messages(&mut self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
+        self.node.count_messages(peer, id, messages);
     }
 
     fn grant(&mut self, _: Instant, command: &Wish) {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use septa_core::{PeerId, node::PeerTotals};
+use septa_core::{
+    ConnectionId, PeerId,
+    node::{MessageCounts, PeerTotals},
+};
 
 use super::{Health, Node};
 use crate::metrics::{Metrics, Source, Sources, Value};
@@ -34,6 +37,10 @@ impl Node {
     pub fn peer_totals(&self) -> BTreeMap<PeerId, PeerTotals> {
         self.read_usage();
         self.with_core(|core| core.peer_totals())
+    }
+
+    pub(crate) fn count_messages(&self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
+        self.shared.with_lock(|state| state.core.count_messages(peer, id, messages));
     }
 
     /// Passes the counters of each connection to the core, which would otherwise learn them when it closes.

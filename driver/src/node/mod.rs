@@ -12,6 +12,7 @@ mod circuits;
 mod component;
 mod connecting;
 mod error;
+mod flush;
 mod guard;
 mod health;
 mod incoming;

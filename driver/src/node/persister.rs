@@ -15,6 +15,7 @@ use super::shared::NodeShared;
 use crate::{
     blocking::Blocking,
     storage::{Storage, StorageError, Update},
+    waiters::{Waiters, Woken},
 };
 
 /// Maximum age of a snapshot while bans are running.
@@ -27,8 +28,8 @@ const MAX_AGE: Duration = Duration::from_secs(600);
 ///
 /// | state | next | when |
 /// |---|---|---|
-/// | `Clean` | `Dirty` | something has changed, bans have run for [`MAX_AGE`], or the node shuts down |
-/// | `Dirty` | `Storing` | the interval has passed, a caller waits for the store, or the node shuts down |
+/// | `Clean` | `Dirty` | something has changed, bans have run for [`MAX_AGE`], a flush waits, or the node shuts down |
+/// | `Dirty` | `Storing` | the interval has passed, a flush waits, or the node shuts down |
 /// | `Storing` | `Clean` | the store succeeded |
 /// | | `Dirty` | the store failed; retried after an interval, but not if the node shuts down |
 pub(super) struct Persister {
@@ -46,12 +47,37 @@ pub(super) struct Persister {
     /// The storage does not hold the state that the node began with, so changes alone are not enough.
     needs_snapshot: bool,
     error: Option<StorageError>,
+    /// The number of flushes that were asked for before the last store began.
+    flushes: u64,
 }
 
 enum State {
     Clean,
     Dirty { due: Instant },
     Storing(Blocking<Result<(), StorageError>>),
+}
+
+/// The calls that wait for a store. They are numbered, so that each waits for one that began after it.
+#[derive(Default)]
+pub(super) struct Flushes {
+    pub(super) asked: u64,
+    /// The number of calls that were made before the last finished store began.
+    pub(super) done: u64,
+    /// The node's task has ended, so no store follows.
+    pub(super) is_closed: bool,
+    pub(super) waiters: Waiters,
+}
+
+impl Flushes {
+    fn handle_stored(&mut self, done: u64, woken: &mut Woken) {
+        self.done = done;
+        self.waiters.wake_into(woken);
+    }
+
+    pub(super) fn close(&mut self, woken: &mut Woken) {
+        self.is_closed = true;
+        self.waiters.wake_into(woken);
+    }
 }
 
 /// State of the storage, for health reports.
@@ -77,30 +103,6 @@ impl StorageHealth {
     }
 }
 
-#[cfg(feature = "inspect")]
-impl super::Node {
-    /// Stores all changes at once, and blocks until that has ended. `None` without a storage.
-    #[allow(clippy::disallowed_methods, reason = "the caller is a thread that serves a real process")]
-    pub(crate) fn store_now(&self) -> Option<Result<(), StorageError>> {
-        const PAUSE: Duration = Duration::from_millis(5);
-        /// Less than a client waits for its response.
-        const MAX_PAUSES: usize = 500;
-
-        let awaited = self.shared.update_and_wake(|state, _| {
-            state.awaited_revision = state.core.revision();
-            state.storage.is_used.then_some(state.awaited_revision)
-        })?;
-        for _ in 0..MAX_PAUSES {
-            let health = self.shared.with_lock(|state| state.storage.clone());
-            if health.revision >= awaited && health.storing_since.is_none() {
-                return Some(health.error.map_or(Ok(()), Err));
-            }
-            std::thread::sleep(PAUSE);
-        }
-        Some(Err(StorageError::Unfinished))
-    }
-}
-
 impl Persister {
     /// `revision` is the one that the storage holds, complete or as far as it could be read.
     pub(super) fn new(
@@ -120,6 +122,7 @@ impl Persister {
             is_last: false,
             needs_snapshot: !is_whole,
             error: None,
+            flushes: 0,
         }
     }
 
@@ -136,25 +139,29 @@ impl Persister {
     /// Advances the state. True if it changed.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, node: &Arc<NodeShared>, now: Instant, ends: bool) -> bool {
         let Some(storage) = self.storage.clone() else { return false };
-        let (revision, bans, awaited) =
-            node.with_lock(|state| (state.core.revision(), state.core.stats().bans, state.awaited_revision));
+        let (revision, bans, flushes) =
+            node.with_lock(|state| (state.core.revision(), state.core.stats().bans, state.flushes.asked));
         self.ages = bans > 0;
+        let is_awaited = flushes > self.flushes;
 
         match &self.state {
             State::Clean if revision != self.revision => {
                 self.state = State::Dirty { due: now.saturating_add(self.interval) };
                 true
             }
-            State::Clean if self.refresh_at().is_some_and(|due| due <= now) || (ends && !self.is_last) => {
+            State::Clean
+                if is_awaited || self.refresh_at().is_some_and(|due| due <= now) || (ends && !self.is_last) =>
+            {
                 self.state = State::Dirty { due: now };
                 true
             }
             State::Clean => false,
-            State::Dirty { due } if *due > now && !ends && awaited <= self.revision => false,
+            State::Dirty { due } if *due > now && !ends && !is_awaited => false,
             State::Dirty { .. } => {
                 self.revision = revision;
                 self.stored = now;
                 self.is_last = ends;
+                self.flushes = flushes;
 
                 let wall = wall_time(node);
                 let changes = node.with_lock(|state| state.core.changes(now, wall));
@@ -182,6 +189,9 @@ impl Persister {
                     _ => State::Clean,
                 };
                 self.tell_health(node);
+                let mut woken = Woken::default();
+                node.with_lock(|state| state.flushes.handle_stored(self.flushes, &mut woken));
+                woken.wake();
                 true
             }
         }

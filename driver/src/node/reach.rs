@@ -252,6 +252,14 @@ impl Node {
         self.shared.with_lock(|state| state.core.bans().collect())
     }
 
+    /// Returns the offence that raised a banned peer's score to the threshold. It is stored with the ban.
+    ///
+    /// `None` if no ban is in force, if it is manual, or if it was stored without a cause.
+    pub fn ban_cause(&self, subject: impl Into<BanSubject>) -> Option<Misbehaviour> {
+        let subject = subject.into();
+        self.with_core(|core| core.ban_cause(subject))
+    }
+
     /// The current state of a peer.
     #[doc(alias("is_connected", "Connectedness"))]
     pub fn state(&self, peer: &PeerId) -> PeerState {

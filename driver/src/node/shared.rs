@@ -20,7 +20,7 @@ use super::{
     incoming::Incoming,
     interfaces::leaves_machine,
     lag::Lag,
-    persister::{Persister, StorageHealth},
+    persister::{Flushes, Persister, StorageHealth},
     retrying::Retries,
     shutdown::Shutdown,
     subscription::Subscribers,
@@ -63,8 +63,7 @@ pub(super) struct State {
     max_handshakes: usize,
     pub(super) handshaking: Waiters,
     pub(super) storage: StorageHealth,
-    /// The revision of the book that is stored without the usual delay.
-    pub(super) awaited_revision: u64,
+    pub(super) flushes: Flushes,
     pub(super) failing: Failing,
     pub(super) lag: Lag,
     /// Whether a connection or a dial has ever left the machine.
@@ -112,7 +111,7 @@ impl NodeShared {
             max_handshakes: limits.max_waiting_handshakes,
             handshaking: Waiters::default(),
             storage: persister.health(),
-            awaited_revision: 0,
+            flushes: Flushes::default(),
             failing: Failing::new(),
             lag: Lag::default(),
             uses_network: false,
@@ -341,6 +340,7 @@ impl State {
         self.subscribers.close(woken);
         self.connecting.wake_all(woken);
         self.handshaking.wake_into(woken);
+        self.flushes.close(woken);
     }
 }
 

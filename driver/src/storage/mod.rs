@@ -163,6 +163,9 @@ pub enum StorageError {
         /// The operating system's description.
         cause: String,
     },
+    /// A flush was asked of a node that has no storage.
+    #[error("the node has no storage for its address book: {}", self.advice())]
+    NoStorage,
 }
 
 septa_core::error_hints!(StorageError {
@@ -175,6 +178,7 @@ septa_core::error_hints!(StorageError {
     Self::TooLarge { .. } => "move it away, or lower the limits of the address book",
     Self::Unfinished => "allow more time for the shutdown, or check the disk",
     Self::System { cause, .. } => hint_in(cause)?,
+    Self::NoStorage => "give its builder one",
 });
 
 impl StorageError {

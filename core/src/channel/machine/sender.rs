@@ -27,7 +27,7 @@ use crate::{
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Failure, Io},
-    node::UndeliveredCause,
+    node::{MessageCounts, UndeliveredCause},
     stream_id::StreamId,
     time::earlier,
 };
@@ -379,7 +379,10 @@ impl Sender {
             return elsewhere;
         }
 
+        let sent_before = self.outbox.stats().sent_messages;
         let written = self.write(turn.io, stream, elsewhere.is_some());
+        let sent = self.outbox.stats().sent_messages.saturating_sub(sent_before);
+        turn.io.count_messages(&self.peer, stream, MessageCounts::sent(sent));
         if let Some(key) = attempt.inbox.filter(|_| self.sent_on(attempt) > 0) {
             turn.streams.inboxes.mark_sent(&key);
         }

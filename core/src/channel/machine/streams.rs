@@ -20,6 +20,7 @@ use crate::{
     channel::inboxes::{AddError, InboxKey, Inboxes, Opener, Readers, Stopped},
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
+    node::MessageCounts,
     stream_id::StreamId,
 };
 
@@ -56,6 +57,8 @@ struct Entry {
     is_discarding: bool,
     /// The last chunk was a full block.
     is_busy: bool,
+    /// The received messages that are in the totals of the peer.
+    counted: u64,
 }
 
 /// What [`Inboxes`] asks and tells about streams. It answers without the transport, which the application lacks.
@@ -244,8 +247,17 @@ impl Streams {
         // Before, because new messages would hide that the application has caught up.
         self.acknowledge(io, stream);
         let end = self.read_messages(io, setup, stream);
+        self.count_received(io, stream);
         self.acknowledge(io, stream);
         end
+    }
+
+    /// Adds the new messages of a stream to the totals of its peer.
+    fn count_received(&mut self, io: &mut Io<'_>, stream: StreamId) {
+        let Some(entry) = self.table.get_mut(&stream) else { return };
+        let Some(stats) = entry.inbox.and_then(|key| self.inboxes.stream_stats(&key)) else { return };
+        let before = mem::replace(&mut entry.counted, stats.received_messages);
+        io.count_messages(&entry.peer, stream, MessageCounts::received(entry.counted.saturating_sub(before)));
     }
 
     fn read_messages(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<ReadEnd> {
@@ -335,6 +347,7 @@ impl Streams {
     }
 
     fn end_reading(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, end: End) -> Option<ReadEnd> {
+        self.count_received(io, stream);
         let entry = self.table.get_mut(&stream)?;
         let key = entry.inbox.take()?;
         let peer = entry.peer;
@@ -383,8 +396,15 @@ impl Streams {
     }
 
     fn entry(&mut self, peer: PeerId, stream: StreamId) -> &mut Entry {
-        let new =
-            Entry { peer, inbox: None, is_sent_on: false, is_at_end: false, is_discarding: false, is_busy: false };
+        let new = Entry {
+            peer,
+            inbox: None,
+            is_sent_on: false,
+            is_at_end: false,
+            is_discarding: false,
+            is_busy: false,
+            counted: 0,
+        };
         self.table.entry(stream).or_insert(new)
     }
 }

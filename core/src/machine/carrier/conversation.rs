@@ -19,6 +19,7 @@ use crate::{
     channel::message::{MessageReader, grow},
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
     multiaddr::Transport::Quic,
+    node::MessageCounts,
     progress::Progress,
     stream_id::StreamId,
 };
@@ -198,12 +199,14 @@ impl Conversation {
                     }
 
                     self.has_received = true;
+                    cx.transport.count_messages(&self.peer, stream.connection, MessageCounts::received(1));
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                     if self.not_before.is_some() {
                         break;
                     }
                 }
                 Step::Send(message) => {
+                    cx.transport.count_messages(&self.peer, stream.connection, MessageCounts::sent(1));
                     if self.reader.as_ref().is_some_and(|reader| reader.length.is_none()) {
                         self.unsent.extend(Some(message).filter(|message| !message.is_empty()));
                     } else {

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     machine::{Failure, Limits, Machine, Out, Peer},
-    node::UndeliveredCause,
+    node::{MessageCounts, UndeliveredCause},
     stream_id::StreamId,
 };
 
@@ -100,6 +100,21 @@ impl Lane {
         machine: &mut M,
         count: usize,
     ) -> Poll<Result<(), Failure>> {
+        let mut received = 0;
+        let turn = self.read_messages(cx, machine, count, &mut received);
+        if received > 0 {
+            cx.transport.count_messages(&self.id, self.connection, MessageCounts::received(received));
+        }
+        turn
+    }
+
+    fn read_messages<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        count: usize,
+        received: &mut u64,
+    ) -> Poll<Result<(), Failure>> {
         let (Some(inbound), Some(_)) = (&mut self.inbound, &self.protocol) else { return Poll::Pending };
         for _ in 0..count {
             if !cx.collect_events(machine) {
@@ -112,6 +127,8 @@ impl Lane {
 
             let max_len = cx.shared.limits.max_message_len;
             let Piece { offset, len, bytes } = ready!(inbound.poll_buffered(cx.transport, max_len))?;
+            let is_complete = offset.saturating_add(bytes.len()) == len;
+            *received = received.saturating_add(is_complete.into());
             let handled = if len <= max_len {
                 machine.handle_message(cx.now, self.peer, bytes)
             } else {
@@ -238,6 +255,9 @@ impl Lane {
             }
         }
 
+        if out.count > 0 {
+            cx.transport.count_messages(&self.id, self.connection, MessageCounts::sent(out.count));
+        }
         unsent.extend(out.drain());
         ready!(cx.flush(*stream, unsent))?;
         if has_more { Poll::Ready(Ok(())) } else { cx.transport.poll_lost(*stream).map(Err) }

@@ -15,7 +15,7 @@ use crate::{
     ConnectionId, FormatError, Instant, PeerId, ProtocolId,
     connection::Priority,
     machine::{InboundLimits, Protocol, Status, Transport},
-    node::{Event, Undelivered},
+    node::{Event, MessageCounts, Undelivered},
     stream_id::StreamId,
 };
 
@@ -91,6 +91,13 @@ impl Io<'_> {
         };
         self.transport.set_priority(stream, priority);
         Some(stream)
+    }
+
+    /// Adds messages of a stream to the totals of its peer.
+    pub(crate) fn count_messages(&mut self, peer: &PeerId, stream: StreamId, messages: MessageCounts) {
+        if messages != MessageCounts::default() {
+            self.transport.count_messages(peer, stream.connection, messages);
+        }
     }
 
     /// Decides on a request of a peer, by limits that are [resolved](InboundLimits::resolve).

@@ -8,12 +8,15 @@ use alloc::{
 };
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, IntoDeserializer, value},
+};
 
 use super::damage::Error;
 use crate::{
     PeerId,
-    node::{BanRecord, BanSubject, Changes, KnownPeer, Snapshot, WallTime},
+    node::{BanPhase, BanReason, BanRecord, BanSubject, Changes, KnownPeer, Misbehaviour, Snapshot, WallTime},
 };
 
 /// The format version that is written.
@@ -40,6 +43,34 @@ pub(super) enum Removal {
     RemovedBan(BanSubject),
 }
 
+/// A [`BanRecord`] whose cause is a field of its own. Earlier releases ignore an unknown field, but lose a ban with
+/// an unknown reason.
+#[derive(Serialize, Deserialize)]
+struct BanLine {
+    subject: BanSubject,
+    reason: BanReason,
+    /// Text, so that a cause of a later release does not cost the ban either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
+    offences: u32,
+    saved: WallTime,
+    phase: BanPhase,
+}
+
+impl BanLine {
+    fn new(&BanRecord { subject, reason, offences, saved, phase }: &BanRecord) -> Self {
+        let cause = reason.cause().map(|cause| cause.label().to_owned());
+        Self { subject, reason: reason.without_cause(), cause, offences, saved, phase }
+    }
+
+    fn into_record(self) -> BanRecord {
+        let Self { subject, reason, cause, offences, saved, phase } = self;
+        let parse = |text: String| Misbehaviour::deserialize(IntoDeserializer::<value::Error>::into_deserializer(text));
+        let cause = cause.filter(|_| reason == BanReason::Score).and_then(|text| parse(text).ok());
+        BanRecord { subject, reason: cause.map_or(reason, BanReason::of), offences, saved, phase }
+    }
+}
+
 /// An entry that was read.
 pub(super) enum Entry {
     Passed(Passed),
@@ -58,7 +89,7 @@ impl Entry {
             Err(error) => error,
         };
         let no_ban = match one(text) {
-            Ok((ban, len)) => return Ok((Self::Ban(ban), len)),
+            Ok((ban, len)) => return Ok((Self::Ban(BanLine::into_record(ban)), len)),
             Err(error) => error,
         };
         let passed = one(text).map(|(passed, len)| (Self::Passed(passed), len));
@@ -99,7 +130,7 @@ pub fn write_snapshot(snapshot: &Snapshot, max_len: u64) -> Result<Vec<u8>, Erro
     let mut out = Lines { bytes: Vec::new(), max_len };
     out.write(&Header { version: VERSION })?;
     snapshot.peers.iter().try_for_each(|known| out.write(known))?;
-    snapshot.bans.iter().try_for_each(|record| out.write(record))?;
+    snapshot.bans.iter().try_for_each(|record| out.write(&BanLine::new(record)))?;
     let saved = snapshot.bans.first().map_or(WallTime::default(), |record| record.saved);
     out.write(&Passed { passed: Duration::ZERO, saved })?;
     Ok(out.bytes)
@@ -113,7 +144,7 @@ pub fn write_changes(changes: &Changes, max_len: u64) -> Result<Vec<u8>, Error> 
     let mut out = Lines { bytes: Vec::new(), max_len };
     out.write(&Passed { passed: changes.passed, saved: changes.saved })?;
     // Bans come first: if the machine crashes midway, losing peers is better than losing bans.
-    changes.bans.iter().try_for_each(|record| out.write(record))?;
+    changes.bans.iter().try_for_each(|record| out.write(&BanLine::new(record)))?;
     changes.removed_bans.iter().try_for_each(|subject| out.write(&Removal::RemovedBan(*subject)))?;
     changes.peers.iter().try_for_each(|known| out.write(known))?;
     changes.removed_peers.iter().try_for_each(|peer| out.write(&Removal::RemovedPeer(*peer)))?;

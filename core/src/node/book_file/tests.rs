@@ -8,8 +8,8 @@ use super::{
     *,
 };
 use crate::{
-    Instant, PeerId,
-    node::{Book, BookLimits, Provenance, WallTime},
+    Instant, PeerId, Seed,
+    node::{BanReason, BanRecord, Book, BookLimits, Config, Misbehaviour, Node, Provenance, WallTime},
 };
 
 fn peer(n: u8) -> PeerId {
@@ -84,4 +84,56 @@ fn two_entries_on_one_line_are_both_read() {
     let (header, entries) = text.split_once('\n').unwrap();
     let joined = format!("{header}\n{}", entries.replacen('\n', "", 1));
     assert_eq!(Snapshot::from_json(joined.as_bytes()), Ok(snapshot()));
+}
+
+fn restart(file: &str) -> Node {
+    let snapshot = Snapshot::from_json(file.as_bytes()).unwrap();
+    let seed = Seed::from_bytes([1; 32]);
+    Node::restored(Config::default(), peer(0), Instant::EPOCH, seed, snapshot, WallTime::default()).unwrap().0
+}
+
+/// Returns a node that has banned peer 7 for `cause`, and its file.
+fn banned_for(cause: Misbehaviour) -> (Node, String) {
+    let mut node = restart(&second());
+    while node.bans().count() == 0 {
+        node.report(Instant::EPOCH, peer(7), cause);
+    }
+    let file = node.snapshot(Instant::EPOCH, WallTime::default()).to_json().unwrap();
+    (node, String::from_utf8(file).unwrap())
+}
+
+#[test]
+fn a_ban_keeps_its_cause_in_a_line_that_earlier_releases_read() {
+    use Misbehaviour::*;
+    for cause in [
+        ProtocolViolation,
+        BadSignature,
+        Flood,
+        HandshakeRejected,
+        HandshakeTimeout,
+        InvalidMessage,
+        ForgedData,
+        TooManyRequests,
+    ] {
+        let (node, file) = banned_for(cause);
+        for node in [node, restart(&file)] {
+            let info = node.debug_snapshot().bans[0];
+            assert_eq!((info.reason, info.cause), (BanReason::Score, Some(cause)));
+        }
+        // Earlier releases read a line as a record, and know no other automatic reason.
+        let line = file.lines().find(|line| line.contains("offences")).unwrap();
+        assert_eq!(serde_json::from_str::<BanRecord>(line).unwrap().reason, BanReason::Score);
+    }
+}
+
+#[test]
+fn a_ban_with_an_unknown_cause_stays_and_a_manual_one_has_none() {
+    let (mut node, file) = banned_for(Misbehaviour::Flood);
+    let later = restart(&file.replace("flood", "whim"));
+    assert_eq!((later.bans().count(), later.ban_cause(peer(7).into())), (1, None));
+
+    node.report(Instant::EPOCH, peer(7), Misbehaviour::ForgedData);
+    assert_eq!(node.ban_cause(peer(7).into()), Some(Misbehaviour::Flood));
+    node.ban(Instant::EPOCH, peer(7).into(), None).unwrap();
+    assert_eq!(node.ban_cause(peer(7).into()), None);
 }

@@ -6,13 +6,15 @@ use std::{format, vec::Vec};
 use super::driver::{Driver, peer};
 use crate::{
     ProtocolId,
-    connection::{CloseReason, ProtocolStats, Usage},
+    connection::{CloseReason, ProtocolError, ProtocolStats, Usage},
     metrics::{Metrics, Value},
     node::{
-        Config,
+        Config, MessageCounts,
         traffic::{MAX_PAST_PEERS, MAX_PROTOCOLS},
     },
+    noise,
     testing::swarm::peer_id,
+    tls,
 };
 
 fn usage(bytes: u64, protocols: impl IntoIterator<Item = usize>) -> Usage {
@@ -76,4 +78,51 @@ fn the_totals_of_the_peers_that_left_last_are_kept() {
     let totals = driver.node.peer_totals();
     assert_eq!((totals.len(), totals.get(&peer_id(1))), (MAX_PAST_PEERS, None));
     assert_eq!((totals[&peer_id(0)].connections, totals[&peer_id(0)].bytes_received), (2, 14));
+}
+
+#[test]
+fn messages_count_over_all_connections_and_after_their_end() {
+    let mut driver = Driver::new(Config::default());
+    for round in 1..=2 {
+        let id = driver.incoming(1);
+        driver.open(id, peer(9));
+        driver.node.count_messages(&peer(9), id, MessageCounts::sent(3));
+        assert_eq!(driver.node.peer_totals()[&peer(9)].messages_sent, 3 * round);
+        driver.close(id, CloseReason::Eof);
+        driver.node.count_messages(&peer(9), id, MessageCounts::received(5));
+        let totals = driver.node.peer_totals()[&peer(9)];
+        assert_eq!((totals.messages_sent, totals.messages_received), (3 * round, 5 * round));
+    }
+}
+
+#[test]
+fn each_end_of_a_connection_counts_once_under_its_reason_and_phase() {
+    let wrong_peer = noise::Error::WrongPeer { expected: peer(1), found: peer(2) };
+    for (reason, label) in [
+        (CloseReason::Local, "local"),
+        (CloseReason::Remote { code: 77 }, "remote"),
+        (CloseReason::Truncated, "cut"),
+        (CloseReason::KeepAliveTimeout, "timed_out"),
+        (CloseReason::WriteStall, "stalled"),
+        (CloseReason::Denied(crate::connection::DenyReason::Limit), "denied"),
+        (CloseReason::DeniedByRemote, "denied_by_peer"),
+        (CloseReason::HandshakeRejected { by: crate::channel::handshake::Party::Remote, code: 1 }, "rejected"),
+        (CloseReason::NothingInCommon(crate::connection::Layer::Muxer), "unsupported"),
+        (CloseReason::Protocol(wrong_peer.into()), "wrong_peer"),
+        (CloseReason::Protocol(noise::Error::Decrypt.into()), "decryption_failed"),
+        (CloseReason::Protocol(tls::Error::Decrypt.into()), "decryption_failed"),
+        (CloseReason::Protocol(ProtocolError::MuxerMismatch), "protocol_violation"),
+    ] {
+        let mut driver = Driver::new(Config::default());
+        let ids = [1, 2, 3].map(|from| driver.incoming(from));
+        driver.open(ids[0], peer(9));
+        for id in ids {
+            driver.close(id, reason.clone());
+        }
+
+        let metrics = metrics(&driver);
+        let count = |labels: &[_]| metrics.get("septa_connections_ended_total", labels).unwrap();
+        let [handshake, open] = ["handshake", "open"].map(|phase| count(&[("phase", phase), ("reason", label)]));
+        assert_eq!([handshake, open, count(&[])], [2, 1, 3].map(Value::Count), "{reason:?}");
+    }
 }

@@ -79,6 +79,7 @@ impl Server {
             if let Some(inbound) = self.streams.get_mut(&stream) {
                 inbound.has_response &= inbound.requests.wants_transmit();
                 inbound.hold.set(io.transport, stream, inbound.has_response);
+                count_messages(io, &mut inbound.requests, stream);
             }
         }
         while let Some((permit, stream)) = self.scheduler.next_unparked() {
@@ -227,7 +228,8 @@ impl Server {
     ) {
         io.transport.release(stream, reset);
         self.deadlines.stop(stream);
-        if let Some(inbound) = self.streams.remove(&stream) {
+        if let Some(mut inbound) = self.streams.remove(&stream) {
+            count_messages(io, &mut inbound.requests, stream);
             self.scheduler.remove(&inbound.requests.key());
             if inbound.has_response && inbound.requests.wants_transmit() {
                 report_loss(io.transport, Some(inbound.requests.key().peer()), Some(&setup.protocol), 0, cause);
@@ -235,6 +237,10 @@ impl Server {
         }
         self.resume_stalled();
     }
+}
+
+fn count_messages(io: &mut Io<'_>, requests: &mut RequestStream, stream: StreamId) {
+    io.count_messages(&requests.key().peer(), stream, mem::take(&mut requests.uncounted));
 }
 
 /// Writes as much as the stream accepts, and returns the next step.

@@ -106,6 +106,9 @@ pub fn messages_arrive_whole_and_in_order_both_ways(ends: &Ends) {
         for form in FORMS {
             let World { alice, bob, near, far, .. } = &World::new(pair, form, small()).await;
             join4(send(near, bob), take(near, bob), send(far, alice), take(far, alice)).await;
+            let count = messages.len() as u64;
+            pair.eventually(|| [alice.messages(bob), bob.messages(alice)] == [(count, count + 1), (count + 1, count)])
+                .await;
             end([alice, bob]).await;
         }
     });

@@ -41,6 +41,11 @@ pub fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
         alice.ping(&carol).await;
         assert_eq!(provider.find_peer(identity(9).peer_id()).await, Ok(None));
         assert_eq!(server.peers(), 1);
+        pair.eventually(|| {
+            let (received, sent) = alice.messages(&first);
+            received > 0 && first.messages(&alice) == (sent, received)
+        })
+        .await;
         end([&first, &second, &alice, &bob, &carol]).await;
     });
 }

@@ -209,10 +209,25 @@ pub fn traffic_counts_at_once_and_outlives_its_connection(ends: &Ends) {
         (0..4).for_each(|_| bob.report(&alice, Misbehaviour::InvalidMessage));
         pair.eventually(|| bob.count("septa_connections", &[]) == 0).await;
         assert_eq!((bob.count("septa_bans", &[]), bob.count("septa_stream_bytes_total", &labels)), (1, 100_010));
+        assert_eq!(bob.count("septa_connections_ended_total", &[("phase", "open")]), 1);
+        assert_eq!(bob.ban_cause(&alice), Some(Misbehaviour::InvalidMessage));
         let totals = bob.totals(&alice);
+        assert_eq!((totals.messages_received, totals.messages_sent), (2, 2));
         assert!(totals.connections == 1 && totals.bytes_received > 100_010, "{totals:?}");
         assert_eq!(bob.count("septa_bytes_total", &[("direction", "in")]), totals.bytes_received);
         end([&alice, &bob]).await;
+    });
+}
+
+/// A request and its response are a message each, in the totals of both ends.
+pub fn requests_count_as_messages(ends: &Ends) {
+    each_world(ends, async |World { alice, bob, near, far, .. }| {
+        for _ in 0..3 {
+            select(pin!(ask(near, bob, 10)), pin!(answer(far, alice))).await;
+        }
+        let unanswered = pin!(near.request(bob, b"?", LONG));
+        let _taken = select(unanswered, pin!(far.next())).await;
+        assert_eq!([alice.messages(bob), bob.messages(alice)], [(3, 4), (4, 3)]);
     });
 }
 

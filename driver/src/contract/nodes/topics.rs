@@ -63,6 +63,12 @@ pub fn a_validator_keeps_messages_out(ends: &Ends) {
         }
         let message = far.recv().await;
         assert_eq!((message.from, message.via, message.data), (alice.id, alice.id, "good".into()));
+        // The subscription and the messages, which can share a frame.
+        pair.eventually(|| {
+            let (received, sent) = alice.messages(&bob);
+            sent > 1 && bob.messages(&alice) == (sent, received)
+        })
+        .await;
         end([&alice, &bob]).await;
     });
 }

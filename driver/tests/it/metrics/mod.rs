@@ -74,7 +74,7 @@ moves! {
         connections_open connections_pending_inbound dials_running dials_begun_total dials_succeeded_total
         connections_opened_total connections_closed_total closed_received_bytes_total closed_sent_bytes_total running
         bytes_total:in:tcp bytes_total:out:tcp stream_bytes_total streams_total dial_seconds
-        handshake_seconds round_trip_seconds";
+        handshake_seconds round_trip_seconds connections_ended_total";
     dialing_absent_peers: "dials_queued dials_failed_total book_evictions_total limit_used:book.max_peers";
     dialing_itself: "connections_failed_total connections_refused_total:self_dial";
     banning: "bans bans_begun_total connections_refused_total:banned lost_events_total";
@@ -107,7 +107,7 @@ moves! {
         topic_queued_messages:news:in topic_queued_messages:news:out topic_queued_bytes topic_peers topic_mesh_peers
         topic_backpressure_seconds_total";
     looking_up: "dht_peers dht_records dht_own_keys dht_requests_served_total dht_lookups_running dht_lookups_total
-        dht_lookup_seconds";
+        dht_lookup_seconds dht_records_dropped_total:/test/kad/1.0.0:store_full";
     fetching: "content_held content_fetches_running content_fetches_total:ok content_bytes_total:in
         content_bytes_total:out";
     relaying: "relay_reservations relay_circuits relay_reservations_total:ok relay_circuits_total:ok

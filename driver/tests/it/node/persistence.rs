@@ -246,6 +246,35 @@ fn a_full_book_is_not_written_anew_for_a_few_peers() {
     nodes.end();
 }
 
+#[test]
+fn a_flush_stores_at_once_and_returns_the_outcome_of_a_store_that_began_after_it() {
+    let mut nodes = Nodes::new(calm(), 1);
+    let storage = Arc::new(Memory::default());
+    let identity = Identity::from_ed25519_seed([50; 32]);
+    let node = Node::builder(identity).storage(storage.clone()).build(nodes.hosts[0].clone()).unwrap();
+    let peer = |seed| Identity::from_ed25519_seed([seed; 32]).peer_id();
+    let stored_bans = || storage.kept.lock().unwrap().as_ref().unwrap().bans.len();
+    nodes.run(async {
+        assert_eq!(nodes.nodes[0].flush_book().await, Err(StorageError::NoStorage));
+
+        node.ban(peer(100), None).unwrap();
+        assert_eq!(futures_util::future::join(node.flush_book(), node.flush_book()).await, (Ok(()), Ok(())));
+        assert_eq!((stored_bans(), storage.stores()), (1, 1));
+
+        *storage.failing.lock().unwrap() = true;
+        node.ban(peer(101), None).unwrap();
+        assert_eq!(node.flush_book().await, Err(StorageError::DiskFull { path: "/full".into() }));
+        *storage.failing.lock().unwrap() = false;
+        assert_eq!((node.flush_book().await, stored_bans()), (Ok(()), 2));
+        assert!(nodes.simulation.now() < septa_core::Instant::from_nanos(1_000_000_000), "no interval was waited for");
+
+        node.shutdown(LONG).await;
+        assert_eq!(node.flush_book().await, Ok(()));
+    });
+    nodes.nodes.push(node);
+    nodes.end();
+}
+
 /// Never comes back from a store, as a disk that has gone away.
 struct Hanging;
 
@@ -273,7 +302,8 @@ fn a_storage_that_hangs_does_not_hold_up_the_end_beyond_its_deadline() {
         nodes.sleep(Duration::from_secs(1)).await;
         assert!(!node.health().is_healthy);
         let begin = nodes.simulation.now();
-        node.shutdown(Duration::from_secs(2)).await;
+        let (flushed, ()) = futures_util::future::join(node.flush_book(), node.shutdown(Duration::from_secs(2))).await;
+        assert_eq!(flushed, Err(StorageError::Unfinished));
         let took = nodes.simulation.now().saturating_duration_since(begin);
         assert!(took >= Duration::from_secs(2) && took < Duration::from_millis(2100), "{took:?}");
         assert_eq!(node.live_tasks(), 0);

@@ -16,6 +16,7 @@ use crate::{
         Payload,
         rpc::{AnswerError, RequestId, ServerStats},
     },
+    node::MessageCounts,
     trace::TraceContext,
 };
 
@@ -51,6 +52,8 @@ pub struct RequestStream {
     /// The stream must be woken when there is room for input.
     waits_for_room: bool,
     ending: Option<Ending>,
+    /// Requests and responses that are not yet in the totals of the peer.
+    pub(crate) uncounted: MessageCounts,
 }
 
 impl RequestStream {
@@ -68,6 +71,7 @@ impl RequestStream {
             is_idle: false,
             waits_for_room: false,
             ending: None,
+            uncounted: MessageCounts::default(),
         }
     }
 
@@ -86,6 +90,7 @@ impl RequestStream {
                 Some(Event::Request(id, body)) => {
                     self.waiting_bytes = self.waiting_bytes.saturating_add(body.len());
                     self.waiting.push_back((id, body));
+                    self.uncounted.add(MessageCounts::received(1));
                     self.unchecked = self.unchecked.map(|count| count.saturating_add(1));
                 }
                 Some(Event::Cancelled(id)) => self.cancel(id, wake),
@@ -191,7 +196,9 @@ impl RequestStream {
     /// # Errors
     /// The response is too long, or is not awaited. The state is unchanged.
     pub fn respond<'m>(&mut self, id: RequestId, body: impl Into<Payload<'m>>) -> Result<(), AnswerError> {
-        self.answer(id, |wire| wire.respond(id, body.into()))
+        self.answer(id, |wire| wire.respond(id, body.into()))?;
+        self.uncounted.add(MessageCounts::sent(1));
+        Ok(())
     }
 
     /// Refuses a request that was taken. An exchange ends with [`Ending::Refused`], and the reason is not sent.

@@ -28,6 +28,19 @@ impl Subject {
         }
     }
 
+    /// The numbers of messages received from `other`, and sent to it.
+    pub(in crate::contract::nodes) fn messages(&self, other: &Self) -> (u64, u64) {
+        let totals = self.totals(other);
+        (totals.messages_received, totals.messages_sent)
+    }
+
+    pub(in crate::contract::nodes) fn ban_cause(&self, other: &Self) -> Option<Misbehaviour> {
+        match &self.inner {
+            Inner::Async { node, .. } => node.ban_cause(other.id),
+            Inner::Host { embedded, .. } => embedded.with(|host, _, _| host.node().ban_cause(other.id.into())),
+        }
+    }
+
     pub(in crate::contract::nodes) fn report(&self, other: &Self, misbehaviour: Misbehaviour) {
         match &self.inner {
             Inner::Async { node, .. } => node.report(other.id, misbehaviour).unwrap(),
