@@ -14,8 +14,6 @@ use tokio::{net::TcpStream, runtime::Handle, time::timeout};
 
 use crate::output::warn;
 
-/// Time for one request. Stops a collector that hangs from ending the export for good.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum length of a response's body, in bytes. Stops a wrong server from filling the memory.
 const MAX_RESPONSE_LEN: usize = 64 << 10;
 
@@ -23,12 +21,14 @@ const MAX_RESPONSE_LEN: usize = 64 << 10;
 pub(super) struct Client {
     /// The exporter calls from a thread of its own.
     runtime: Handle,
+    /// Time for one request. Stops a collector that hangs from ending the export for good.
+    timeout: Duration,
     is_failing: AtomicBool,
 }
 
 impl Client {
-    pub(super) fn new() -> Self {
-        Self { runtime: Handle::current(), is_failing: AtomicBool::new(false) }
+    pub(super) fn new(timeout: Duration) -> Self {
+        Self { runtime: Handle::current(), timeout, is_failing: AtomicBool::new(false) }
     }
 }
 
@@ -36,8 +36,9 @@ impl Client {
 impl HttpClient for Client {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let url = request.uri().clone();
-        let posted = self.runtime.spawn(async { timeout(TIMEOUT, post(request)).await }).await?;
-        let posted = posted.unwrap_or_else(|_| Err("no response in time".into()));
+        let limit = self.timeout;
+        let posted = self.runtime.spawn(async move { timeout(limit, post(request)).await }).await?;
+        let posted = posted.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs_f64()).into()));
         let cause = match &posted {
             Ok(response) if response.status().is_success() => None,
             Ok(response) => Some(format!("the status is {}", response.status())),

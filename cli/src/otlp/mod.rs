@@ -4,6 +4,8 @@
 mod client;
 #[cfg(feature = "otlp")]
 mod export;
+#[cfg(feature = "otlp")]
+mod variables;
 
 use std::str::FromStr;
 

@@ -138,3 +138,38 @@ fn https_is_a_mistake_in_a_flag_and_a_warning_in_a_standard_variable() {
     assert!(stderr(&refused(&mut command(&["listen", "--otlp", url]))).contains("https is not supported"));
     node(&folder, "a", &[], &[("OTEL_EXPORTER_OTLP_ENDPOINT", url)]).after("https is not supported");
 }
+
+#[test]
+fn the_timeout_of_an_export_follows_its_variable() {
+    let (folder, silent) = (Folder::for_sockets("export-timeout"), TcpListener::bind("127.0.0.1:0").unwrap());
+    let variables = [("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000"), ("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", " 50 ")];
+    let node = node(&folder, "a", &["--otlp", &silent.local_addr().unwrap().to_string()], &variables);
+    ping(&node);
+    node.after("no response within 0.05 s");
+}
+
+#[test]
+fn a_variable_is_followed_or_gets_one_warning() {
+    let folder = Folder::for_sockets("variables");
+    for (name, value, is_exported, warnings) in [
+        ("OTEL_TRACES_EXPORTER", "console", false, 1),
+        ("OTEL_TRACES_EXPORTER", "Console, OTLP", true, 1),
+        ("OTEL_TRACES_EXPORTER", "none", false, 0),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json", true, 1),
+        ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf", true, 0),
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "30s", true, 1),
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "0", true, 0),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip", true, 1),
+        ("OTEL_EXPORTER_OTLP_CERTIFICATE", "ca.pem", true, 1),
+        ("OTEL_PROPAGATORS", "b3", true, 1),
+        ("OTEL_BSP_EXPORT_TIMEOUT", "1000", true, 1),
+        ("OTEL_BSP_MAX_QUEUE_SIZE", "many", true, 1),
+    ] {
+        let collector = Collector::start(200);
+        let mut node = node(&folder, "a", &[], &[("OTEL_EXPORTER_OTLP_ENDPOINT", &collector.url), (name, value)]);
+        ping(&node);
+        node.stop();
+        let seen = (!collector.spans("septa", "handshake").is_empty(), node.log().matches(name).count());
+        assert_eq!(seen, (is_exported, warnings), "{name}={value}");
+    }
+}
