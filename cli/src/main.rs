@@ -25,6 +25,7 @@ mod output;
 mod own_sockets;
 mod packages;
 mod port_map;
+mod process;
 mod settings;
 mod shell;
 mod signals;
@@ -47,6 +48,12 @@ use output::Output;
 
 fn main() -> ExitCode {
     let Cli { json, command } = args::parse();
+    // A simulation has no secret keys, and a dump helps to debug it.
+    if !matches!(command, Command::Sim(_)) {
+        process::forbid_core_dumps();
+    }
+    process::raise_file_limit();
+
     let has_node = !matches!(
         command,
         Command::Id { .. } | Command::Key { .. } | Command::Control(_) | Command::Sim(_) | Command::Completions { .. }

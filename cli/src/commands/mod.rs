@@ -15,6 +15,7 @@ mod invitation;
 mod kept_peers;
 pub(crate) mod key;
 pub(crate) mod listen;
+mod loopback;
 mod monitors;
 pub(crate) mod node;
 pub(crate) mod packages;

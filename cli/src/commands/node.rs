@@ -16,7 +16,7 @@ use septa_core::{
 use septa_driver::{
     Node,
     cluster::{Cluster, ClusterOptions},
-    dht::Dht,
+    dht::{Dht, Mode},
 };
 use serde_json::json;
 use tokio::net::lookup_host;
@@ -24,6 +24,7 @@ use tokio::net::lookup_host;
 use super::{
     kept_peers::KeptPeers,
     listen::{listen_addresses, print_listening},
+    loopback,
     monitors::{announce_server, serve_http},
     packages::take_over,
     unless_stopped,
@@ -90,15 +91,20 @@ async fn start(
         builder = builder.transport_fallback(FALLBACK);
     }
     let node = context.build_node(builder.announce(announced.to_vec()).port_mapping(settings.port_map))?;
+    let is_dialed = settings.cluster.is_some() || settings.dht.as_ref().is_some_and(|dht| dht.mode == Mode::Server);
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
 
     if settings.port_map && settings.listen.is_empty() {
         settings.listen.push(Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into()));
     }
-    for address in listen_addresses(settings.listen, true)? {
+    for address in listen_addresses(settings.listen.clone(), true)? {
         print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
     }
     let public = [announced, &print_mapped(&node, output).await?].concat();
+    if is_dialed {
+        let seeds = settings.cluster.as_ref().map_or(&settings.peers, |cluster| &cluster.config.seeds);
+        loopback::watch(&node, &settings.listen, &public, seeds);
+    }
 
     keep(&node, &settings.peers, output)?;
     let cluster = settings.cluster.map(|settings| join(&node, settings, &public)).transpose()?;

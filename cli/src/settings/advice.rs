@@ -1,7 +1,7 @@
 //! Rewrites the advice of the libraries, which names their settings, for the users of the program.
 
 /// Each phrase of a library, with what the program offers instead.
-const PHRASES: [(&str, &str); 22] = [
+const PHRASES: &[(&str, &str)] = &[
     ("raise `max_bytes`", "raise --state-memory on all members"),
     ("raise `max_keys`", "raise --state-keys on all members"),
     ("raise max_bytes", "raise --cache-memory of septa node"),
@@ -24,6 +24,10 @@ const PHRASES: [(&str, &str); 22] = [
     ("use the same `signing` on both", "sign them on both"),
     ("set `dnsaddr_scope` to allow private addresses in /dnsaddr records", "give private addresses without /dnsaddr"),
     ("read faster, or raise the topic's `capacity`", "read faster"),
+    ("raise `max_records`", "raise --dht-records of septa node"),
+    // The program has raised its soft limit as far as it can.
+    ("check `ulimit -n`", "raise the hard limit of open files, which `ulimit -Hn` shows"),
+    ("raise the limit, see `ulimit -n`", "raise the hard limit of open files, which `ulimit -Hn` shows"),
 ];
 
 /// Returns the text with advice that works in this program.

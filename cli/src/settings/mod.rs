@@ -180,8 +180,17 @@ fn role(layers: &mut Layers) -> Role {
         port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
         websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),
-        dht: layers.one("dht", packages::network),
+        dht: dht(layers),
     }))
+}
+
+fn dht(layers: &mut Layers) -> Option<dht::Config> {
+    if !layers.has("dht") {
+        layers.reject("dht-records", "this setting needs a DHT; add --dht NETWORK");
+    }
+    let max_records = layers.one("dht-records", count);
+    let config = layers.one("dht", |text| dht::Config::new(&name(text)?).map_err(|error| error.to_string()))?;
+    Some(dht::Config { max_records: max_records.unwrap_or(config.max_records), ..config })
 }
 
 fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {

@@ -1,7 +1,5 @@
 //! The settings of a node with a home folder.
 
-use septa_driver::dht;
-
 use super::Layers;
 use crate::{
     args::{address, quantity},
@@ -36,7 +34,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         key: layers.path("key-file", key_file::load),
         second_key: layers.path("second-key-file", key_file::load),
         seeds: layers.list("seed", address::of_seed),
-        dht: layers.one("dht", network),
+        dht: super::dht(layers),
         mdns: !layers.one("no-mdns", switch).unwrap_or(is_local),
         keep: layers.one("keep", keep),
         mirror: layers.one("mirror", switch).unwrap_or_default(),
@@ -46,10 +44,6 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         announce: Vec::new(),
         is_temporary,
     }
-}
-
-pub(super) fn network(text: &str) -> Result<dht::Config, String> {
-    dht::Config::new(&super::name(text)?).map_err(|error| error.to_string())
 }
 
 fn keep(text: &str) -> Result<u64, String> {

@@ -68,3 +68,24 @@ fn a_provider_is_found_with_the_address_that_it_announces() {
     assert_eq!(output.line(), "servers told: 1");
     assert!(stdout(&find("test", &["name:scanner", &server])).contains("/ip4/127.0.0.1/tcp/1/p2p/"));
 }
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_store_is_logged_once_with_its_setting() {
+    use crate::support::{Folder, node::Node};
+
+    let folder = Folder::for_sockets("dht-records");
+    let mut server = Node::start(&folder, "a", &["--dht", "test", "--dht-records", "2"]);
+    let node = septa_tokio::build_node(septa_driver::Node::builder(septa_core::testing::identity(1))).unwrap();
+    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let dht = septa_tokio::Dht::join(&node, "test").unwrap();
+    node.connect_to(&server.address.parse().unwrap()).await.unwrap();
+    dht.wait_for_peers(1).await.unwrap();
+    for number in 0..5 {
+        assert_eq!(dht.provide(Key::sha256(&[number])).await.is_ok(), number < 2, "key {number}");
+    }
+
+    server.stop();
+    assert_eq!(server.log().matches("the DHT store is full").count(), 1);
+    assert!(server.after("the DHT store is full").contains("raise --dht-records"));
+}

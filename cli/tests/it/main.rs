@@ -24,6 +24,8 @@ mod keeping;
 mod large_input;
 #[cfg(unix)]
 mod logs;
+#[cfg(target_os = "linux")]
+mod loopback;
 #[cfg(unix)]
 mod monitoring;
 #[cfg(unix)]
@@ -34,6 +36,8 @@ mod packages;
 mod people;
 #[cfg(target_os = "linux")]
 mod port_map;
+#[cfg(target_os = "linux")]
+mod process;
 mod quic;
 #[cfg(unix)]
 mod relay;
