@@ -19,6 +19,14 @@ groups:
           summary: "A listener, the storage or a task of {{ $labels.instance }} has failed."
           runbook: docs/cli/runbook.md#the-node-is-unhealthy
 
+      - alert: SeptaBookDamaged
+        expr: septa_storage_damaged > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not read all of its address book, and may have lost bans."
+          runbook: docs/cli/runbook.md#the-node-is-unhealthy
+
       # Raise the threshold if your certificates last for months. Those of six days are renewed with two days left.
       - alert: SeptaCertificateExpires
         expr: septa_certificate_expires_in_seconds < 86400
@@ -53,6 +61,14 @@ groups:
           summary: "{{ $labels.instance }} has lost a member that crashed, or was killed before it had left."
           runbook: docs/cli/runbook.md#the-cluster-has-a-problem
 
+      - alert: SeptaSnapshotsFail
+        expr: rate(septa_snapshots_failures_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot load or save snapshots, so a full stop would lose changes."
+          runbook: docs/cli/runbook.md#the-cluster-has-a-problem
+
       - alert: SeptaEventLoopLags
         expr: septa_event_loop_lag_seconds > 0.25
         for: 5m
@@ -79,6 +95,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "All dials of {{ $labels.instance }} fail."
+          runbook: docs/cli/runbook.md#dials-fail
+
+      # Any stranger can fail a handshake. The other reasons are part of a network's normal life.
+      - alert: SeptaDecryptionFails
+        expr: rate(septa_connections_ended_total{phase="open",reason="decryption_failed"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Connections of {{ $labels.instance }} end because their bytes were altered on the way."
           runbook: docs/cli/runbook.md#dials-fail
 
       # A refusal by the peer's application is a response, and does not count.
@@ -132,6 +157,31 @@ groups:
           summary: "{{ $labels.instance }} drops messages of {{ $labels.topic }}: {{ $labels.reason }}."
           runbook: docs/cli/runbook.md#messages-are-dropped
 
+      - alert: SeptaClusterTopicDrops
+        expr: rate(septa_cluster_topic_messages_total{outcome=~"missed|unread"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} loses messages of its cluster's topics: {{ $labels.outcome }}."
+          runbook: docs/cli/runbook.md#messages-are-dropped
+
+      - alert: SeptaEventsLost
+        expr: rate(septa_lost_events_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The application of {{ $labels.instance }} does not take the events of its node in time."
+          runbook: docs/cli/runbook.md#messages-are-dropped
+
+      # A popular key is found without its further providers.
+      - alert: SeptaDhtStoreFull
+        expr: rate(septa_dht_records_dropped_total{reason!="key_full"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} drops provider records of {{ $labels.protocol }}: {{ $labels.reason }}."
+          runbook: docs/cli/runbook.md#a-limit-is-near
+
       # Peers that the relay is told not to serve do not count.
       - alert: SeptaRelayFull
         expr: >-
@@ -142,3 +192,13 @@ groups:
         annotations:
           summary: "The relay {{ $labels.instance }} refuses peers because of its limits."
           runbook: docs/cli/runbook.md#the-relay-refuses-peers
+
+# These metrics count a loss or a failure, and have no alert of their own:
+#
+# septa_panicked_tasks_total, septa_storage_failing: they make the node unhealthy.
+# septa_connections_failed_total, septa_connections_refused_total: any stranger raises them, and so does a healthy cluster.
+# septa_connections_trimmed_total, septa_pending_evicted_total, septa_book_evictions_total: a busy node makes room by design.
+# septa_cache_evictions_total: a full cache is the normal state. Watch the hit ratio.
+# septa_gossip_messages_total: the drops of the topics that the node has joined raise SeptaTopicDrops.
+# septa_requests_served_total: a refusal is a decision of the application.
+# septa_dht_lookups_total, septa_content_fetches_total: the caller gets the failure, and what is not there cannot be found.

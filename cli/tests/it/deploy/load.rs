@@ -113,8 +113,11 @@ fn serve_metrics(node: Node) -> String {
 impl Load {
     pub(super) fn start(folder: &Folder) -> Self {
         let (key, mut members) = (folder.key("key"), Vec::<Process>::new());
+        let store = folder.file("snapshots");
+        std::fs::create_dir(&store).unwrap();
         for name in ["a", "b", "c"] {
             let mut args = vec!["--cluster", "shop", "--key-file", &key, "--dht", "shop", "--http", "0"];
+            args.extend(["--snapshots", &store]);
             args.extend(members.iter().flat_map(|seed| ["--seed", &seed.address]));
             let member = Process::start(folder, name, &args);
             member.after("READY");

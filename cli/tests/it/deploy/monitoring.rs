@@ -55,6 +55,31 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("SeptaRequestFlood", &[("septa_requests_limited_total{reason=\"total_rate\"}", ONCE, RISING)]),
     ("SeptaChannelDrops", &[("septa_channel_dropped_total", ONCE, RISING)]),
     ("SeptaTopicDrops", &[("septa_topic_dropped_total", ONCE, RISING)]),
+    ("SeptaClusterTopicDrops", &[("septa_cluster_topic_messages_total{outcome=\"missed\"}", ONCE, RISING)]),
+    (
+        "SeptaClusterTopicDrops",
+        &[
+            ("septa_cluster_topic_messages_total{outcome=\"unread\"}", ONCE, RISING),
+            ("septa_cluster_topic_messages_total{outcome=\"received\"}", RISING, RISING),
+        ],
+    ),
+    ("SeptaSnapshotsFail", &[("septa_snapshots_failures_total", ONCE, RISING)]),
+    ("SeptaBookDamaged", &[("septa_storage_damaged", NONE, ONE)]),
+    ("SeptaEventsLost", &[("septa_lost_events_total", ONCE, RISING)]),
+    (
+        "SeptaDhtStoreFull",
+        &[
+            ("septa_dht_records_dropped_total{reason=\"store_full\"}", ONCE, RISING),
+            ("septa_dht_records_dropped_total{reason=\"key_full\"}", RISING, NONE),
+        ],
+    ),
+    (
+        "SeptaDecryptionFails",
+        &[
+            ("septa_connections_ended_total{phase=\"open\",reason=\"decryption_failed\"}", ONCE, RISING),
+            ("septa_connections_ended_total{phase=\"handshake\",reason=\"decryption_failed\"}", RISING, NONE),
+        ],
+    ),
     ("SeptaRelayFull", &[("septa_relay_reservations_total{outcome=\"full\"}", ONCE, RISING)]),
     ("SeptaRelayFull", &[("septa_relay_circuits_total{outcome=\"full\"}", ONCE, RISING)]),
 ];
@@ -208,4 +233,36 @@ fn each_alert_has_a_summary_and_a_section_of_the_runbook() {
         let anchor = alert.split_once("runbook: docs/cli/runbook.md#").and_then(|(_, rest)| rest.lines().next());
         assert!(alert.contains("summary: ") && anchors.iter().any(|it| Some(&**it) == anchor), "{alert}");
     }
+}
+
+/// The manual lists every metric, which the tests of the driver ensure.
+#[test]
+fn each_metric_of_a_loss_has_an_alert_or_a_reason_to_have_none() {
+    const LOSS: [&str; 12] = [
+        "drop",
+        "lost",
+        "fail",
+        "evict",
+        "refus",
+        "missed",
+        "trimmed",
+        "panick",
+        "damaged",
+        "incomplete",
+        "`full`",
+        "unread",
+    ];
+    let (alerts, manual) = (read(ALERTS), read("docs/reference/metrics.md"));
+    let is_loss = |text: &str| LOSS.iter().any(|word| text.contains(word));
+    let mut losses = Vec::new();
+    for row in manual.lines().filter(|line| line.starts_with("| `septa_")) {
+        let names = Vec::from_iter(row.split('|').nth(1).unwrap().split('`').filter(|name| name.starts_with("septa_")));
+        // In a row of its own, a counter can have the loss in a label.
+        let has_label = names.len() == 1 && names[0].ends_with("_total") && is_loss(row);
+        losses.extend(names.into_iter().filter(|name| has_label || is_loss(name)));
+    }
+
+    assert!(losses.contains(&"septa_cluster_topic_messages_total"), "{losses:?}");
+    losses.retain(|name| !alerts.contains(name));
+    assert!(losses.is_empty(), "add an alert to {ALERTS}, or the reason for none at its end: {losses:?}");
 }
