@@ -44,6 +44,9 @@ pub(crate) fn save(file: &Path, identity: &Identity) -> Result<(), Failure> {
 fn explain(error: IdentityError) -> Failure {
     let hint = match &error {
         IdentityError::Exists { .. } => "choose another name; identities are never overwritten".to_owned(),
+        IdentityError::Read { path, error } if error.kind() == ErrorKind::NotFound && lacks_folder(path) => {
+            "check the path; its folder does not exist".to_owned()
+        }
         IdentityError::Read { path, error } if error.kind() == ErrorKind::NotFound => {
             format!("check the path, or create an identity: septa id new --out {}", shell::path(path))
         }
@@ -55,4 +58,8 @@ fn explain(error: IdentityError) -> Failure {
         _ => "check the path, its permissions and the free space of the disk".to_owned(),
     };
     Failure::new(error, hint)
+}
+
+fn lacks_folder(file: &Path) -> bool {
+    file.parent().is_some_and(|folder| !folder.as_os_str().is_empty() && !folder.exists())
 }

@@ -4,7 +4,10 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, ErrorKind, Read, Write},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use septa_core::noise::{KeyLog, TransportKeys};
@@ -19,6 +22,7 @@ const START: u64 = 64 * 1024;
 pub(crate) struct KeyLogFile {
     path: PathBuf,
     file: Mutex<File>,
+    is_failing: AtomicBool,
 }
 
 impl KeyLogFile {
@@ -46,7 +50,7 @@ impl KeyLogFile {
             "the keys of every connection go to {}; anyone who reads it can decrypt them",
             path.display()
         ));
-        Ok(Arc::new(Self { path: path.to_owned(), file: Mutex::new(file) }))
+        Ok(Arc::new(Self { path: path.to_owned(), file: Mutex::new(file), is_failing: AtomicBool::new(false) }))
     }
 }
 
@@ -99,8 +103,11 @@ impl KeyLog for KeyLogFile {
         let line = Zeroizing::new(format!("{keys}\n"));
         // One write per line, so that several processes can share a file.
         let written = self.file.lock().unwrap_or_else(PoisonError::into_inner).write_all(line.as_bytes());
-        if let Err(error) = written {
-            warn(format_args!("cannot write to the key log {}: {error}", self.path.display()));
+        let path = self.path.display();
+        match (self.is_failing.swap(written.is_err(), Relaxed), written) {
+            (false, Err(error)) => warn(format_args!("cannot write to the key log {path}: {error}")),
+            (true, Ok(())) => warn(format_args!("the key log {path} is written again, and lacks the keys in between")),
+            _ => {}
         }
     }
 }

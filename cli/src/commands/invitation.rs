@@ -38,9 +38,9 @@ impl Invitation {
             text.push('\n');
         }
         if !addresses.is_empty() && addresses.iter().all(is_loopback) {
-            text.push_str(
-                "To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001 --listen quic://0.0.0.0:4001. ",
-            );
+            // A key log cannot be combined with QUIC.
+            let quic = if shell::has_option("--keylog") { "" } else { " --listen quic://0.0.0.0:4001" };
+            let _ = write!(text, "To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001{quic}. ");
         }
         text + "Ctrl-C ends it."
     }

@@ -63,9 +63,10 @@ pub(super) async fn punch_over_quic(node: &Node, port: u16) -> Option<Multiaddr>
 fn allow(node: &Node, listener: PeerId) -> String {
     if listener == node.peer_id() && !shell::has_option("--identity") {
         let command = shell::rerun(&[], "--identity me.key");
-        return format!(
-            "get a lasting ID with: septa id new --out me.key; restart the relay with --allow and that ID; then: {command}"
-        );
+        // An identity is never overwritten, and the user may have followed this advice before.
+        let id =
+            if std::path::Path::new("me.key").exists() { "septa id show me.key" } else { "septa id new --out me.key" };
+        return format!("get a lasting ID with: {id}; restart the relay with --allow and that ID; then: {command}");
     }
     format!(
         "start it with septa relay --allow {listener}; keep its other options. The end with --relay keeps its ID only \

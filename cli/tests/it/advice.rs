@@ -48,6 +48,12 @@ impl User {
         shell
     }
 
+    /// Runs a line that must start a node.
+    #[track_caller]
+    fn start(&self, line: &str) -> Node {
+        Node::spawn(&self.0, "started", &mut self.shell(line))
+    }
+
     /// Runs a line that must succeed, and returns its output.
     #[track_caller]
     fn paste(&self, line: &str) -> String {
@@ -106,6 +112,10 @@ fn a_peer_without_an_identity_gets_on_the_list_of_a_relay() {
     let (mut lines, stdout) = Reader::new();
     let _listen = Running::start(user.shell(&line).stdout(stdout));
     assert_eq!(lines.after("LISTENING "), relay.circuit(&peer));
+
+    // The next time, the file exists.
+    let again = user.advice(&["listen", "--listen", "localhost:0", "--relay", &strict.address], "septa id ");
+    assert_eq!(user.paste(&again), peer);
 }
 
 #[test]
@@ -149,4 +159,144 @@ fn an_invitation_quotes_its_protocol() {
     let _listen = Running::start(command(&["listen", "--echo", "/my echo"]).stdout(stdout));
     let line = BufReader::new(screen).lines().map(Result::unwrap).find(|line| line.contains("septa echo"));
     user.paste(line.unwrap().trim());
+}
+
+/// What the user types, and where the option begins that the error recommends.
+#[cfg(feature = "wss")]
+const OPTIONS: [(&str, &str); 10] = [
+    ("listen --allow-origin https://example.org", "--listen ws:"),
+    ("relay --identity relay.key --trusted-proxy 127.0.0.1", "--listen ws:"),
+    ("listen --tls-cert both.pem", "--listen wss:"),
+    ("listen --listen wss://127.0.0.1:0", "--tls-cert FILE and"),
+    ("node --socket a --listen wss://127.0.0.1:0 --tls-key both.pem", "add --tls-cert FILE"),
+    ("relay --listen 127.0.0.1:0", "--identity FILE"),
+    ("node --socket a --dht-records 5", "--dht NETWORK"),
+    ("node --socket a --key-file key", "--cluster NAME"),
+    ("node --socket a --key-file key --seed 127.0.0.1:CLOSED", "--cluster NAME"),
+    ("node --socket a --key-file key --zone west", "--cluster NAME"),
+];
+
+#[test]
+#[cfg(feature = "wss")]
+fn a_command_starts_with_the_option_that_its_error_recommends() {
+    let user = User::new("options");
+    let closed = crate::support::ClosedPort::reserve();
+    let pem = [include_str!("../certificates/first.crt"), include_str!("../certificates/first.key")].concat();
+    fs::write(user.0.file("both.pem"), pem).unwrap();
+    user.0.key("key");
+    for (typed, start) in OPTIONS {
+        let typed = format!("septa {}", typed.replace("CLOSED", &closed.number.to_string()));
+        let advice = recommended(&stderr(&refused(&mut user.shell(&typed))), start);
+        let file = if advice.contains("--tls") { "both.pem" } else { "new.key" };
+        let values =
+            [("0.0.0.0:PORT", "127.0.0.1:0"), ("FILE", file), ("NAME", "shop"), ("NETWORK", "shop"), (" and ", " ")];
+        let option = values.iter().fold(advice, |advice, (name, value)| advice.replace(name, value));
+        user.start(&format!("{typed} {}", option.trim_start_matches("add ").split(',').next().unwrap()));
+    }
+}
+
+/// What the user types, where the command in the error begins, and a part of that command's output.
+const COMMANDS: [(&str, &str, &str); 10] = [
+    ("sim --scenario nothing", "septa sim --list", "partition-heal"),
+    ("sim --minutes 1 --scenario restart --nodes 60000", "septa --help", "Run a cluster"),
+    ("node --socket a --owners 9", "septa node --help", "--owners"),
+    ("node --socket a --config unknown.toml", "septa node --help", "--owners"),
+    ("relay --allow me.key", "septa id show", "12D3"),
+    ("id show absent.key", "septa id new", "12D3"),
+    ("id show unknown.toml", "septa id new", "12D3"),
+    ("node --socket a --cluster shop --key-file unknown.toml", "septa key new", "created"),
+    ("unban 192.0.2.1 --socket node.sock", "septa inspect", "healthy"),
+    ("ban OWN --socket node.sock", "septa inspect", "healthy"),
+];
+
+#[test]
+fn the_command_that_an_error_recommends_succeeds() {
+    let user = User::new("commands");
+    let node = Node::start(&user.0, "node", &[]);
+    user.0.identity("me.key");
+    fs::write(user.0.file("unknown.toml"), "zzz = 1").unwrap();
+    for (number, (typed, start, expected)) in COMMANDS.into_iter().enumerate() {
+        let error = stderr(&refused(&mut user.shell(&format!("septa {}", typed.replace("OWN", node.peer())))));
+        let advice = recommended(&error, start);
+        // The sentence can go on after the command.
+        let line =
+            [",", " names ", " lists ", " prints "].iter().fold(&*advice, |line, end| line.split(end).next().unwrap());
+        let line = line.replace("--out FILE", &format!("--out {number}.key")).replace("FILE", "me.key");
+        let quickly = if start == "septa inspect" { " --interval 1ms" } else { "" };
+        assert!(user.paste(&(line + quickly)).contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn no_identity_is_recommended_where_none_can_be_created() {
+    let error = stderr(&User::new("no-folder").run(&["id", "show", "absent/me.key"]));
+    assert!(error.contains("folder does not exist") && !error.contains("septa id new"), "{error}");
+}
+
+#[test]
+fn a_node_gets_what_a_command_for_it_lacks() {
+    let user = User::new("lacks");
+    user.0.key("key");
+    fs::create_dir(user.0.file("store")).unwrap();
+    let mut options = String::new();
+    for (typed, start, values) in [
+        ("septa members", "--cluster NAME", &[("NAME", "shop"), ("FILE", "key")][..]),
+        ("septa state flush", "--snapshots", &[("--snapshots", "--snapshots store")]),
+    ] {
+        let typed = format!("{typed} --socket a.sock");
+        let before = user.start(&format!("septa node --socket a.sock {options}"));
+        user.paste("septa ready --wait --socket a.sock");
+        let advice = recommended(&stderr(&refused(&mut user.shell(&typed))), start);
+        drop(before);
+
+        options += &values.iter().fold(advice + " ", |advice, (name, value)| advice.replace(name, value));
+        let _after = user.start(&format!("septa node --socket a.sock {options}"));
+        user.paste("septa ready --wait --socket a.sock");
+        user.paste(&typed);
+    }
+}
+
+#[test]
+fn an_invitation_lets_other_machines_in_with_a_key_log_too() {
+    let user = User::new("other-machines");
+    for typed in ["septa listen", "septa listen --keylog keys"] {
+        let (screen, stdout) = terminal::open();
+        let _listen = Running::start(user.shell(typed).stdout(stdout));
+        let line = BufReader::new(screen).lines().map(Result::unwrap).find(|line| line.contains("start it with"));
+        let options = line.as_ref().and_then(|line| line.split_once("with ")?.1.split_once(". ")).unwrap().0;
+        user.start(&format!("{typed} {}", options.replace("0.0.0.0", "127.0.0.1").replace("4001", "0")));
+    }
+}
+
+#[test]
+fn a_listener_serves_perf_with_the_recommended_option() {
+    let user = User::new("perf");
+    let perf = |listen: &Listen| user.run(&["perf", &listen.address, "--upload", "1", "--download", "1"]);
+    let option = recommended(&stderr(&perf(&Listen::start(&[]))), "--perf");
+    assert!(perf(&Listen::start(&[&option])).status.success());
+}
+
+/// The stage `ssh` runs this.
+mod with_openssh {
+    use super::User;
+
+    #[test]
+    #[ignore = "needs openssl and ssh-keygen"]
+    fn a_key_with_a_password_is_imported_by_the_recommended_tool() {
+        for (create, start, password) in [
+            (
+                "openssl genpkey -algorithm ed25519 -aes256 -pass pass:secret -out",
+                "openssl pkey",
+                "-passin pass:secret",
+            ),
+            ("ssh-keygen -q -t ed25519 -N secret -f", "install -m", "-P secret"),
+        ] {
+            let user = User::new("password");
+            user.paste(&format!("{create} key"));
+            let line = user.advice(&["id", "import", "key", "--out", "my id"], start);
+            // The line can have several commands.
+            user.paste(&format!("sh -c \"{line} {password}\""));
+            user.paste("septa id import 'my id.copy' --out 'my id'");
+        }
+    }
 }

@@ -370,3 +370,16 @@ fn a_key_that_others_can_read_gets_a_warning() {
     assert!(shown.status.success());
     assert!(stderr(&shown).starts_with("septa: warning: other users can read the private key"), "{}", stderr(&shown));
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_key_log_that_cannot_be_written_is_reported_once() {
+    let folder = Folder::for_sockets("full-key-log");
+    let mut listen =
+        crate::support::node::Node::spawn(&folder, "a", &mut command(&["listen", "--keylog", "/dev/full"]));
+    for _ in 0..3 {
+        assert!(septa(&["ping", &listen.address, "--count", "1"]).status.success());
+    }
+    listen.stop();
+    assert_eq!(listen.log().matches("cannot write to the key log").count(), 1);
+}

@@ -136,7 +136,9 @@ impl Certificate {
 
         let key =
             PrivateKeyDer::from_pem_slice(pems[1].as_bytes()).map_err(|_| match pems[1].contains("ENCRYPTED") {
-                true => format!("the key in {key_file} has a password; remove that with `openssl pkey`"),
+                true => format!(
+                    "the key in {key_file} has a password; make a copy without it: `openssl pkey -in FILE -out COPY`"
+                ),
                 false => format!("{key_file} has no complete PEM private key"),
             })?;
 
