@@ -77,9 +77,12 @@ fn a_relay_says_whom_it_serves_and_whom_it_refuses() {
     let relay = Relay::start(&folder, &["--allow", &friend]);
     let args = [&ANY_PORT[..], &["--relay", &relay.address, "--identity"]].concat();
     let listen = Listen::start(&[&args[..], &[&friend_key]].concat());
-    refused(command(&["listen"]).args(&args).arg(&stranger_key));
+    for _ in 0..2 {
+        refused(command(&["listen"]).args(&args).arg(&stranger_key));
+    }
     assert!(septa(&["ping", &listen.address, "--count", "1"]).status.success());
     let log = stopped(relay.process, relay.errors);
+    assert_eq!(log.matches("reservation refused").count(), 1, "{log}");
     for words in [
         format!(" INFO septa_nat::relay::server: reservation granted peer={friend}"),
         format!(
