@@ -164,7 +164,7 @@ async fn provide(dht: &Dht, key: Key, mode: Mode, output: Output) -> Result<(), 
 
 fn failure(error: Error) -> Failure {
     let (cause, advice) = explain(error);
-    Failure::new(cause, advice)
+    Failure::new(cause, advice).with_code(error.classify())
 }
 
 /// Returns the cause, and advice.

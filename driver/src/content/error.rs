@@ -92,6 +92,22 @@ septa_core::error_hints!(ContentError {
     Self::Io { error, .. } => hint_in(&error.to_string())?,
 });
 
+septa_core::error_codes!(ContentError {
+    Self::Fetch(error) => error.classify(),
+    Self::Listing(error) => error.classify(),
+    Self::Exists(_) | Self::Node(AcceptError::Taken { .. }) => ("already_exists", false),
+    Self::DiskFull(_) => ("disk_full", false),
+    Self::Io { .. } => ("io", false),
+    Self::InUse(_) => ("in_use", true),
+    Self::Changed(_) => ("changed", true),
+    Self::NoRoom(_) => ("limit_reached", false),
+    Self::UnknownStore(_) => ("newer_format", false),
+    Self::NotHeld(_) => ("not_held", false),
+    Self::Closed | Self::Node(AcceptError::ShutDown) => ("closed", false),
+    Self::Unsupported { .. } | Self::NoStore | Self::IsFolder(_) => ("invalid_argument", false),
+    Self::Node(_) | Self::Protocol(_) => ("invalid_argument", false),
+});
+
 /// Adds the path to the error of a file operation.
 pub(super) trait At<T> {
     fn at(self, path: &Path) -> Result<T>;

@@ -15,3 +15,9 @@ pub enum JoinError {
     #[error(transparent)]
     Node(#[from] AcceptError),
 }
+
+septa_core::error_codes!(JoinError {
+    Self::Node(AcceptError::Taken { .. }) => ("already_exists", false),
+    Self::Node(AcceptError::ShutDown) => ("closed", false),
+    Self::Network(_) | Self::Node(_) => ("invalid_argument", false),
+});

@@ -19,3 +19,9 @@ pub enum BuildError {
     #[error(transparent)]
     Node(#[from] AcceptError),
 }
+
+septa_core::error_codes!(BuildError {
+    Self::Node(AcceptError::Taken { .. }) => ("already_exists", false),
+    Self::Node(AcceptError::ShutDown) => ("closed", false),
+    Self::Config(_) | Self::Protocol(_) | Self::Node(_) => ("invalid_argument", false),
+});

@@ -87,3 +87,17 @@ septa_core::error_hints!(FetchError {
     Self::Stalled => "try again later",
     Self::TooManyFetches => "wait for one, or raise max_fetches",
 });
+
+septa_core::error_codes!(FetchError {
+    Self::NoPeers => ("not_connected", true),
+    Self::NotFound | Self::Withdrawn(_) => ("no_provider", true),
+    Self::Unanswered(_, Failure::Unsupported) => ("unsupported", false),
+    Self::Unanswered(_, Failure::TimedOut) | Self::Stalled => ("timed_out", true),
+    Self::Unanswered(_, Failure::Unreachable) => ("unreachable", true),
+    Self::Unanswered(_, Failure::Violation) | Self::Corrupt(_) => ("protocol_violation", false),
+    Self::Unanswered(..) | Self::HolderLeft(_) => ("lost", true),
+    Self::TooLarge { .. } => ("too_long", false),
+    Self::Disk => ("io", false),
+    Self::TooManyFetches => ("limit_reached", true),
+    Self::Duplicate => ("already_exists", false),
+});

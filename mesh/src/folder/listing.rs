@@ -82,6 +82,13 @@ septa_core::error_hints!(ListingError {
     Self::Version(_) => "update Septa",
 });
 
+septa_core::error_codes!(ListingError {
+    Self::Path(..) | Self::Collision(..) => ("invalid_argument", false),
+    Self::TooMany | Self::TooLarge => ("too_long", false),
+    Self::Version(_) => ("newer_format", false),
+    Self::Malformed => ("damaged", false),
+});
+
 /// The entries of a folder, checked and sorted by path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {

@@ -7,6 +7,10 @@ use super::MAX_TOPIC_LEN;
 #[error("invalid gossip settings: {0}")]
 pub struct InvalidConfig(pub(super) &'static str);
 
+septa_core::error_codes!(InvalidConfig {
+    _ => ("invalid_argument", false),
+});
+
 /// Why a topic was not joined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -24,6 +28,11 @@ pub enum SubscribeError {
 
 septa_core::error_hints!(SubscribeError {
     Self::TooManyTopics { .. } => "leave a topic first",
+});
+
+septa_core::error_codes!(SubscribeError {
+    Self::InvalidTopic => ("invalid_argument", false),
+    Self::TooManyTopics { .. } => ("limit_reached", false),
 });
 
 /// Why a message was not published.
@@ -57,4 +66,11 @@ pub enum PublishError {
 septa_core::error_hints!(PublishError {
     Self::Duplicate => "make the data differ, for example by a counter",
     Self::QueuesFull => "try again later",
+});
+
+septa_core::error_codes!(PublishError {
+    Self::InvalidTopic => ("invalid_argument", false),
+    Self::TooLong { .. } => ("too_long", false),
+    Self::Duplicate => ("duplicate", true),
+    Self::QueuesFull => ("blocked", true),
 });

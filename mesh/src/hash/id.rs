@@ -30,6 +30,10 @@ pub struct ContentId([u8; 32]);
 #[non_exhaustive]
 pub struct ParseIdError;
 
+septa_core::error_codes!(ParseIdError {
+    _ => ("invalid_argument", false),
+});
+
 impl ContentId {
     /// Returns the id of a file with these bytes.
     pub fn of(bytes: &[u8]) -> Self {

@@ -71,3 +71,7 @@ pub enum Mode {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the name of a network has 1 to 100 printable ASCII characters and no spaces")]
 pub struct InvalidNetwork;
+
+septa_core::error_codes!(InvalidNetwork {
+    _ => ("invalid_argument", false),
+});

@@ -69,6 +69,11 @@ septa_core::error_hints!(Error {
     Self::TooManyKeys => "withdraw a key or raise the limit",
 });
 
+septa_core::error_codes!(Error {
+    Self::TooManyQueries => ("limit_reached", true),
+    Self::TooManyKeys => ("limit_reached", false),
+});
+
 /// Why no server has stored an announcement; see [`Kademlia::not_stored`](super::Kademlia::not_stored).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -80,3 +85,8 @@ pub enum NotStored {
     #[error("the servers have refused the announcement; they are busy, or do not take such a key")]
     Refused,
 }
+
+septa_core::error_codes!(NotStored {
+    Self::NoAddress => ("no_address", false),
+    Self::Refused => ("refused", false),
+});

@@ -76,6 +76,10 @@ impl fmt::Debug for Key {
 #[error("a key has 1 to {} bytes", Key::MAX_LEN)]
 pub struct InvalidKey;
 
+septa_core::error_codes!(InvalidKey {
+    _ => ("invalid_argument", false),
+});
+
 /// The SHA-256 hash of a key or a peer id, the high half first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Point(u128, u128);

@@ -96,3 +96,12 @@ septa_core::error_hints!(QueryError {
     Self::Limit(error) => error.hint()?,
     Self::NoAddress => "it has to listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays",
 });
+
+septa_core::error_codes!(QueryError {
+    Self::NoServers => ("not_connected", true),
+    Self::Incomplete => ("timed_out", true),
+    Self::Limit(error) => error.classify(),
+    Self::Closed => ("closed", false),
+    Self::NoAddress => NotStored::NoAddress.classify(),
+    Self::Refused => NotStored::Refused.classify(),
+});

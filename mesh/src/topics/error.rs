@@ -9,6 +9,10 @@ use crate::gossip;
 #[error("the mesh or its node was shut down")]
 pub struct Closed;
 
+septa_core::error_codes!(Closed {
+    _ => ("closed", false),
+});
+
 /// Why a mesh was not started.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -23,6 +27,12 @@ pub enum StartError {
     #[error(transparent)]
     Host(#[from] AcceptError),
 }
+
+septa_core::error_codes!(StartError {
+    Self::Host(AcceptError::Taken { .. }) => ("already_exists", false),
+    Self::Host(AcceptError::ShutDown) => ("closed", false),
+    Self::Config(_) | Self::Protocol(_) | Self::Host(_) => ("invalid_argument", false),
+});
 
 /// Why a topic was not joined.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -44,6 +54,12 @@ septa_core::error_hints!(SubscribeError {
     Self::Refused(error) => error.hint()?,
 });
 
+septa_core::error_codes!(SubscribeError {
+    Self::AlreadySubscribed => ("already_exists", false),
+    Self::Refused(error) => error.classify(),
+    Self::Closed => ("closed", false),
+});
+
 /// Why a message was not published.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -60,6 +76,11 @@ septa_core::error_hints!(PublishError {
     Self::Refused(error) => error.hint()?,
 });
 
+septa_core::error_codes!(PublishError {
+    Self::Refused(error) => error.classify(),
+    Self::Closed => ("closed", false),
+});
+
 /// Why no message was returned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RecvError {
@@ -70,3 +91,8 @@ pub enum RecvError {
     #[error("{}", Closed)]
     Closed,
 }
+
+septa_core::error_codes!(RecvError {
+    Self::Lagged(_) => ("lagged", true),
+    Self::Closed => ("closed", false),
+});

@@ -17,7 +17,7 @@ fn cause(error: &OfferError) -> String {
 }
 
 pub(super) fn of_sender(error: OfferError) -> Failure {
-    match error {
+    let failure = match &error {
         OfferError::Content(ContentError::Changed(path)) => {
             let what = if path.as_os_str().is_empty() { "one of the files".to_owned() } else { format!("{path:?}") };
             Failure::new(format_args!("{what} has changed"), "send it again when no program writes to it")
@@ -25,12 +25,13 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
             Failure::explain(&error, error.hint(), "send it in parts")
         }
-        OfferError::Content(ContentError::Io { ref path, .. }) => {
+        OfferError::Content(ContentError::Io { path, .. }) => {
             let hint = format!("check its permissions, or leave it out with --exclude {}", shell::path(path));
-            Failure::new(error, hint)
+            Failure::new(&error, hint)
         }
-        _ => Failure::new(error, "run septa send again"),
-    }
+        _ => Failure::new(&error, "run septa send again"),
+    };
+    if let OfferError::Content(error) = error { failure.with_code(error.classify()) } else { failure }
 }
 
 pub(super) fn not_found(code: &Code, why: &str) -> Failure {
@@ -51,11 +52,12 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
         }
         OfferError::Sender(_) => "ask for a new code",
         OfferError::Content(ContentError::Exists(path)) => {
-            return Failure::new(format_args!("{path:?} exists already"), "move it, or choose another name with --out");
+            let hint = "move it, or choose another name with --out";
+            return Failure::new(format_args!("{path:?} exists already"), hint).with_code(("already_exists", false));
         }
         OfferError::Content(ContentError::DiskFull(path)) => {
             let hint = format!("free some space and {RESUME}, or choose another disk with --out");
-            return Failure::new(format_args!("the disk is full at {path:?}"), hint);
+            return Failure::new(format_args!("the disk is full at {path:?}"), hint).with_code(("disk_full", false));
         }
         OfferError::Content(ContentError::Listing(ListingError::Version(_))) => "update septa",
         OfferError::Content(ContentError::Listing(_)) => "ask the sender to run septa send again",
@@ -66,6 +68,7 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
     let failure = Failure::new(cause(&error), hint);
     match &error {
         OfferError::Sender(SenderError::Unreachable(why)) => failure.with_code(why.classify()),
+        OfferError::Content(error) => failure.with_code(error.classify()),
         OfferError::Sender(SenderError::Lost) => failure.with_code(("lost", true)),
         _ => failure,
     }
