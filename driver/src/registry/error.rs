@@ -1,6 +1,12 @@
 //! The errors of a registry.
 
-use std::{io, path::PathBuf};
+use std::{
+    io::{
+        self,
+        ErrorKind::{QuotaExceeded, StorageFull},
+    },
+    path::PathBuf,
+};
 
 use septa_core::hints::hint_in;
 use septa_mesh::registry::{InvalidKey, PublishError, RestoreError};
@@ -70,4 +76,19 @@ septa_core::error_hints!(RegistryError {
     Self::AlreadyFollowed => "clone its handle, or shut it down first",
     Self::Topic(error) => error.hint()?,
     Self::Io { error, .. } => hint_in(&error.to_string())?,
+});
+
+septa_core::error_codes!(RegistryError {
+    Self::Refused(error) => error.classify(),
+    Self::Content(error) => error.classify(),
+    Self::InvalidKey(error) => error.classify(),
+    Self::Io { error, .. } if matches!(error.kind(), StorageFull | QuotaExceeded) => ("disk_full", false),
+    Self::Io { .. } => ("io", false),
+    Self::Unreadable { reason, .. } => reason.classify(),
+    Self::AlreadyFollowed => ("already_exists", false),
+    Self::TooMany => ("limit_reached", false),
+    Self::OtherGroup => ("invalid_argument", false),
+    Self::Mesh(error) => error.classify(),
+    Self::Topic(error) => error.classify(),
+    Self::Closed => ("closed", false),
 });

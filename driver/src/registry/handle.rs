@@ -10,7 +10,7 @@ use std::{
 };
 
 use septa_core::{PeerId, ProtocolId, machine::Protocol};
-use septa_mesh::registry::{Catalogue, Conflict, Follower, Name, Need, Release, ResolveError, Spec};
+use septa_mesh::registry::{Catalogue, Conflict, Filter, Follower, Name, Need, Release, ResolveError, Spec};
 
 use super::{error::RegistryError, notice::Notice, shared::Shared};
 use crate::content::Fetch;
@@ -73,7 +73,12 @@ impl Registry {
 
     /// Returns the newest release of each matching package, the best first; see [`Catalogue::search`].
     pub fn search(&self, query: &str) -> Vec<Arc<Release>> {
-        self.inspect(|catalogue| catalogue.search(query).into_iter().cloned().collect())
+        self.search_filtered(query, &Filter::default())
+    }
+
+    /// Works like [`search`](Self::search), for the packages that have the categories and tags of `filter`.
+    pub fn search_filtered(&self, query: &str, filter: &Filter) -> Vec<Arc<Release>> {
+        self.shared().machine.without_waking(|gate, _| gate.inner_mut().search(query, filter))
     }
 
     /// Returns the newest release that fits `spec`.
@@ -149,13 +154,13 @@ impl Registry {
 }
 
 impl Subscription {
-    /// Waits for the next release that is neither yanked nor removed by now. `None` after a shutdown.
+    /// Waits for the next release that is not yanked, removed or late by now. `None` after a shutdown.
     pub async fn next(&self) -> Option<Arc<Release>> {
         let take = |follower: &Follower| {
             let all = follower.catalogue();
             for new in &all.log()[self.next.load(Relaxed)..] {
                 self.next.fetch_add(1, Relaxed);
-                if !all.is_removed(&new.key) && !all.is_yanked(&new.name, &new.version) {
+                if !all.is_removed(&new.key) && !all.is_late(new) && !all.is_yanked(&new.name, &new.version) {
                     return Some(new.clone());
                 }
             }

@@ -81,7 +81,8 @@ impl Mirror {
     async fn fetch(&self, Job { release, is_new }: &Job) -> Result<bool, ContentError> {
         let (is_removed, is_highest) = self.shared.read(|follower| {
             let catalogue = follower.catalogue();
-            (catalogue.is_removed(&release.key), catalogue.releases(&release.name).next() == Some(release))
+            let is_removed = catalogue.is_removed(&release.key) || catalogue.is_late(release);
+            (is_removed, catalogue.releases(&release.name).next() == Some(release))
         });
         let files = &self.shared.files;
         if is_removed {

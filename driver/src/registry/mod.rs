@@ -36,6 +36,6 @@ pub use error::{MAX_REGISTRIES, RegistryError};
 pub use handle::{Registry, Subscription};
 pub use notice::Notice;
 pub use septa_mesh::registry::{
-    Catalogue, Config, Conflict, FullName, InvalidKey, Major, Name, Need, Package, ParseError, PublishError, Release,
-    ResolveError, RestoreError, Spec, Version,
+    Catalogue, Config, Conflict, Filter, FullName, InvalidKey, Label, MAX_LABELS, Major, Name, Need, Package,
+    ParseError, PublishError, Release, ResolveError, RestoreError, Spec, Version,
 };

@@ -24,13 +24,26 @@ impl Registry {
 
     /// Hides the releases of `key` for good. They can still be fetched by their ids.
     ///
+    /// Those of its yanks and changes of owners that this node knows stay, so [catch up](Self::synced) first.
+    ///
     /// # Errors
     /// This node is not the owner, the key is the owner's or was never admitted, or the disk fails.
     pub async fn remove(&self, key: PeerId) -> Result<(), RegistryError> {
         self.append(Record::Remove(key)).await
     }
 
+    /// Works like [`remove`](Self::remove), but voids the yanks of `key`, even if it was removed before.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn remove_stolen(&self, key: PeerId) -> Result<(), RegistryError> {
+        let records = [Record::Remove(key), Record::Stolen(key)];
+        self.change(|follower, now, unix_time| follower.append_all(now, unix_time, &records)).await
+    }
+
     /// Adds `name.publisher` to the [owners](super::Catalogue::owners) of `name.package`, or removes it.
+    ///
+    /// Of a removed owner, only the releases and yanks that this node knows count, so [catch up](Self::synced) first.
     ///
     /// # Errors
     /// This node owns neither the name nor the registry, a name is unknown, no owner would be left, or the disk fails.
@@ -66,19 +79,26 @@ impl Registry {
         package: Package,
         details: &[u8],
     ) -> Result<Arc<Release>, RegistryError> {
+        let records = self.prepare(path.as_ref(), &package, details).await.inspect_err(|error| {
+            self.shared().with(|follower, _| follower.count_failed_publication(error.code()));
+        })?;
+        self.change(|follower, now, unix_time| follower.append_all(now, unix_time, &records)).await?;
+        Ok(self.published(&package).ok_or(PublishError::Removed(self.key()))?)
+    }
+
+    /// Copies a package into the store, and returns the records of its release.
+    async fn prepare(&self, path: &Path, package: &Package, details: &[u8]) -> Result<Vec<Record>, RegistryError> {
         let files = &self.shared().files;
-        let path = path.as_ref();
         // Refuse before copying, because the copy would stay in the store.
         Record::details(ContentId::of(&[]), details)?;
-        self.check(path, &package).await?;
+        self.check(path, package).await?;
 
         let id = files.add(path).copy().await?;
         let size = files.info(id).ok_or(ContentError::NotHeld(id))?.size;
         let mut records =
             vec![Record::Release(package.clone(), Artifact { id, size, sha256: files.sha256(id).await? })];
         records.extend(Record::details(id, details)?);
-        self.change(|follower, now, unix_time| follower.append_all(now, unix_time, &records)).await?;
-        Ok(self.published(&package).ok_or(PublishError::Removed(self.key()))?)
+        Ok(records)
     }
 
     /// Checks that the rules allow [`publish`](Self::publish). Reads `path` only if the version exists.

@@ -51,6 +51,34 @@ fn failures_that_can_pass_are_retriable_and_the_others_are_not() {
     });
 }
 
+#[test]
+fn the_errors_of_topics_the_dht_content_and_registries_have_codes() {
+    let nodes = Nodes::new(calm(), 2);
+    let alice = &nodes.nodes[0];
+    nodes.run(async {
+        let mesh = Mesh::builder(alice).build().unwrap();
+        let topic = mesh.subscribe("news").unwrap();
+        assert_eq!(class!(Mesh::builder(alice).build()), ("already_exists", false));
+        assert_eq!(class!(mesh.subscribe("")), ("invalid_argument", false));
+        assert_eq!(class!(topic.publish(vec![0; 20 << 20]).await), ("too_long", false));
+
+        let dht = Dht::join(alice, "test").unwrap();
+        assert_eq!(class!(Dht::join(alice, "a b")), ("invalid_argument", false));
+        assert_eq!(class!(dht.find_peer(nodes.peer(1)).await), ("not_connected", true));
+
+        let files = Content::builder(alice).open().await.unwrap();
+        let id = content::ContentId::of(b"absent");
+        assert_eq!(class!(files.read(id).await), ("not_held", false));
+        assert_eq!(class!(files.fetch(id).bytes().await), ("not_connected", true));
+
+        let team = Registry::follow(alice, &files, nodes.peer(1)).await.unwrap();
+        assert_eq!(class!(team.admit("alice".parse().unwrap(), team.key()).await), ("not_owner", false));
+        assert_eq!(class!(team.find(&"tool".parse().unwrap())), ("unknown_package", false));
+        team.shutdown().await;
+        assert_eq!(class!(team.synced().await), ("closed", false));
+    });
+}
+
 fn collect_codes(path: &Path, codes: &mut BTreeSet<String>) {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().for_each(|entry| collect_codes(&entry.unwrap().path(), codes));
@@ -63,7 +91,9 @@ fn collect_codes(path: &Path, codes: &mut BTreeSet<String>) {
 #[test]
 fn the_manual_lists_exactly_the_codes_that_exist() {
     let (root, mut codes) = (Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), BTreeSet::new());
-    ["core/src", "cluster/src", "driver/src"].iter().for_each(|folder| collect_codes(&root.join(folder), &mut codes));
+    ["core/src", "mesh/src", "cluster/src", "driver/src"]
+        .iter()
+        .for_each(|folder| collect_codes(&root.join(folder), &mut codes));
     let manual = fs::read_to_string(root.join("docs/reference/errors.md")).unwrap();
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| `"));
     assert_eq!(rows.map(|row| row.split('`').next().unwrap().to_owned()).collect::<BTreeSet<_>>(), codes);

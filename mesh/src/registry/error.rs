@@ -7,7 +7,9 @@ use alloc::{
 
 use septa_core::PeerId;
 
-use super::{FullName, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name, record::MAX_DETAILS_LEN};
+use super::{
+    FullName, MAX_LABEL_LEN, MAX_LABELS, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name, record::MAX_DETAILS_LEN,
+};
 
 /// A peer id contains no key that can sign heads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -18,12 +20,16 @@ septa_core::error_hints!(InvalidKey {
     _ => "those begin with 12D3KooW",
 });
 
-/// A text is not a [`Name`], a [`FullName`] or a [`Spec`](super::Spec).
+septa_core::error_codes!(InvalidKey {
+    _ => ("invalid_argument", false),
+});
+
+/// A text is not a [`Name`], a [`FullName`], a [`Spec`](super::Spec) or a [`Label`](super::Label).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ParseError {
     /// A name is empty, too long, or has other characters.
-    #[error("a name has 1 to {MAX_NAME_LEN} of a-z, 0-9, '-', '_' and '.', with a letter or digit at each end")]
+    #[error("a name has 1 to {MAX_NAME_LEN} of a-z, 0-9, '-', '_' and '.', with a letter, a digit or '_' at each end")]
     Name,
     /// A name cannot be the name of a folder everywhere.
     #[error("Windows reserves this name")]
@@ -34,7 +40,14 @@ pub enum ParseError {
     /// The text after `@` is not understood.
     #[error("a version looks like 1, 1.4 or 1.4.2 (at least that, same major), or =1.4.2 (exactly that)")]
     Version,
+    /// A category or a tag is empty, too long, or has a forbidden character.
+    #[error("a category or a tag has 1 to {MAX_LABEL_LEN} bytes, and no comma or control character")]
+    Label,
 }
+
+septa_core::error_codes!(ParseError {
+    _ => ("invalid_argument", false),
+});
 
 /// Why a record was not added. Nothing has changed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -100,6 +113,12 @@ pub enum PublishError {
     /// The [details](super::Record::details) are too long.
     #[error("the details of a release are limited to {MAX_DETAILS_LEN} bytes")]
     DetailsTooLong,
+    /// The publisher was removed from the owners of this name.
+    #[error("this publisher was removed from the owners of the name {0}")]
+    FormerOwner(Name),
+    /// The release has more than [`MAX_LABELS`] categories or tags.
+    #[error("a release is limited to {MAX_LABELS} categories and {MAX_LABELS} tags")]
+    TooManyLabels,
 }
 
 septa_core::error_hints!(PublishError {
@@ -111,6 +130,19 @@ septa_core::error_hints!(PublishError {
     Self::PublishedByOther(_) => "choose a new version",
     Self::LastOwner(_) => "add another one first",
     Self::VersionTooLong => "choose a shorter version",
+});
+
+septa_core::error_codes!(PublishError {
+    Self::NotAdmitted(_) | Self::UnknownPublisher(_) => ("not_admitted", false),
+    Self::Removed(_) => ("key_removed", false),
+    Self::NotOwner | Self::NameTaken(..) | Self::FormerOwner(_) => ("not_owner", false),
+    Self::AlreadyAdmitted(_) | Self::VersionTaken(_) | Self::PublishedByOther(_) => ("already_exists", false),
+    Self::NotPublished(_) => ("unknown_package", false),
+    Self::TooManyPublishers | Self::Exhausted => ("limit_reached", false),
+    Self::TooLong | Self::TooLarge | Self::VersionTooLong | Self::DetailsTooLong => ("too_long", false),
+    Self::TooManyLabels => ("too_long", false),
+    Self::IsOwner | Self::LastOwner(_) | Self::BuildMetadata | Self::ControlCharacter => ("invalid_argument", false),
+    Self::InvalidKey(error) => error.classify(),
 });
 
 /// Why no release was chosen.
@@ -152,6 +184,14 @@ septa_core::error_hints!(ResolveError {
     Self::Pinned => "leave out the '='",
 });
 
+septa_core::error_codes!(ResolveError {
+    Self::Unknown(_) => ("unknown_package", false),
+    Self::Ambiguous(_) => ("ambiguous", false),
+    Self::NoVersion { .. } => ("no_version", false),
+    Self::Unmet { .. } | Self::Clash(..) => ("unmet_dependency", false),
+    Self::Pinned => ("invalid_argument", false),
+});
+
 /// Why a [`Saved`](super::Saved) cannot be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -166,6 +206,11 @@ pub enum RestoreError {
 
 septa_core::error_hints!(RestoreError {
     Self::Damaged => "move it away, and other followers will send the index again",
+});
+
+septa_core::error_codes!(RestoreError {
+    Self::Newer => ("newer_format", false),
+    Self::Damaged => ("damaged", false),
 });
 
 fn list(names: &[impl ToString]) -> String {

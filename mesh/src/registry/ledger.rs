@@ -121,6 +121,9 @@ impl Ledger {
         {
             return Err(PublishError::VersionTooLong);
         }
+        if let Record::Release(package, _) = record {
+            package.check_labels()?;
+        }
         self.catalogue.check(self.own_key(), record)
     }
 
@@ -135,10 +138,10 @@ impl Ledger {
         self.sign(time, index::join(&entries)).ok_or(PublishError::Exhausted)
     }
 
-    /// The length of the lists of owners in this node's index.
-    pub(super) fn own_lists_len(&self) -> usize {
+    /// The length of the lists of owners and of the kept yanks in this node's index.
+    pub(super) fn own_rulings_len(&self) -> usize {
         let entries = self.get(&self.own_key()).into_iter().flat_map(|own| index::split(&own.index).flatten());
-        entries.filter(Entry::is_owners).map(|entry| entry.encoded_len()).sum()
+        entries.filter(|entry| entry.is_owners() || entry.is_kept_yanks()).map(|entry| entry.encoded_len()).sum()
     }
 
     /// Takes the index that a verified head names. If it is malformed, nothing changes.

@@ -9,7 +9,10 @@ use septa_core::{
     protobuf::{Reader, Value, Writer},
 };
 
-use super::{Artifact, Name, Need, Package, PublishError};
+use super::{
+    Artifact, FullName, Name, Need, Owners, Package, PublishError,
+    owner_list::{Digest, Known, Member},
+};
 use crate::hash::{ContentId, MAX_SIZE};
 
 /// Maximum length of an encoded record, in bytes. Bounds the text and the dependencies of a release.
@@ -28,6 +31,8 @@ const ADMIT: u32 = 3;
 const REMOVE: u32 = 4;
 const OWNERS: u32 = 5;
 const DETAILS: u32 = 6;
+const KEPT_YANKS: u32 = 7;
+const STOLEN: u32 = 8;
 
 // The fields, which have the same numbers in all records and in a dependency.
 const NAME: u32 = 1;
@@ -45,6 +50,8 @@ const MEMBER: u32 = 12;
 const PART: u32 = 13;
 const PARTS: u32 = 14;
 const BYTES: u32 = 15;
+const PUBLISHER: u32 = 16;
+const FLOOR: u32 = 17;
 
 /// A statement of a publisher. None can be taken back, so an old or stolen index undoes nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,37 +63,28 @@ pub enum Record {
     Yank(Name, Version),
     /// Lets a key publish under a name. Only counts from the owner. Keys with the same name share their packages.
     Admit(Name, PeerId),
-    /// Hides the releases of a key, voids its yanks, and ignores its heads. Only counts from the owner.
+    /// Hides the releases of a key, and ignores its heads. Only counts from the owner.
+    ///
+    /// [`Follower::append`](super::Follower::append) adds the records that keep the key's yanks and changes of owners.
     Remove(PeerId),
     /// Lists the owners of a name; see [`Follower::set_owner`](super::Follower::set_owner).
     Owners(Owners),
     /// Holds a part of the [details](Self::details) of a release.
     Details(Details),
+    /// Keeps yanks of a removed key. Only counts from the owner.
+    KeptYanks(KeptYanks),
+    /// Voids the yanks of a key that is removed before or with this record. Only counts from the owner.
+    Stolen(PeerId),
 }
 
-/// All owners of the name of a package, after one change. The order of the fields ranks rival lists.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Owners {
-    /// Number of changes before this one.
-    pub(super) step: u64,
-    /// The author's clock, in milliseconds since 1970. `None` marks a ruling of the registry's owner.
-    pub(super) time: Option<u64>,
-    pub(super) members: Vec<Member>,
-    pub(super) package: Name,
-}
-
-/// A publisher that owns a name, or did.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Member {
-    pub(super) name: Name,
-    /// The highest version that counts of a former owner.
-    pub(super) until: Option<Version>,
-}
-
-impl Member {
-    pub(super) fn owner(name: &Name) -> Self {
-        Self { name: name.clone(), until: None }
-    }
+/// Yanked versions of one package, which stay yanked although the key that yanked them is removed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeptYanks {
+    /// The removed key.
+    pub(super) key: PeerId,
+    /// The package, with the publisher of the releases.
+    pub(super) name: FullName,
+    pub(super) versions: Vec<Version>,
 }
 
 /// A part of the [details](Record::details) of a release.
@@ -149,6 +147,8 @@ impl Record {
                 out.bytes(ID, id.as_bytes()).uint64(PART, *part as u64).uint64(PARTS, *parts as u64);
                 (DETAILS, out.bytes(BYTES, bytes))
             }
+            Self::KeptYanks(yanks) => (KEPT_YANKS, write_kept_yanks(&mut out, yanks)),
+            Self::Stolen(key) => (STOLEN, out.bytes(KEY, key.as_bytes())),
         };
         Entry { kind, body: &body }.write(&mut index);
         index
@@ -162,6 +162,10 @@ impl Entry<'_> {
 
     pub(super) fn is_owners(&self) -> bool {
         self.kind == OWNERS
+    }
+
+    pub(super) fn is_kept_yanks(&self) -> bool {
+        self.kind == KEPT_YANKS
     }
 
     /// Whether it is a release, its details or a yank, which leave a full index.
@@ -195,6 +199,8 @@ impl Entry<'_> {
             // Followers that do not know these kinds pass them on unchecked, and must not be blamed for them.
             OWNERS => return Ok(Fields::new(self.body).and_then(|fields| fields.owners()).map(Record::Owners)),
             DETAILS => return Ok(Fields::new(self.body).and_then(|fields| fields.details()).map(Record::Details)),
+            KEPT_YANKS => return Ok(Fields::new(self.body).and_then(|it| it.kept_yanks()).map(Record::KeptYanks)),
+            STOLEN => return Ok(Fields::new(self.body).and_then(|fields| fields.key()).map(Record::Stolen)),
             _ => return Ok(None),
         };
         Fields::new(self.body).and_then(read).filter(|record| record.validate().is_ok()).map(Some).ok_or(Violation)
@@ -202,7 +208,7 @@ impl Entry<'_> {
 }
 
 /// Includes the characters that break a line or reverse the text after them.
-fn is_control(c: char) -> bool {
+pub(super) fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -230,15 +236,33 @@ fn write_owners<'w, 'v>(out: &'w mut Writer<'v>, list: &Owners) -> &'w mut Write
     if let Some(time) = list.time {
         out.uint64(TIME, time);
     }
-    for Member { name, until } in &list.members {
+    for Member { name, until, known } in &list.members {
         let mut body = Vec::new();
+        let mut member = Writer::new(&mut body);
         match until {
-            Some(until) => _ = write_version(&mut Writer::new(&mut body), name, until),
-            None => _ = Writer::new(&mut body).string(NAME, name.as_str()),
+            Some(until) => write_version(&mut member, name, until),
+            None => member.string(NAME, name.as_str()),
+        };
+        if let Some(Known { digests, floor }) = known {
+            member.bytes(BYTES, digests.as_flattened());
+            if let Some(floor) = floor {
+                member.string(FLOOR, &floor.to_string());
+            }
         }
         out.bytes(MEMBER, &body);
     }
+    if let Some(changed) = &list.changed {
+        out.string(PUBLISHER, changed.as_str());
+    }
     out
+}
+
+fn write_kept_yanks<'w, 'v>(out: &'w mut Writer<'v>, yanks: &KeptYanks) -> &'w mut Writer<'v> {
+    out.string(NAME, yanks.name.package.as_str());
+    for version in &yanks.versions {
+        out.string(VERSION, &version.to_string());
+    }
+    out.bytes(KEY, yanks.key.as_bytes()).string(PUBLISHER, yanks.name.publisher.as_str())
 }
 
 /// The fields of a record or of a dependency.
@@ -258,11 +282,15 @@ impl<'a> Fields<'a> {
     }
 
     fn name(&self) -> Option<Name> {
-        self.last(NAME)?.string().ok()?.parse().ok()
+        Name::exact(self.last(NAME)?.string().ok()?).ok()
     }
 
     fn version(&self) -> Option<Version> {
         self.last(VERSION)?.string().ok()?.parse().ok()
+    }
+
+    fn publisher(&self) -> Option<Name> {
+        Name::exact(self.last(PUBLISHER)?.string().ok()?).ok()
     }
 
     fn key(&self) -> Option<PeerId> {
@@ -288,9 +316,28 @@ impl<'a> Fields<'a> {
     }
 
     fn owners(&self) -> Option<Owners> {
-        let member = |fields: Self| Some(Member { name: fields.name()?, until: fields.version() });
-        let members = self.all(MEMBER).map(|value| member(Self::new(value.bytes().ok()?)?)).collect::<Option<_>>()?;
-        Some(Owners { step: self.number(STEP)?, time: self.number(TIME), members, package: self.name()? })
+        let members = self.all(MEMBER).map(|value| Self::new(value.bytes().ok()?)?.member()).collect::<Option<_>>()?;
+        let changed = self.publisher();
+        Some(Owners { step: self.number(STEP)?, time: self.number(TIME), members, package: self.name()?, changed })
+    }
+
+    fn member(&self) -> Option<Member> {
+        let until = self.version();
+        let known = self.known().filter(|_| until.is_some());
+        Some(Member { name: self.name()?, until, known })
+    }
+
+    fn known(&self) -> Option<Known> {
+        let chunks = self.last(BYTES)?.bytes().ok()?.chunks_exact(size_of::<Digest>());
+        let mut digests = Vec::from_iter(chunks.flat_map(Digest::try_from));
+        digests.sort_unstable();
+        Some(Known { digests, floor: self.last(FLOOR).and_then(|floor| floor.string().ok()?.parse().ok()) })
+    }
+
+    fn kept_yanks(&self) -> Option<KeptYanks> {
+        let name = FullName { publisher: self.publisher()?, package: self.name()? };
+        let versions = self.all(VERSION).map(|version| version.string().ok()?.parse().ok()).collect::<Option<_>>()?;
+        Some(KeptYanks { key: self.key()?, name, versions })
     }
 
     fn details(&self) -> Option<Details> {

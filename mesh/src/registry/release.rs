@@ -18,7 +18,7 @@ pub struct Package {
     pub version: Version,
     /// One line of text.
     pub description: String,
-    /// Further words by which a search finds the package.
+    /// Further words by which a search finds the package. They include its [categories](Self::category) and tags.
     pub words: Vec<String>,
     /// The dependencies.
     pub needs: Vec<Need>,
@@ -79,7 +79,7 @@ pub struct Release {
     pub sha256: [u8; 32],
     /// One line of text.
     pub description: String,
-    /// Further words by which a search finds it.
+    /// Further words by which a search finds it. They include its [categories](Self::categories) and tags.
     pub words: Vec<String>,
     /// The dependencies.
     pub needs: Vec<Need>,

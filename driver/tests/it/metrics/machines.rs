@@ -94,6 +94,30 @@ pub(super) fn fetching() -> Vec<Snapshot> {
     stage.finish()
 }
 
+pub(super) fn publishing_packages() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("tool");
+    std::fs::write(&file, "tool").unwrap();
+    let files = stage.run(Content::builder(&stage.node).store(home.path().join("store")).open()).unwrap();
+    let team = stage.run(Registry::follow(&stage.node, &files, stage.node.peer_id())).unwrap();
+    let package = registry::Package::new("tool".parse().unwrap(), "1.0.0".parse().unwrap());
+
+    stage.run(team.publish(&file, package.clone())).unwrap_err();
+    stage.run(team.admit("alice".parse().unwrap(), team.key())).unwrap();
+    stage.run(team.publish(&file, package)).unwrap();
+    assert_eq!(["tool", "t", "none"].map(|query| team.search(query).len()), [1, 1, 0]);
+    for (name, outcome, count) in [
+        ("septa_registry_publications_total", "not_admitted", 1),
+        ("septa_registry_publications_total", "ok", 1),
+        ("septa_registry_searches_total", "found", 2),
+        ("septa_registry_searches_total", "empty", 1),
+    ] {
+        assert_eq!(stage.node.metrics().get(name, &[("outcome", outcome)]), Some(metrics::Value::Count(count)));
+    }
+    stage.finish()
+}
+
 pub(super) fn relaying() -> Vec<Snapshot> {
     let stage = Stage::new(|builder| builder.serve_relay(RelayConfig::default()));
     let relay = stage.node.listen_addrs().remove(0);

@@ -110,6 +110,7 @@ moves! {
         dht_lookup_seconds dht_records_dropped_total:/test/kad/1.0.0:store_full";
     fetching: "content_held content_fetches_running content_fetches_total:ok content_bytes_total:in
         content_bytes_total:out";
+    publishing_packages: "registry_releases registry_publications_total registry_searches_total";
     relaying: "relay_reservations relay_circuits relay_reservations_total:ok relay_circuits_total:ok
         relay_circuits_total:no_reservation";
     being_relayed: "relayed_addresses";

@@ -2,8 +2,10 @@
 
 mod history;
 mod owners;
+pub(super) mod removals;
 pub(super) mod resolve;
 mod search;
+mod succession;
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +19,7 @@ use core::{fmt, mem};
 use semver::Version;
 use septa_core::PeerId;
 
-use super::{Details, FullName, MAX_PUBLISHERS, Name, PublishError, Record, Release};
+use super::{Details, FullName, KeptYanks, MAX_PUBLISHERS, Name, PublishError, Record, Release};
 use crate::hash::ContentId;
 use history::{History, newest};
 use owners::Family;
@@ -44,6 +46,8 @@ pub struct Catalogue {
     names: BTreeMap<PeerId, Name>,
     admissions: BTreeMap<Name, Admission>,
     removed: BTreeSet<PeerId>,
+    /// The removed keys whose yanks are not kept.
+    stolen: BTreeSet<PeerId>,
     /// Places in `histories`, by package and publisher. `None` only serves as the start of a range.
     places: BTreeMap<(Name, Option<Name>), usize>,
     histories: Vec<History>,
@@ -78,6 +82,7 @@ impl Catalogue {
             names: BTreeMap::new(),
             admissions: BTreeMap::new(),
             removed: BTreeSet::new(),
+            stolen: BTreeSet::new(),
             places: BTreeMap::new(),
             histories: Vec::new(),
             families: BTreeMap::new(),
@@ -112,12 +117,12 @@ impl Catalogue {
         self.removed.contains(key)
     }
 
-    /// The releases of a package that are neither yanked nor of a removed key, the highest version first.
+    /// The releases of a package that are not yanked, [late](Self::is_late) or of a removed key, the highest first.
     pub fn releases<'a>(&'a self, name: &FullName) -> impl Iterator<Item = &'a Arc<Release>> + use<'a> {
         self.history(name).into_iter().flat_map(|history| history.available(&self.removed))
     }
 
-    /// The release with this version, even if it is yanked or its key is removed.
+    /// The release with this version, even if it is yanked or late, or its key is removed.
     pub fn release(&self, name: &FullName, version: &Version) -> Option<&Arc<Release>> {
         self.history(name)?.of(version).min_by_key(|release| self.is_removed(&release.key))
     }
@@ -127,11 +132,27 @@ impl Catalogue {
         self.history(name).is_some_and(|history| history.is_yanked(version, &self.removed))
     }
 
+    /// Whether the removed `key` has yanked the release, and its removal has kept that yank.
+    pub fn is_yank_kept(&self, release: &Release, key: &PeerId) -> bool {
+        self.history(&release.name).is_some_and(|history| history.is_yank_kept(&release.version, key))
+    }
+
+    /// Whether the release was unknown when its publisher was removed from the owners of the name.
+    ///
+    /// Searching and resolving leave such a release out, until the publisher is an owner again.
+    pub fn is_late(&self, release: &Release) -> bool {
+        self.history(&release.name).is_some_and(|history| history.is_late(&release.version))
+    }
+
     /// The [details](Record::details) that the key of a release has signed for its content.
+    ///
+    /// Those of a former owner only count if they were known at its removal.
     pub fn details(&self, release: &Release) -> Option<Vec<u8>> {
         let part = |number| self.details.get(&(release.key, release.id, number));
         let parts = (0..part(0)?.parts).map(|number| Some(&part(number)?.bytes[..]));
-        Some(parts.collect::<Option<Vec<_>>>()?.concat())
+        let details = parts.collect::<Option<Vec<_>>>()?.concat();
+        let former = self.history(&release.name).and_then(History::former);
+        former.is_none_or(|former| former.had_details(release, &details)).then_some(details)
     }
 
     /// All releases in the order of their arrival, including those yanked or removed since. It only grows.
@@ -162,7 +183,11 @@ impl Catalogue {
                 // The release can come later, from another key of this publisher.
                 self.history_mut(&FullName { publisher, package }).is_some_and(|history| history.yank(version, author))
             }
-            (record @ (Record::Admit(..) | Record::Remove(_)), _) if self.check(author, &record) != Ok(true) => false,
+            (record @ (Record::Admit(..) | Record::Remove(_) | Record::KeptYanks(_) | Record::Stolen(_)), _)
+                if self.check(author, &record) != Ok(true) =>
+            {
+                false
+            }
             (Record::Admit(name, key), _) => {
                 let rank = self.admissions.len();
                 let admission = self.admissions.entry(name.clone()).or_insert(Admission { rank, keys: 0 });
@@ -180,7 +205,24 @@ impl Catalogue {
             }
             (Record::Owners(list), name) if author == self.owner || name.is_some() && list.time.is_some() => {
                 self.stale_families.insert(list.package.folded());
-                self.families.entry(list.package.folded()).or_default().lists.insert((list, author))
+                let family = self.families.entry(list.package.folded()).or_default();
+                family.has_former |= list.former().next().is_some();
+                family.lists.insert((list, author))
+            }
+            (Record::KeptYanks(KeptYanks { key, name, versions }), _) => {
+                let Some(history) = self.history_mut(&name) else { return false };
+                let mut is_new = false;
+                for version in versions {
+                    is_new |= history.keep_yank(version, key);
+                }
+                is_new
+            }
+            (Record::Stolen(key), _) => {
+                for history in &mut self.histories {
+                    history.void_kept_yanks(&key);
+                }
+                self.stale_publishers.extend(self.admissions.keys().cloned());
+                self.stolen.insert(key)
             }
             (Record::Details(details), Some(_)) => {
                 let place = (author, details.id, details.part);
@@ -206,8 +248,17 @@ impl Catalogue {
                 let is_owner = self.owners(package).contains(&name.publisher);
                 let of_other = || self.owned(package).into_iter().find(|known| is_owner && known.version == *version);
                 let release = self.release(&name, version).or_else(of_other);
-                let release = release.ok_or_else(|| PublishError::NotPublished(format!("{name}@{version}")))?;
-                Ok(!self.is_yanked(&release.name, version))
+                let release = release.ok_or_else(|| match self.is_former_owner(&name) {
+                    true => PublishError::FormerOwner(package.clone()),
+                    false => PublishError::NotPublished(format!("{name}@{version}")),
+                })?;
+                if self.history(&name).is_some_and(|history| history.is_yanked_by(version, &author)) {
+                    return Ok(false);
+                } else if self.is_former_owner(&name) && !self.is_yanked(&release.name, version) {
+                    return Err(PublishError::FormerOwner(package.clone()));
+                }
+                // A yank that another key has made is repeated, because that key may turn out to be stolen.
+                Ok(!self.is_former_owner(&name))
             }
             Record::Owners(_) => Ok(true),
             Record::Details(details) => {
@@ -221,9 +272,12 @@ impl Catalogue {
                 None if self.names.len() >= MAX_PUBLISHERS => Err(PublishError::TooManyPublishers),
                 known => Ok(known.is_none()),
             },
-            Record::Remove(key) if *key == self.owner => Err(PublishError::IsOwner),
-            Record::Remove(key) if !self.names.contains_key(key) => Err(PublishError::NotAdmitted(*key)),
+            Record::Remove(key) | Record::Stolen(key) if *key == self.owner => Err(PublishError::IsOwner),
+            Record::Remove(key) | Record::Stolen(key) if !self.names.contains_key(key) => {
+                Err(PublishError::NotAdmitted(*key))
+            }
             Record::Remove(key) => Ok(!self.is_removed(key)),
+            Record::KeptYanks(KeptYanks { key, .. }) | Record::Stolen(key) => Ok(!self.stolen.contains(key)),
         }
     }
 
@@ -271,7 +325,7 @@ impl Catalogue {
             self.histories.push(History::default());
             family.packages.push((name.clone(), place));
         }
-        self.stale_families.extend((family.packages.len() > 1).then(|| name.package.folded()));
+        self.stale_families.extend(family.is_shared().then(|| name.package.folded()));
         self.stale.insert(place);
         self.histories.get_mut(place)
     }
@@ -282,11 +336,11 @@ impl Catalogue {
         if !publishers.is_empty() {
             let places = self.places.iter().filter(|((_, name), _)| name.iter().any(|name| publishers.contains(name)));
             self.stale.extend(places.map(|(_, place)| *place));
-            let shared = self.families.iter().filter(|(_, family)| family.packages.len() > 1);
+            let shared = self.families.iter().filter(|(_, family)| family.is_shared());
             self.stale_families.extend(shared.map(|(name, _)| name.clone()));
         }
         for package in mem::take(&mut self.stale_families) {
-            self.share_yanks(&package);
+            self.apply_owners(&package);
         }
         for place in mem::take(&mut self.stale) {
             let newest = self.histories.get(place).and_then(|history| newest(history.available(&self.removed)));

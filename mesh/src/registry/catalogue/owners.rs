@@ -10,11 +10,10 @@ use alloc::{
     vec::Vec,
 };
 
-use semver::Version;
 use septa_core::PeerId;
 
-use super::{Catalogue, History};
-use crate::registry::{FullName, Name, Owners, PublishError, Release, record::Member};
+use super::{Catalogue, History, removals};
+use crate::registry::{FullName, Name, Owners, PublishError, Release, owner_list::Member};
 
 /// The packages whose names differ only in `-` and `_`, of all publishers. People and cargo confuse such names.
 #[derive(Default, Debug)]
@@ -23,6 +22,15 @@ pub(super) struct Family {
     pub(super) packages: Vec<(FullName, usize)>,
     /// Each list of owners with the key that has signed it.
     pub(super) lists: BTreeSet<(Owners, PeerId)>,
+    /// Whether any of the lists has a former owner.
+    pub(super) has_former: bool,
+}
+
+impl Family {
+    /// Whether the owners matter to the releases and yanks that count.
+    pub(super) fn is_shared(&self) -> bool {
+        self.packages.len() > 1 || self.has_former
+    }
 }
 
 impl Catalogue {
@@ -58,7 +66,9 @@ impl Catalogue {
     pub(super) fn check_name(&self, release: &Release) -> Result<(), PublishError> {
         let FullName { publisher, package } = &release.name;
         let owners = self.owners(&release.name.package);
-        if owners.is_empty() || owners.contains(publisher) {
+        if owners.is_empty() && self.is_former_owner(&release.name) {
+            return Err(PublishError::FormerOwner(package.clone()));
+        } else if owners.is_empty() || owners.contains(publisher) {
             let is_rival = |known: &&Arc<Release>| known.version == release.version && known.name != release.name;
             let rival = self.owned(package).into_iter().find(is_rival);
             return rival.map_or(Ok(()), |rival| Err(PublishError::PublishedByOther(rival.to_string())));
@@ -74,7 +84,7 @@ impl Catalogue {
     pub(in crate::registry) fn claim(&self, author: PeerId, package: &Name, time: Option<u64>) -> Option<Owners> {
         let name = self.name_of(&author)?;
         let is_free = match self.list(package) {
-            Some(list) => self.is_orphaned(list),
+            Some(list) => self.is_orphaned(&list),
             None => self.visible(package).all(|(release, _)| release.name.publisher == *name),
         };
         is_free.then(|| self.next_list(package, Member::owner(name), time))
@@ -90,38 +100,61 @@ impl Catalogue {
     ) -> Result<Option<Owners>, PublishError> {
         let FullName { publisher, package } = name;
         let owners = self.owners(&name.package);
-        let is_listed = self.members(package).contains(&Member::owner(publisher));
+        let member = self.members(package).into_iter().find(|member| member.name == *publisher);
+        let is_listed = member.as_ref().is_some_and(|member| !member.is_former());
+        // An earlier release has recorded only the highest version. Removing the owner again adds the rest.
+        let is_incomplete = !is_owner && member.is_some_and(|member| member.is_former() && member.known.is_none());
 
+        // The author comes last, so that an owner can make each change that is refused for lack of the right.
         if self.family(package).is_none() {
             return Err(PublishError::NotPublished(package.to_string()));
-        } else if author != self.owner && !owners.contains(&self.publisher(author)?) {
-            return Err(PublishError::NameTaken(package.clone(), owners));
-        } else if !is_listed && !self.is_active(&Member::owner(publisher)) {
+        } else if !is_listed && !is_incomplete && !self.is_active(&Member::owner(publisher)) {
             return Err(PublishError::UnknownPublisher(publisher.clone()));
         } else if !is_owner && owners == [publisher.clone()] {
             return Err(PublishError::LastOwner(publisher.clone()));
-        } else if is_listed == is_owner && (!is_owner || self.list(package).is_some()) {
+        } else if author != self.owner && !owners.contains(&self.publisher(author)?) {
+            return Err(PublishError::NameTaken(package.clone(), owners));
+        } else if is_listed == is_owner && !is_incomplete && (!is_owner || self.list(package).is_some()) {
             return Ok(None);
         }
 
-        let own = self.visible(package).filter(|(release, _)| release.name.publisher == *publisher);
-        let highest = own.map(|(release, _)| &release.version).max().cloned().unwrap_or(Version::new(0, 0, 0));
-        let member = Member { name: publisher.clone(), until: (!is_owner).then_some(highest) };
+        let member = if is_owner { Member::owner(publisher) } else { self.as_former(name) };
         Ok(Some(self.next_list(package, member, (author != self.owner).then_some(time))))
     }
 
     /// Returns a ruling for each name whose owners are clear, but have none yet.
     pub(in crate::registry) fn confirmations(&self) -> impl Iterator<Item = Owners> {
         self.families.keys().filter_map(|package| match self.list(package) {
-            Some(list) => list.time.map(|_| Owners { time: None, ..list.clone() }),
+            Some(list) => self.confirmation(list),
             None => self.claim(self.visible(package).next()?.0.key, package, None),
         })
     }
 
-    /// Lets the yank of one owner withdraw the release of another.
-    pub(super) fn share_yanks(&mut self, package: &Name) {
-        let members = BTreeSet::from_iter(self.members(package).into_iter().map(|member| member.name));
+    /// Returns the ruling that makes the current list final. `None` if that has happened.
+    pub(super) fn confirmation(&self, list: Owners) -> Option<Owners> {
+        let lists = &self.family(&list.package)?.lists;
+        let mut ruling = Owners { time: None, changed: None, ..list };
+        if let Some((earlier, _)) = lists.iter().find(|(other, _)| other.step == ruling.step && other.time.is_none()) {
+            if earlier.members == ruling.members {
+                return None;
+            }
+            ruling.step = ruling.step.checked_add(1)?;
+        }
+        Some(removals::fitted(ruling)).filter(removals::fits)
+    }
+
+    /// Voids the late records of former owners, and lets the yank of one owner withdraw the release of another.
+    pub(super) fn apply_owners(&mut self, package: &Name) {
         let packages = self.family(package).map(|family| family.packages.clone()).unwrap_or_default();
+        let list = self.list(package);
+        for (name, place) in &packages {
+            let former = list.as_ref().and_then(|list| list.member(&name.publisher)).filter(|it| it.is_former());
+            if let Some(history) = self.histories.get_mut(*place) {
+                history.set_former(&name.package, former);
+            }
+        }
+
+        let members = BTreeSet::from_iter(self.members(package).into_iter().map(|member| member.name));
         let mut yanked = BTreeMap::<_, BTreeSet<_>>::new();
         for (name, place) in packages.iter().filter(|(name, _)| members.contains(&name.publisher)) {
             let versions = self.histories.get(*place).into_iter().flat_map(|all| all.yanks_of_others(&self.removed));
@@ -136,37 +169,20 @@ impl Catalogue {
         }
     }
 
-    fn family(&self, package: &Name) -> Option<&Family> {
+    pub(super) fn family(&self, package: &Name) -> Option<&Family> {
         self.families.get(&package.folded())
     }
 
-    /// The current list of owners. Of the lists for one step, a ruling counts, or else the earliest of an owner.
-    fn list(&self, package: &Name) -> Option<&Owners> {
-        self.family(package)?.lists.iter().fold(None, |last: Option<&Owners>, (next, key)| {
-            let step = last.map_or(0, |last| last.step.saturating_add(1));
-            let can_change =
-                |name| last.is_none_or(|last| last.members.contains(&Member::owner(name)) || self.is_orphaned(last));
-            let counts = match next.time {
-                None => next.step >= step,
-                // Skipping steps would let a former owner outbid every later list.
-                Some(_) => next.step == step && self.name_of(key).is_some_and(can_change),
-            };
-            if counts { Some(next) } else { last }
-        })
-    }
-
     fn next_list(&self, package: &Name, member: Member, time: Option<u64>) -> Owners {
-        let mut members = self.members(package);
-        match members.iter_mut().find(|known| known.name == member.name) {
-            Some(known) => *known = member,
-            None => members.push(member),
-        }
         let step = self.list(package).map_or(0, |last| last.step.saturating_add(1));
-        Owners { step, time, members, package: package.folded() }
+        let changed = (step > 0 && time.is_some()).then(|| member.name.clone());
+        let mut list = Owners { step, time, members: self.members(package), package: package.folded(), changed };
+        list.set(member);
+        removals::fitted(list)
     }
 
     fn members(&self, package: &Name) -> Vec<Member> {
-        self.list(package).map_or_else(|| self.presumed(package, |_| true), |list| list.members.clone())
+        self.list(package).map_or_else(|| self.presumed(package, |_| true), |list| list.members)
     }
 
     /// Chooses among publishers whose records show no order: the first admitted that has not yanked everything.
@@ -189,13 +205,11 @@ impl Catalogue {
     /// then the earlier member's. So handing a name over undoes a mistaken release.
     fn releases_of(&self, members: &[Member], package: &Name) -> Vec<&Arc<Release>> {
         let mut releases = BTreeMap::new();
-        let (current, former): (Vec<_>, Vec<_>) = members.iter().partition(|member| member.until.is_none());
-        for Member { name, until } in current.into_iter().chain(former) {
+        let (current, former): (Vec<_>, Vec<_>) = members.iter().partition(|member| !member.is_former());
+        for Member { name, .. } in current.into_iter().chain(former) {
             let history = self.history(&FullName { publisher: name.clone(), package: package.clone() });
             for release in history.into_iter().flat_map(|history| history.visible(&self.removed)) {
-                if until.as_ref().is_none_or(|until| release.version <= *until) {
-                    releases.entry(&release.version).or_insert(release);
-                }
+                releases.entry(&release.version).or_insert(release);
             }
         }
         releases.into_values().rev().collect()
@@ -205,15 +219,19 @@ impl Catalogue {
     fn predates_owners(&self, name: &FullName) -> bool {
         let mut lists = self.family(&name.package).into_iter().flat_map(|family| &family.lists);
         let has_claimed = lists.any(|(list, key)| list.time.is_some() && self.names.get(key) == Some(&name.publisher));
-        let mut members = self.list(&name.package).into_iter().flat_map(|list| &list.members);
-        self.history(name).is_some() && !has_claimed && !members.any(|member| member.name == name.publisher)
+        let is_member = self.list(&name.package).is_some_and(|list| list.member(&name.publisher).is_some());
+        self.history(name).is_some() && !has_claimed && !is_member
     }
 
-    fn is_orphaned(&self, list: &Owners) -> bool {
+    pub(super) fn is_former_owner(&self, name: &FullName) -> bool {
+        self.list(&name.package).is_some_and(|list| list.member(&name.publisher).is_some_and(Member::is_former))
+    }
+
+    pub(super) fn is_orphaned(&self, list: &Owners) -> bool {
         !list.members.iter().any(|member| self.is_active(member))
     }
 
     fn is_active(&self, member: &Member) -> bool {
-        member.until.is_none() && self.admissions.get(&member.name).is_some_and(|admission| admission.keys > 0)
+        !member.is_former() && self.admissions.get(&member.name).is_some_and(|admission| admission.keys > 0)
     }
 }

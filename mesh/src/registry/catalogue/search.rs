@@ -8,7 +8,7 @@ use alloc::{
 };
 
 use super::Catalogue;
-use crate::registry::Release;
+use crate::registry::{Filter, Label, Release};
 
 /// Number of words that count in a package, and in a query. Stops a long text from filling the table of words.
 pub const MAX_WORDS: usize = 64;
@@ -102,9 +102,14 @@ impl Tally {
 impl Catalogue {
     /// Returns the newest release of each package in which every word of `query` begins a word, the best first.
     ///
-    /// Case does not matter. The name counts most, then the words, then publisher and description. Ties go by the name
-    /// of the package, then of the publisher. A query without words finds all packages.
+    /// Case does not matter. The name counts most, then words and labels, then publisher and description. Ties go by
+    /// the name of the package, then of the publisher. A query without words finds all packages.
     pub fn search(&self, query: &str) -> Vec<&Arc<Release>> {
+        self.search_filtered(query, &Filter::default())
+    }
+
+    /// Works like [`search`](Self::search), for the packages whose newest release passes `filter`.
+    pub fn search_filtered(&self, query: &str, filter: &Filter) -> Vec<&Arc<Release>> {
         let words = BTreeSet::from_iter(words(query).take(MAX_WORDS));
         let mut tallies = self.words.tally(&words);
         for (_, place) in query.trim().parse().iter().flat_map(|name| self.named(name)) {
@@ -118,6 +123,7 @@ impl Catalogue {
         for place in self.places.values() {
             if let Some(tally) = tallies.get(*place).filter(|tally| usize::from(tally.matched) == words.len())
                 && let Some(Some(release)) = self.words.shown.get(*place)
+                && filter.accepts(release)
                 && let Some(hits) = by_score.get_mut(usize::from(tally.sum))
             {
                 hits.push(release);
@@ -132,8 +138,9 @@ impl Catalogue {
 fn scored_words(release: &Release) -> impl Iterator<Item = (Word, u8)> {
     [(release.name.package.as_str(), IN_NAME), (release.name.publisher.as_str(), ELSEWHERE)]
         .into_iter()
-        .chain(release.words.iter().map(|text| (text.as_str(), IN_WORDS)))
+        .chain(release.words.iter().filter(|word| !Label::is_in(word)).map(|text| (text.as_str(), IN_WORDS)))
         .chain([(release.description.as_str(), ELSEWHERE)])
+        .chain(release.tags().chain(release.categories()).map(|label| (label, IN_WORDS)))
         .flat_map(|(text, score)| words(text).map(move |word| (word, score)))
         .take(MAX_WORDS)
 }

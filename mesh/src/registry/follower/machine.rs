@@ -7,6 +7,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
+    metrics::Metrics,
 };
 
 use super::{Event, Follower, MIN_INTERVAL, neighbour::Neighbour};
@@ -105,6 +106,10 @@ impl Protocol for Follower {
 
     fn poll_wish(&mut self) -> Option<Wish> {
         self.search.found.pop().map(Wish::Connect)
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        self.add_metrics(metrics);
     }
 
     fn poll_event(&mut self) -> Option<Event> {

@@ -2,6 +2,7 @@
 
 mod announcements;
 mod machine;
+mod metrics;
 mod neighbour;
 mod offers;
 mod pace;
@@ -16,7 +17,9 @@ use alloc::{
 };
 use core::time::Duration;
 
-use septa_core::{Identity, Instant, PeerId, ProtocolId, Seed, SeedStream, crypto::Provider, machine::Peer};
+use septa_core::{
+    Identity, Instant, PeerId, ProtocolId, Seed, SeedStream, crypto::Provider, machine::Peer, metrics::Tally,
+};
 
 use super::{Catalogue, Config, Conflict, Head, InvalidKey, Release, Saved, head::signing_key, ledger::Ledger};
 use crate::sample::shuffled;
@@ -73,6 +76,8 @@ pub struct Follower {
     confirmed: Option<u64>,
     /// The end of the pause after a confirmation.
     next_confirmation: Option<Instant>,
+    publications: Tally,
+    searches: Tally,
 }
 
 /// The search for further followers.
@@ -127,6 +132,8 @@ impl Follower {
             next_comparison: None,
             confirmed: None,
             next_confirmation: None,
+            publications: Tally::default(),
+            searches: Tally::default(),
             search: Search { next: Instant::EPOCH, interval: MIN_INTERVAL, is_unreported: false, found: Vec::new() },
         })
     }

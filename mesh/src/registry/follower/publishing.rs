@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::{slice, time::Duration};
 
-use septa_core::Instant;
+use septa_core::{Instant, PeerId};
 
 use super::Follower;
 use crate::registry::{FullName, PublishError, Record};
@@ -11,6 +11,9 @@ use crate::registry::{FullName, PublishError, Record};
 /// Length of the lists of owners in its index at which the registry's owner stops confirming, in bytes. They never
 /// leave an index, so a publisher of many names could otherwise fill it.
 pub(in crate::registry) const MAX_CONFIRMED_LEN: usize = 256 * 1024;
+/// Length of those lists and of the kept yanks at which the removal of a key keeps no more, in bytes. They never leave
+/// an index either, and further removals must still fit.
+pub(in crate::registry) const MAX_LEGACY_LEN: usize = 384 * 1024;
 /// A clock that is further behind the registry owner's last head is wrong.
 const MAX_CLOCK_LAG: Duration = Duration::from_secs(600);
 /// Time between two confirmations of owners. Followers limit the rate of new heads of one key.
@@ -30,6 +33,8 @@ impl Follower {
     /// The first release of a name makes its publisher the name's owner. If the index is full, its oldest releases are
     /// dropped. Followers that have seen them keep them.
     ///
+    /// The removal of a key keeps those of its yanks and changes of owners that this node knows.
+    ///
     /// # Errors
     /// See [`PublishError`].
     pub fn append(&mut self, now: Instant, unix_time: Duration, record: &Record) -> Result<(), PublishError> {
@@ -41,6 +46,14 @@ impl Follower {
     /// # Errors
     /// See [`PublishError`]. None was added.
     pub fn append_all(&mut self, now: Instant, unix_time: Duration, records: &[Record]) -> Result<(), PublishError> {
+        let result = self.sign_all(now, unix_time, records);
+        for _ in records.iter().filter(|record| matches!(record, Record::Release(..))) {
+            self.publications.count(result.as_ref().map_or_else(PublishError::code, |()| "ok"));
+        }
+        result
+    }
+
+    fn sign_all(&mut self, now: Instant, unix_time: Duration, records: &[Record]) -> Result<(), PublishError> {
         let mut added = Vec::new();
         for record in records {
             if !self.ledger.check(record)? {
@@ -51,6 +64,11 @@ impl Follower {
                 let claim = self.catalogue().claim(self.key(), &package.name, time);
                 added.extend(claim.into_iter().flat_map(|claim| Record::Owners(claim).encode()));
             }
+            if let Record::Remove(key) = record
+                && !records.contains(&Record::Stolen(*key))
+            {
+                self.add_legacy(*key, &mut added);
+            }
             added.extend(record.encode());
         }
         if !added.is_empty() {
@@ -60,9 +78,20 @@ impl Follower {
         Ok(())
     }
 
+    /// Adds the records that keep what `key` has done, as far as the index has room for them.
+    fn add_legacy(&self, key: PeerId, added: &mut Vec<u8>) {
+        let room = MAX_LEGACY_LEN.saturating_sub(self.ledger.own_rulings_len());
+        for record in self.catalogue().legacy(key).iter().filter(|record| self.ledger.check(record).is_ok()) {
+            let encoded = record.encode();
+            if added.len().saturating_add(encoded.len()) <= room {
+                added.extend(encoded);
+            }
+        }
+    }
+
     /// Adds `name.publisher` to the [owners](crate::registry::Catalogue::owners) of `name.package`, or removes it.
     ///
-    /// The releases of a removed owner still count, up to its highest version so far.
+    /// Of a removed owner, only the releases and yanks that this node knows now still count.
     ///
     /// # Errors
     /// This node owns neither the name nor the registry, a name is unknown, or no owner would be left.
@@ -93,7 +122,7 @@ impl Follower {
         if !self.has_changes_to_confirm() {
             return;
         }
-        let mut room = MAX_CONFIRMED_LEN.saturating_sub(self.ledger.own_lists_len());
+        let mut room = MAX_CONFIRMED_LEN.saturating_sub(self.ledger.own_rulings_len());
         let records = Vec::from_iter(self.catalogue().confirmations().map(Record::Owners).map_while(|record| {
             room = room.checked_sub(record.encode().len())?;
             Some(record)

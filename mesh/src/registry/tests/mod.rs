@@ -1,7 +1,11 @@
 mod catalogue;
 mod indexes;
+mod labels;
 mod owners;
+mod owners_model;
 mod peers;
+mod removals;
+mod team;
 
 use alloc::{
     format,

@@ -1,77 +1,7 @@
 //! The owners of names.
 
-use super::{Config, *};
+use super::{Config, team::*, *};
 use crate::registry::follower::publishing::MAX_CONFIRMED_LEN;
-
-const ALICE: usize = 0;
-const BOB: usize = 1;
-const CAROL: usize = 3;
-const DAVE: usize = 4;
-const DAY: u64 = 86_400;
-
-/// Followers that hear of each other only when they meet. Alice has last signed on day 10.
-struct Team(Vec<(Follower, Script)>);
-
-impl Team {
-    fn new() -> Self {
-        let mut team = Self((0..=DAVE).map(|n| member(unpaced(), n)).collect());
-        team.0[ALICE].0.append(START, Duration::from_secs(10 * DAY), &admit("dave", DAVE)).unwrap();
-        team.meet();
-        team
-    }
-
-    /// Gives each follower all indexes. Half of them get those in the reverse order.
-    fn meet(&mut self) {
-        let own = |(node, _): &(Follower, Script)| node.ledger.get(&node.key()).cloned();
-        let mut indexes = Vec::from_iter(self.0.iter().filter_map(own));
-        for (node, peer) in &mut self.0 {
-            indexes.iter().for_each(|saved| _ = peer.serve(node, START, saved).unwrap());
-            indexes.reverse();
-        }
-    }
-
-    fn publish(&mut self, who: usize, day: u64, text: &str) -> Result<(), String> {
-        self.append(who, day, &crate_of(text, who))
-    }
-
-    fn append(&mut self, who: usize, day: u64, record: &Record) -> Result<(), String> {
-        self.0[who].0.append(START, Duration::from_secs(day * DAY), record).map_err(|error| error.to_string())
-    }
-
-    fn set(&mut self, who: usize, day: u64, name: &str, is_owner: bool) -> Result<(), String> {
-        let changed = self.0[who].0.set_owner(START, Duration::from_secs(day * DAY), &name.parse().unwrap(), is_owner);
-        changed.map_err(|error| error.to_string())
-    }
-
-    /// Lets Alice's node catch up with a neighbour, and confirm.
-    fn confirm(&mut self) {
-        self.meet();
-        let (node, peer) = &mut self.0[ALICE];
-        assert!(!node.has_unconfirmed());
-        sync(node, *peer);
-        node.confirm_owners(START, Duration::from_secs(10 * DAY));
-        assert!(!node.has_unconfirmed());
-        self.meet();
-    }
-
-    #[track_caller]
-    fn agrees(&mut self, name: &str, owners: &str, crates: &str) {
-        self.meet();
-        let name = name.parse().unwrap();
-        for (node, _) in &self.0 {
-            assert_eq!([text(node.catalogue().owners(&name)), text(node.catalogue().crates(&name))], [owners, crates]);
-        }
-    }
-}
-
-fn sync(node: &mut Follower, peer: Script) {
-    (0..4).for_each(|round| peer.send(node, START, &Message::Compared { round }).unwrap());
-    assert!(node.is_synced());
-}
-
-fn crate_of(text: &str, content: usize) -> Record {
-    Record::Release(Package { words: vec![Release::CRATE.into()], ..package(text) }, artifact(&content.to_string()))
-}
 
 #[test]
 fn the_first_publisher_owns_a_name_in_every_spelling() {
@@ -171,8 +101,8 @@ fn a_backdated_claim_takes_no_name() {
 fn only_the_registrys_owner_can_rule_or_skip_steps() {
     let (mut node, peer) = member(unpaced(), 9);
     let list = |step, time, name: &str| {
-        let members = vec![record::Member::owner(&name.parse().unwrap())];
-        Record::Owners(Owners { step, time, members, package: "t".parse().unwrap() })
+        let members = vec![owner_list::Member::owner(&name.parse().unwrap())];
+        Record::Owners(Owners { step, time, members, package: "t".parse().unwrap(), changed: None })
     };
     let bob = [list(0, Some(5), "bob"), list(u64::MAX, Some(5), "alice")];
     peer.serve(&mut node, START, &signed(BOB, 1, &bob)).unwrap();
