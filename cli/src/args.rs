@@ -41,8 +41,8 @@ pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
 pub(crate) use packages::{
-    AdmitArgs, FollowArgs, GetArgs, HomeArgs, OwnerArgs, PACKAGES_FOLDER, PackageCommand, PublishArgs, YankArgs,
-    version,
+    AdmitArgs, FollowArgs, GetArgs, HomeArgs, OwnerArgs, PACKAGES_FOLDER, PackageCommand, PublishArgs, RemoveArgs,
+    SearchArgs, YankArgs, publisher, version,
 };
 pub(crate) use relay::{PortMap, RelayArgs, Relays};
 pub(crate) use sim::SimArgs;

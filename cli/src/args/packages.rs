@@ -4,7 +4,7 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
 use septa_core::{Multiaddr, PeerId};
-use septa_driver::registry::{Name, Spec, Version};
+use septa_driver::registry::{Label, Name, Spec, Version};
 
 use super::{NodeFlags, address, quantity};
 
@@ -22,8 +22,8 @@ pub(crate) enum PackageCommand {
     Owner(WithNode<OwnerArgs>),
     /// Let a key publish in your registry.
     Admit(WithNode<AdmitArgs>),
-    /// Remove a key from your registry for good, and hide its releases from all but lock files.
-    Remove(WithNode<KeyArgs>),
+    /// Remove a key from your registry for good, and hide its releases from all but lock files. Its yanks stay.
+    Remove(WithNode<RemoveArgs>),
     /// Follow a registry. Without a key, list the followed registries and their publishers.
     Follow(WithNode<FollowArgs>),
     /// Stop following a registry.
@@ -91,7 +91,7 @@ pub(crate) struct RegistryArgs {
 #[derive(Args, Debug)]
 #[command(disable_version_flag = true)]
 pub(crate) struct PublishArgs {
-    /// The folder or file. A septa.toml in the folder can hold the next five options; a .crate file has its own.
+    /// The folder or file. A septa.toml in the folder can hold the next seven options; a .crate file has its own.
     pub(crate) path: PathBuf,
     /// The version, such as 1.2.0.
     #[arg(long, value_parser = version)]
@@ -105,11 +105,17 @@ pub(crate) struct PublishArgs {
     /// Further words by which a search finds it, separated by commas.
     #[arg(long, value_delimiter = ',')]
     pub(crate) words: Vec<String>,
+    /// A category by which a search can filter, such as web::http; can be repeated.
+    #[arg(long = "category", alias = "categories", value_name = "CATEGORY", value_delimiter = ',')]
+    pub(crate) categories: Vec<Label>,
+    /// A tag by which a search can filter; can be repeated.
+    #[arg(long = "tag", alias = "tags", value_name = "TAG", value_delimiter = ',')]
+    pub(crate) tags: Vec<Label>,
     /// A dependency, such as bob/json@1.4; can be repeated.
     #[arg(long, value_name = "PACKAGE", value_delimiter = ',')]
     pub(crate) needs: Vec<Spec>,
     /// Your name in a new registry. Default: your login name.
-    #[arg(long = "as", value_name = "NAME")]
+    #[arg(long = "as", value_name = "NAME", value_parser = publisher)]
     pub(crate) publisher: Option<Name>,
     /// Wait until this many other nodes have the whole package, and fail otherwise.
     #[arg(long, value_name = "N")]
@@ -142,7 +148,7 @@ pub(crate) struct OwnerArgs {
     /// Let this publisher publish and yank the package, and change its owners; can be repeated.
     #[arg(long, value_name = "PUBLISHER", value_delimiter = ',')]
     pub(crate) add: Vec<Name>,
-    /// End that for a publisher, whose releases stay; can be repeated.
+    /// End that for a publisher, whose releases and yanks so far stay; can be repeated.
     #[arg(long, value_name = "PUBLISHER", value_delimiter = ',')]
     pub(crate) remove: Vec<Name>,
     #[command(flatten)]
@@ -153,13 +159,25 @@ pub(crate) struct OwnerArgs {
 #[derive(Args, Debug)]
 pub(crate) struct AdmitArgs {
     /// The publisher's name, as in NAME/tool. Several keys can share it.
+    #[arg(value_parser = publisher)]
     pub(crate) name: Name,
     /// The key that septa follow has printed on the publisher's machine.
     #[arg(value_parser = key)]
     pub(crate) key: PeerId,
 }
 
-/// Arguments of `remove` and `unfollow`.
+/// Arguments of `remove`.
+#[derive(Args, Debug)]
+pub(crate) struct RemoveArgs {
+    /// The key, as septa follow lists it.
+    #[arg(value_parser = key)]
+    pub(crate) key: PeerId,
+    /// Also undo the key's yanks, even if it was removed before.
+    #[arg(long)]
+    pub(crate) stolen: bool,
+}
+
+/// Arguments of `unfollow`.
 #[derive(Args, Debug)]
 pub(crate) struct KeyArgs {
     /// The key, as septa follow lists it.
@@ -183,6 +201,12 @@ pub(crate) struct FollowArgs {
 pub(crate) struct SearchArgs {
     /// Words, or their beginnings. Default: list all packages.
     pub(crate) words: Vec<String>,
+    /// Only packages in this category, or in one below it; if repeated, in all of them.
+    #[arg(long = "category", alias = "categories", value_name = "CATEGORY", value_delimiter = ',')]
+    pub(crate) categories: Vec<Label>,
+    /// Only packages with this tag; if repeated, with all of them.
+    #[arg(long = "tag", alias = "tags", value_name = "TAG", value_delimiter = ',')]
+    pub(crate) tags: Vec<Label>,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
@@ -214,6 +238,13 @@ pub(crate) struct GetArgs {
 fn key(text: &str) -> Result<PeerId, &'static str> {
     let key = text.trim().parse::<PeerId>().ok().filter(|key| key.to_string().starts_with("12D3KooW"));
     key.ok_or("a key has 52 letters and digits, and begins with 12D3KooW")
+}
+
+/// Parses the name of a publisher. Only a package gets a stand-in for a name such as `_x`.
+pub(crate) fn publisher(text: &str) -> Result<Name, String> {
+    let name = text.parse::<Name>().map_err(|error| error.to_string())?;
+    let is_stand_in = !name.as_str().eq_ignore_ascii_case(text);
+    if is_stand_in { Err("the name of a publisher has a letter or a digit at each end".into()) } else { Ok(name) }
 }
 
 /// Parses a version. A git tag, such as `v1.2.0`, is one, too.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ffi::OsString, fmt, time::Duration};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::{
     content::ContentId,
-    registry::{FullName, Name, Spec, Version},
+    registry::{FullName, Label, Name, Spec, Version},
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -50,6 +50,12 @@ pub(crate) enum Action {
         catches_up: bool,
     },
     Repair(Entry, OsString),
+    RemoveStolen(PeerId),
+    SearchFiltered {
+        query: String,
+        categories: Vec<Text<Label>>,
+        tags: Vec<Text<Label>>,
+    },
 }
 
 /// A release to publish.
@@ -59,6 +65,7 @@ pub(crate) struct Publication {
     pub(crate) name: Text<Name>,
     pub(crate) version: Text<Version>,
     pub(crate) description: String,
+    /// Includes the categories and tags, so that a node of an earlier version publishes them, too.
     pub(crate) words: Vec<String>,
     pub(crate) needs: Vec<Text<Spec>>,
     /// The name that the user has asked for.
@@ -104,6 +111,10 @@ pub(crate) struct Listed {
     pub(crate) key: PeerId,
     pub(crate) description: String,
     pub(crate) words: Vec<String>,
+    #[serde(default)]
+    pub(crate) categories: Vec<String>,
+    #[serde(default)]
+    pub(crate) tags: Vec<String>,
 }
 
 /// News about a call that is under way.

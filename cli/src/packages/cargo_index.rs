@@ -216,7 +216,7 @@ impl Index {
 impl Scope {
     /// Returns the versions of a crate, the highest first, including the yanked ones.
     fn releases(&self, name: &str) -> Vec<Arc<Release>> {
-        let package = Crate::package_name(name);
+        let package = Name::of_crate(name);
         self.registry.inspect(|catalogue| {
             let all = match self.publisher.clone() {
                 Some(publisher) => {

@@ -10,10 +10,7 @@ use std::{
 };
 
 use flate2::read::GzDecoder;
-use septa_driver::{
-    content::ContentId,
-    registry::{Name, Release, Version},
-};
+use septa_driver::registry::{Name, Release, Version};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -52,6 +49,8 @@ struct Package {
     description: String,
     #[serde(default)]
     keywords: Vec<String>,
+    #[serde(default)]
+    categories: Vec<String>,
     links: Option<String>,
     rust_version: Option<String>,
 }
@@ -83,15 +82,6 @@ struct Dependency {
 impl Crate {
     /// Maximum length of the file, in bytes. The index holds a crate in memory while it serves it.
     pub(super) const MAX_LEN: u32 = 512 << 20;
-
-    /// Returns the name of a crate's package. Cargo allows more names, such as `_x` and `aux`, which get a stand-in.
-    pub(super) fn package_name(name: &str) -> Name {
-        name.parse().unwrap_or_else(|_| {
-            let hash = ContentId::of(name.to_lowercase().replace('_', "-").as_bytes()).to_string();
-            let plain = String::from_iter(name.chars().filter(char::is_ascii_alphanumeric).take(40));
-            format!("crate-{plain}-{}", &hash[..12]).parse().expect("it is short and plain")
-        })
-    }
 
     /// Whether a release is a crate that a follower can read.
     pub(super) fn is_readable(release: &Release) -> bool {
@@ -164,6 +154,10 @@ impl Crate {
         &self.package.keywords
     }
 
+    pub(crate) fn categories(&self) -> &[String] {
+        &self.package.categories
+    }
+
     /// Whether the manifest has this name and version.
     pub(crate) fn is(&self, name: &Name, version: &Version) -> bool {
         is_release(self.name(), self.version(), name, version)
@@ -191,7 +185,7 @@ impl Crate {
 
 /// Whether a crate is the release `package@released`. A release has no build metadata, which cargo also disregards.
 pub(super) fn is_release(name: &str, version: &Version, package: &Name, released: &Version) -> bool {
-    Crate::package_name(name) == *package && version.cmp_precedence(released).is_eq()
+    Name::of_crate(name) == *package && version.cmp_precedence(released).is_eq()
 }
 
 /// Returns the text of `FOLDER/Cargo.toml`.
@@ -294,8 +288,10 @@ mod tests {
     fn every_name_of_a_crate_has_a_package_of_its_own() {
         let long = "a".repeat(64);
         let names = ["x", "_x", "x_", "aux", "é", "ü", &long, &format!("{long}b"), &format!("{long}c")];
-        assert_eq!(std::collections::BTreeSet::from(names.map(Crate::package_name)).len(), names.len());
-        assert_eq!(Crate::package_name("_X"), Crate::package_name("_x"));
+        assert_eq!(std::collections::BTreeSet::from(names.map(Name::of_crate)).len(), names.len());
+        assert_eq!(Name::of_crate("_X"), Name::of_crate("_x"));
+        // Registries of earlier releases have this stand-in.
+        assert_eq!(Name::of_crate("_X").as_str(), "crate-x-c604aed264ef");
     }
 
     #[test]

@@ -67,6 +67,6 @@ pub(crate) fn lock_file(data: &[u8]) {
     assert_eq!(entries(&again), entries(&lock));
     match lock.needed() {
         Ok(needed) => assert_eq!(entries(&needed.needed().expect("none is missing")), entries(&needed)),
-        Err(failure) => assert_short(failure),
+        Err(incomplete) => assert_short(*incomplete.failure),
     }
 }

@@ -27,10 +27,20 @@ const MAX_ADDRESSES: usize = 8;
 type Slot = (FullName, Major);
 
 /// The releases that were asked for, and all that they need.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct LockFile {
     entries: BTreeMap<Slot, Entry>,
     addresses: BTreeMap<PeerId, Vec<Multiaddr>>,
+}
+
+/// Entries need releases that the file lacks.
+#[derive(Debug)]
+pub(crate) struct Incomplete {
+    /// Its advice names no command, because only the registry can tell which one works.
+    pub(crate) failure: Box<Failure>,
+    pub(crate) needs: Vec<Spec>,
+    /// The entries that have these needs.
+    pub(crate) dependents: Vec<Entry>,
 }
 
 #[derive(Deserialize)]
@@ -97,7 +107,7 @@ impl LockFile {
         }
     }
 
-    /// Adds newly resolved releases, and drops those that are no longer needed.
+    /// Adds newly resolved releases. [`needed`](Self::needed) then drops those that are no longer needed.
     ///
     /// A release that was asked for by name stays for as long as it fits the needs of the new ones, unless a release
     /// by another owner succeeds it: `shared` has the full names for which a requested short name stands.
@@ -131,11 +141,11 @@ impl LockFile {
             }
             self.entries.insert(slot, entry);
         }
-        self.needed()
+        Ok(self)
     }
 
     /// Returns the releases that were asked for and all that they need. Fails if one of those is missing.
-    pub(crate) fn needed(&self) -> Result<Self, Failure> {
+    pub(crate) fn needed(&self) -> Result<Self, Incomplete> {
         let mut pending: Vec<_> = self.entries().filter(|entry| !entry.indirect).collect();
         let (mut needed, mut missing) = (BTreeMap::new(), Vec::new());
         while let Some(entry) = pending.pop() {
@@ -145,7 +155,7 @@ impl LockFile {
             for need in &entry.needs {
                 match self.fitting(&need.0).filter(|found| found.registry == entry.registry) {
                     Some(found) => pending.push(found),
-                    None => missing.push((entry, need.to_string())),
+                    None => missing.push((entry, need.0.clone())),
                 }
             }
         }
@@ -153,8 +163,15 @@ impl LockFile {
             return Ok(Self { entries: needed, addresses: self.addresses.clone() });
         };
         // All at once, because a command that leaves one missing fails, too.
-        let all = Vec::from_iter(BTreeSet::from_iter(missing.iter().map(|(_, need)| need.as_str()))).join(" ");
-        Err(Failure::new(format_args!("{entry} in {NAME} needs {need}"), format!("run septa get {all}")))
+        let all = BTreeMap::from_iter(missing.iter().map(|(_, need)| (need.to_string(), need.clone())));
+        let hint = format!("to go on without {entry}, delete its entry and those that need it");
+        let failure = Failure::new(format_args!("{entry} in {NAME} needs {need}"), hint);
+        let dependents = missing.iter().map(|(entry, _)| (slot(entry), (*entry).clone()));
+        Err(Incomplete {
+            failure: Box::new(failure.with_code(("unmet_dependency", false))),
+            needs: all.into_values().collect(),
+            dependents: BTreeMap::from_iter(dependents).into_values().collect(),
+        })
     }
 
     fn fitting(&self, need: &Spec) -> Option<&Entry> {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use septa_driver::registry::{Name, Spec, Version};
+use septa_driver::registry::{Label, MAX_LABELS, Name, Spec, Version};
 use serde::{Deserialize, Deserializer, de::Error};
 
 use super::{Crate, Text, toml_file};
@@ -21,6 +21,8 @@ pub(crate) struct Manifest {
     pub(crate) description: String,
     #[serde(alias = "keywords")]
     pub(crate) words: Vec<String>,
+    pub(crate) categories: Vec<Text<Label>>,
+    pub(crate) tags: Vec<Text<Label>>,
     #[serde(alias = "dependencies")]
     pub(crate) needs: Vec<Text<Spec>>,
 }
@@ -39,14 +41,17 @@ impl Manifest {
 
     /// Takes the defaults from a crate. Its dependencies are left to cargo.
     ///
-    /// Cargo packages any text, so the texts are cut to fit a release.
+    /// Cargo packages any text, so the texts are cut to fit a release, and those that are no labels are left out.
     pub(crate) fn of_crate(packed: &Crate) -> Self {
         let cut = |text: &str, len| text.replace(escape::is_control, " ").chars().take(len).collect();
+        let labels = |texts: &[String]| texts.iter().flat_map(|text| text.parse()).map(Text).take(MAX_LABELS).collect();
         Self {
-            name: Some(Text(Crate::package_name(packed.name()))),
+            name: Some(Text(Name::of_crate(packed.name()))),
             version: Some(packed.version().clone()),
             description: cut(packed.description(), 1000),
             words: packed.keywords().iter().take(16).map(|word| cut(word, 32)).collect(),
+            categories: labels(packed.categories()),
+            tags: labels(packed.keywords()),
             needs: Vec::new(),
         }
     }

@@ -19,7 +19,7 @@ mod toml_file;
 pub(crate) use call::{Action, Call, Entry, Event, Events, Listed, Publication};
 pub(crate) use crate_file::Crate;
 pub(crate) use home::Home;
-pub(crate) use lock_file::LockFile;
+pub(crate) use lock_file::{Incomplete, LockFile};
 pub(crate) use manifest::Manifest;
 pub(crate) use selection::Selection;
 pub(crate) use service::{Options, REPAIR_HINT, Service};

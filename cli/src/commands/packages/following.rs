@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{ServiceClient, read};
 use crate::{
-    args::FollowArgs,
+    args::{FollowArgs, SearchArgs},
     failure::Failure,
     output::{Output, warn},
     packages::{Action, Event, Listed, Text},
@@ -48,6 +48,7 @@ pub(super) async fn follow(link: &mut ServiceClient<'_>, args: FollowArgs, outpu
     let role = match name {
         Some(name) => format!("You publish as {name}."),
         None if key == registry => "It is your own.".to_owned(),
+        None if response["removed"] == true => "Your key was removed from it, and cannot publish again.".to_owned(),
         None => format!("To publish, ask its owner to type:\n\n  septa admit NAME {key}"),
     };
     let plural = if packages == 1 { "" } else { "s" };
@@ -72,8 +73,15 @@ pub(super) async fn unfollow(link: &mut ServiceClient<'_>, key: PeerId, output: 
     Ok(())
 }
 
-pub(super) async fn search(link: &mut ServiceClient<'_>, query: String, output: Output) -> Result<(), Failure> {
-    let response = link.call(Action::Search(query)).await?;
+pub(super) async fn search(link: &mut ServiceClient<'_>, args: SearchArgs, output: Output) -> Result<(), Failure> {
+    let query = args.words.join(" ");
+    let categories = Vec::from_iter(args.categories.into_iter().map(Text));
+    let tags = Vec::from_iter(args.tags.into_iter().map(Text));
+    let action = match categories.is_empty() && tags.is_empty() {
+        true => Action::Search(query),
+        false => Action::SearchFiltered { query, categories, tags },
+    };
+    let response = link.call(action).await?;
     let hits: Vec<Listed> = read(&response["packages"])?;
     let row = |Listed { entry, description, .. }| {
         [entry.name.to_string(), entry.version.to_string(), DecimalBytes(entry.size).to_string(), description]

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fs::File, io, mem, path, time::Duration};
 
-use septa_driver::registry::FullName;
-use serde_json::json;
+use septa_driver::registry::{FullName, Major, Spec};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{ServiceClient, read};
@@ -11,7 +11,7 @@ use crate::{
     args::GetArgs,
     failure::Failure,
     output::{Output, warn},
-    packages::{Action, Entry, LockFile, REPAIR_HINT, Text},
+    packages::{Action, Entry, Incomplete, LockFile, REPAIR_HINT, Text},
     shell, table, whole_file,
 };
 
@@ -26,18 +26,18 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
         // Resolving catches up itself. A node of an earlier version refuses this call, and any other failure recurs.
         let _ = link.call(Action::Prepare { registries: old.registries(), catches_up: !has_names }).await;
     }
+    let missing = || Failure::usage("there is no septa.lock here; name a package, as in septa get alice/tool@1");
+    let old = old.or_else(|| has_names.then(LockFile::default)).ok_or_else(missing)?;
     let (lock, wanted) = if has_names {
-        let response = link.call(Action::Resolve(args.packages.into_iter().map(Text).collect())).await?;
+        let response = link.call(resolve(&args.packages)).await?;
         let resolved: Vec<Entry> = read(&response["packages"])?;
-        let shared = read::<Option<Vec<Text<FullName>>>>(&response["shared"])?.unwrap_or_default();
-        let wanted = BTreeSet::from_iter(resolved.iter().map(|entry| entry.name.0.clone()));
-        let mut lock =
-            old.unwrap_or_default().merge(resolved, &Vec::from_iter(shared.into_iter().map(|name| name.0)))?;
-        lock.add_addresses(read::<Option<_>>(&response["addresses"])?.unwrap_or_default());
-        (lock, Some(wanted))
+        (merged(&old, &response)?, Some(BTreeSet::from_iter(resolved.into_iter().map(|entry| entry.name.0))))
     } else {
-        let missing = || Failure::usage("there is no septa.lock here; name a package, as in septa get alice/tool@1");
-        (old.ok_or_else(missing)?.needed()?, None)
+        (old.clone(), None)
+    };
+    let lock = match lock.needed() {
+        Ok(lock) => lock,
+        Err(incomplete) => return Err(explain(link, &old, &args.packages, incomplete).await),
     };
     let (mut rows, mut packages, mut refusal) = (Vec::new(), Vec::new(), None);
     let install = if args.repair { Action::Repair } else { Action::Install };
@@ -63,6 +63,34 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     refusal.map_or(Ok(()), Err)?;
     output.result(table::format(["PACKAGE", "VERSION", "PATH"], rows), json!({ "ok": true, "packages": packages }));
     Ok(())
+}
+
+fn resolve(specs: &[Spec]) -> Action {
+    Action::Resolve(specs.iter().cloned().map(Text).collect())
+}
+
+/// Returns the lock file with the releases of a response to [`resolve`].
+fn merged(old: &LockFile, response: &Value) -> Result<LockFile, Failure> {
+    let shared = read::<Option<Vec<Text<FullName>>>>(&response["shared"])?.unwrap_or_default();
+    let shared = Vec::from_iter(shared.into_iter().map(|name| name.0));
+    let mut lock = old.clone().merge(read(&response["packages"])?, &shared)?;
+    lock.add_addresses(read::<Option<_>>(&response["addresses"])?.unwrap_or_default());
+    Ok(lock)
+}
+
+/// Recommends further packages for this command, but only after trying that they complete the lock file.
+async fn explain(link: &mut ServiceClient<'_>, old: &LockFile, asked: &[Spec], incomplete: Incomplete) -> Failure {
+    let Incomplete { failure, needs, dependents } = incomplete;
+    // If a missing release is yanked, other releases of the packages that need it may do without.
+    let same_major = |entry: &Entry| format!("{}@{}", entry.name, Major::of(&entry.version.0)).parse();
+    for added in [needs, dependents.iter().flat_map(same_major).collect()] {
+        let response = link.probe(resolve(&[asked, &added].concat())).await;
+        if response.and_then(|response| merged(old, &response).ok()).is_some_and(|lock| lock.needed().is_ok()) {
+            let added = Vec::from_iter(added.iter().map(Spec::to_string)).join(" ");
+            return failure.with_hint(format!("run {}", shell::rerun(&[], &added)));
+        }
+    }
+    *failure
 }
 
 /// Makes the node's advice to repair repeat this command, with its folder and its other options.

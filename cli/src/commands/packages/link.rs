@@ -28,13 +28,14 @@ const LEAD: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The commands that advice recommends to this user, as opposed to another member of the team.
-const RECOMMENDED: [&str; 7] = [
-    "run septa get",
+const RECOMMENDED: [&str; 8] = [
     "septa follow",
     "septa unfollow",
     "septa search",
     "septa versions",
     "or run: septa owner",
+    ", run: septa owner",
+    "septa remove",
     "yet; run septa node",
 ];
 
@@ -76,9 +77,21 @@ impl<'a> ServiceClient<'a> {
         self.watch(action, drop).await
     }
 
+    /// Makes a call that only reads, and shows nothing. `None` if it fails.
+    pub(super) async fn probe(&mut self, action: Action) -> Option<Value> {
+        match self.attempt(&self.call_for(action), drop).await {
+            Ok(Outcome::Answer(response)) => Some(response),
+            _ => None,
+        }
+    }
+
+    fn call_for(&self, action: Action) -> Call {
+        Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout }
+    }
+
     /// Works like [`call`](Self::call), and hands the other events to `hear`.
     pub(super) async fn watch(&mut self, action: Action, mut hear: impl FnMut(Event)) -> Result<Value, Failure> {
-        let call = Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout };
+        let call = self.call_for(action);
         let (bar, mut heard_at) = (Bar::new(self.context.output), Instant::now());
         let home = self.home_option();
         loop {

@@ -29,10 +29,10 @@ pub(crate) async fn run(context: &Context, command: PackageCommand) -> Result<()
             PackageCommand::Yank(args) => publishing::yank(link, args.own, output).await,
             PackageCommand::Owner(args) => publishing::owner(link, args.own, output).await,
             PackageCommand::Admit(args) => publishing::admit(link, args.own, output).await,
-            PackageCommand::Remove(args) => publishing::remove(link, args.own.key, output).await,
+            PackageCommand::Remove(args) => publishing::remove(link, args.own, output).await,
             PackageCommand::Follow(args) => following::follow(link, args.own, output).await,
             PackageCommand::Unfollow(args) => following::unfollow(link, args.own.key, output).await,
-            PackageCommand::Search(args) => following::search(link, args.own.words.join(" "), output).await,
+            PackageCommand::Search(args) => following::search(link, args.own, output).await,
             PackageCommand::Versions(args) => following::versions(link, args.own.package, output).await,
             PackageCommand::Subscribe(_) => following::subscribe(link, output).await,
             PackageCommand::Get(args) => get::run(link, args.own, output).await,
@@ -58,7 +58,8 @@ fn scope(command: &PackageCommand) -> (&HomeArgs, Option<PeerId>) {
         PackageCommand::Subscribe(args) => (&args.node, args.own.only),
         PackageCommand::Admit(args) => (&args.node, None),
         PackageCommand::Follow(args) => (&args.node, None),
-        PackageCommand::Remove(args) | PackageCommand::Unfollow(args) => (&args.node, None),
+        PackageCommand::Remove(args) => (&args.node, None),
+        PackageCommand::Unfollow(args) => (&args.node, None),
     }
 }
 

@@ -6,12 +6,11 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
-use septa_core::PeerId;
-use septa_driver::registry::{Name, Release, Version};
+use septa_driver::registry::{Name, Package, Release, Version};
 
 use super::{ServiceClient, read};
 use crate::{
-    args::{AdmitArgs, OwnerArgs, PublishArgs, YankArgs},
+    args::{self, AdmitArgs, OwnerArgs, PublishArgs, RemoveArgs, YankArgs},
     commands::source_path,
     escape,
     failure::Failure,
@@ -96,17 +95,29 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
         }
         words.push(Release::CRATE.to_owned());
     }
+    let words = words.iter().map(|word| word.trim().to_owned()).filter(|word| !word.is_empty()).collect();
+    let mut package = Package { words, ..Package::new(name.0.clone(), version.clone()) };
+    for category in given_or(args.categories, manifest.categories) {
+        package = package.category(category.0);
+    }
+    for tag in given_or(args.tags, manifest.tags) {
+        package = package.tag(tag.0);
+    }
     Ok(Publication {
         path: path.into(),
         name,
         version: Text(version),
         description: args.description.unwrap_or(manifest.description).split_whitespace().collect::<Vec<_>>().join(" "),
-        words: words.iter().map(|word| word.trim().to_owned()).filter(|word| !word.is_empty()).collect(),
-        needs: if args.needs.is_empty() { manifest.needs } else { args.needs.into_iter().map(Text).collect() },
+        words: package.words,
+        needs: given_or(args.needs, manifest.needs),
         publisher: args.publisher.map(Text),
         login: login_name().map(Text),
         copies: args.copies,
     })
+}
+
+fn given_or<T>(flags: Vec<T>, manifest: Vec<Text<T>>) -> Vec<Text<T>> {
+    if flags.is_empty() { manifest } else { flags.into_iter().map(Text).collect() }
 }
 
 fn name_of(path: &Path) -> Result<Name, Failure> {
@@ -116,8 +127,9 @@ fn name_of(path: &Path) -> Result<Name, Failure> {
 
 /// Containers often set no variable for it.
 fn login_name() -> Option<Name> {
-    let name = ["USER", "USERNAME", "LOGNAME"].into_iter().find_map(|variable| env::var(variable).ok()?.parse().ok());
-    name.or_else(|| name_of(&env::home_dir()?).ok())
+    let variables = ["USER", "USERNAME", "LOGNAME"].into_iter().flat_map(env::var);
+    let folder = env::home_dir().and_then(|home| Some(home.file_name()?.to_str()?.to_owned()));
+    variables.chain(folder).find_map(|name| args::publisher(&name).ok())
 }
 
 pub(super) async fn yank(link: &mut ServiceClient<'_>, args: YankArgs, output: Output) -> Result<(), Failure> {
@@ -145,7 +157,8 @@ pub(super) async fn admit(
     Ok(())
 }
 
-pub(super) async fn remove(link: &mut ServiceClient<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
-    output.result(format!("removed {key}"), link.call(Action::Remove(key)).await?);
+pub(super) async fn remove(link: &mut ServiceClient<'_>, args: RemoveArgs, output: Output) -> Result<(), Failure> {
+    let action = if args.stolen { Action::RemoveStolen } else { Action::Remove };
+    output.result(format!("removed {}", args.key), link.call(action(args.key)).await?);
     Ok(())
 }

@@ -84,12 +84,15 @@ impl Service {
         let publishers: Value = registry.inspect(|catalogue| {
             catalogue.publishers().map(|(key, name)| json!({ "name": name.as_str(), "key": key })).collect()
         });
+        let key = registry.key();
+        let is_removed = registry.inspect(|catalogue| catalogue.is_removed(&key));
         let invitation = self.invitation(registry.owner()).await;
         json!({
             "registry": registry.owner(),
-            "key": registry.key(),
+            "key": key,
             "name": registry.name().map(|name| name.to_string()),
-            "packages": registry.search("").len(),
+            "removed": is_removed,
+            "packages": registry.inspect(|catalogue| catalogue.search("").len()),
             "publishers": publishers,
             "followers": registry.followers(),
             "conflicts": registry.conflicts().iter().map(ToString::to_string).collect::<Value>(),

@@ -141,11 +141,12 @@ fn doubts(registry: &Registry, release: &Release, entry: &Entry) -> Vec<String> 
 }
 
 pub(in crate::packages) fn not_fetched(entry: impl Display, registry: PeerId, error: ContentError) -> Failure {
-    match error {
+    let failure = match error {
         ContentError::Fetch(FetchError::NoPeers | FetchError::NotFound | FetchError::Unanswered(..)) => Failure::new(
             format_args!("no reachable node has {entry}"),
             format!("ask its publisher to run septa node, or add a mirror with septa follow {registry} ADDRESS"),
         ),
         _ => Failure::explain(format_args!("cannot get {entry}: {error}"), error.hint(), "try again"),
-    }
+    };
+    failure.with_code(error.classify())
 }

@@ -7,6 +7,7 @@ mod installing;
 mod publishing;
 mod reaching;
 mod reading;
+mod removing;
 mod start;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -68,11 +69,11 @@ impl Service {
             Action::Publish(publication) => job.publish(publication).await,
             Action::Yank(package, version) => job.yank(&package.0, &version.0).await,
             Action::Admit(name, key) => job.admit(&name.0, *key).await,
-            Action::Remove(key) => job.remove(*key).await,
+            Action::Remove(key) => job.remove(*key, false).await,
             Action::Follow(key, addresses) => job.follow(*key, addresses).await,
             Action::Unfollow(key) => job.unfollow(*key).await,
             Action::List => job.list().await,
-            Action::Search(query) => job.search(query).await,
+            Action::Search(query) => job.search(query, &[], &[]).await,
             Action::Resolve(specs) => job.resolve(specs).await,
             Action::Install(entry, path) => job.install(entry, path.as_ref(), false).await,
             Action::Subscribe => job.subscribe().await,
@@ -81,6 +82,8 @@ impl Service {
             Action::Versions(spec) => job.versions(&spec.0).await,
             Action::Prepare { registries, catches_up } => job.prepare(registries, *catches_up).await,
             Action::Repair(entry, path) => job.install(entry, path.as_ref(), true).await,
+            Action::RemoveStolen(key) => job.remove(*key, true).await,
+            Action::SearchFiltered { query, categories, tags } => job.search(query, categories, tags).await,
         }?;
         response["ok"] = true.into();
         Ok(response)
@@ -124,6 +127,12 @@ impl Job<'_> {
             (None, all) => Ok(all),
         }
     }
+
+    /// Returns the option that a recommended command needs to use this registry, with a space before it.
+    fn option_for(&self, registry: &Registry) -> String {
+        let has_choice = self.service.followed().len() > 1;
+        if has_choice { format!(" --registry {}", registry.owner()) } else { String::new() }
+    }
 }
 
 /// Returns the hint for a choice that is the user's.
@@ -146,12 +155,12 @@ impl From<RegistryError> for Failure {
             RegistryError::Refused(_) | RegistryError::InvalidKey(_) => "nothing was changed",
             _ => "check the home folder",
         };
-        Self::explain(&error, error.hint(), hint)
+        Self::explain(&error, error.hint(), hint).with_code(error.classify())
     }
 }
 
 fn content_failure(error: ContentError) -> Failure {
-    Failure::explain(&error, error.hint(), "check the files and try again")
+    Failure::explain(&error, error.hint(), "check the files and try again").with_code(error.classify())
 }
 
 fn book_failure(error: StorageError) -> Failure {

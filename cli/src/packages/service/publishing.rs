@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{
     Job, choose_among, crates,
     reaching::{Flow, while_followed},
-    reading::{listed, source, unresolved},
+    reading::listed,
 };
 use crate::{
     failure::Failure,
@@ -21,6 +21,7 @@ use crate::{
 
 /// Time that `publish` without `--copies` waits for a mirror to take further bytes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
+const NOT_OWNER: (&str, bool) = ("not_owner", false);
 const MIRROR_HINT: &str = "run septa node --mirror on a follower that stays on";
 
 impl Job<'_> {
@@ -28,13 +29,13 @@ impl Job<'_> {
         let (service, path) = (self.service, Path::new(&publication.path));
         service.options.home.keep_private(path)?;
         let registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
-        let package = package(&registry, publication)?;
+        let package = package(self, &registry, publication)?;
         if let Some(name) = new_name(&registry, publication)? {
             registry.admit(name, registry.key()).await?;
         }
         let details = crates::details_of(path.into(), package.clone()).await;
         let published = registry.publish_with_details(path, package.clone(), &details).await;
-        let release = published.map_err(|error| refusal(&registry, error))?;
+        let release = published.map_err(|error| self.refusal(&registry, error))?;
         ensure_not_yanked(&registry, &package)?;
         crates::describe_earlier(&registry, &service.files).await;
         let copies = self.spread(&registry, &release, publication.copies).await?;
@@ -49,9 +50,9 @@ impl Job<'_> {
         let id = service.files.id_of(path).await.map_err(RegistryError::from)?;
         if !self.is_first() || service.registry(service.node.peer_id()).is_ok() {
             let registry = self.writable_registry().await?;
-            let package = package(&registry, publication)?;
+            let package = package(self, &registry, publication)?;
             if new_name(&registry, publication)?.is_none() {
-                registry.check(path, &package).await.map_err(|error| refusal(&registry, error))?;
+                registry.check(path, &package).await.map_err(|error| self.refusal(&registry, error))?;
                 ensure_not_yanked(&registry, &package)?;
             }
         }
@@ -119,41 +120,23 @@ impl Job<'_> {
         });
         let (own, owners) = (registry.name(), registry.inspect(|catalogue| catalogue.owners(&spec.package)));
         if spec.publisher.is_some() && spec.publisher.as_ref() != publisher.as_ref().or(own.as_ref()) {
-            return Err(Failure::new(format_args!("{spec} is not yours"), "only its owners can yank it"));
+            return Err(
+                Failure::new(format_args!("{spec} is not yours"), "only its owners can yank it").with_code(NOT_OWNER)
+            );
         } else if let Some(own) = own.filter(|own| publisher.is_some_and(|it| it != *own) && !owners.contains(own)) {
-            let who = if registry.key() == registry.owner() { "" } else { "ask an owner of it or of the registry to " };
-            let hint = format!("to yank it, {who}run: septa owner {} --add {own}", spec.package);
-            return Err(Failure::new(format_args!("{spec} is not yours"), hint));
+            let hint = format!("to yank it, {}", self.how_to_own(&registry, &spec.package, &own));
+            return Err(Failure::new(format_args!("{spec} is not yours"), hint).with_code(NOT_OWNER));
         }
-        registry.yank(spec.package.clone(), version.clone()).await?;
-        Ok(self.announce(&registry).await)
-    }
-
-    pub(super) async fn owners(&self, package: &Name, changes: &[(Text<Name>, bool)]) -> Result<Value, Failure> {
-        let mut registries = self.current_registries().await?;
-        // `source` would not find another spelling of the name.
-        registries.retain(|registry| registry.inspect(|catalogue| !catalogue.owners(package).is_empty()));
-        let registry = match &registries[..] {
-            [registry] => registry,
-            _ => source(&registries, &package.as_str().parse().map_err(Failure::bug)?)?,
-        };
-        for (Text(publisher), is_owner) in changes {
-            let name = FullName { publisher: publisher.clone(), package: package.clone() };
-            registry.set_owner(&name, *is_owner).await.map_err(|error| match error {
-                RegistryError::Refused(PublishError::NameTaken(..) | PublishError::NotAdmitted(_)) => {
-                    let flag = if *is_owner { "add" } else { "remove" };
-                    let hint = format!(
-                        "ask an owner of it or of the registry to run: septa owner {package} --{flag} {publisher}"
-                    );
-                    Failure::new(error, hint)
+        registry.yank(spec.package.clone(), version.clone()).await.map_err(|error| {
+            match (&error, registry.name()) {
+                (RegistryError::Refused(PublishError::FormerOwner(package)), Some(own)) => {
+                    let hint = format!("to yank it, {}", self.how_to_own(&registry, package, &own));
+                    Failure::new(&error, hint).with_code(error.classify())
                 }
-                error => error.into(),
-            })?;
-        }
-        let mut response =
-            if changes.is_empty() { json!({ "registry": registry.owner() }) } else { self.announce(registry).await };
-        response["owners"] = registry.inspect(|all| all.owners(package).iter().map(ToString::to_string).collect());
-        Ok(response)
+                _ => error.into(),
+            }
+        })?;
+        Ok(self.announce(&registry).await)
     }
 
     pub(super) async fn admit(&self, name: &Name, key: PeerId) -> Result<Value, Failure> {
@@ -171,14 +154,24 @@ impl Job<'_> {
         Ok(self.announce(&registry).await)
     }
 
-    pub(super) async fn remove(&self, key: PeerId) -> Result<Value, Failure> {
-        self.ensure_owner()?;
-        let registry = self.own_registry().await?;
-        registry.remove(key).await?;
-        Ok(self.announce(&registry).await)
+    /// Adds the advice that depends on this node's name.
+    fn refusal(&self, registry: &Registry, error: RegistryError) -> Failure {
+        use PublishError::{FormerOwner, NameTaken};
+        match (&error, registry.name()) {
+            (RegistryError::Refused(NameTaken(package, _) | FormerOwner(package)), Some(own)) => {
+                let hint = format!("choose another name, or {}", self.how_to_own(registry, package, &own));
+                Failure::new(&error, hint).with_code(error.classify())
+            }
+            _ => error.into(),
+        }
     }
 
-    async fn announce(&self, registry: &Registry) -> Value {
+    fn how_to_own(&self, registry: &Registry, package: &Name, own: &Name) -> String {
+        let who = if registry.key() == registry.owner() { "" } else { "ask an owner of it or of the registry to " };
+        format!("{who}run: septa owner {package} --add {own}{}", self.option_for(registry))
+    }
+
+    pub(super) async fn announce(&self, registry: &Registry) -> Value {
         let is_announced = while_followed(&self.service.node, registry, self.call.timeout, registry.announced()).await;
         if !is_announced && self.service.options.is_temporary {
             self.events.warn("no other node has heard of this yet; run septa node until one connects".to_owned()).await;
@@ -186,13 +179,14 @@ impl Job<'_> {
         json!({ "registry": registry.owner(), "announced": is_announced })
     }
 
-    fn ensure_owner(&self) -> Result<(), Failure> {
+    pub(super) fn ensure_owner(&self) -> Result<(), Failure> {
         let own = self.service.registry(self.service.node.peer_id());
-        own.map(drop).map_err(|_| Failure::new(PublishError::NotOwner, "ask the owner to run this command"))
+        own.map(drop)
+            .map_err(|_| Failure::new(PublishError::NotOwner, "ask the owner to run this command").with_code(NOT_OWNER))
     }
 
     /// Returns the registry of this node's key, and creates it if necessary.
-    async fn own_registry(&self) -> Result<Registry, Failure> {
+    pub(super) async fn own_registry(&self) -> Result<Registry, Failure> {
         let registry = self.service.follow(self.service.node.peer_id(), &[]).await?;
         self.catch_up(&registry).await;
         Ok(registry)
@@ -209,15 +203,18 @@ impl Job<'_> {
                 Err(RegistryError::from(PublishError::Removed(key)).into())
             }
             [] => {
-                Err(Failure::new("your key is not admitted", format!("ask the owner to run: septa admit NAME {key}")))
+                let hint = format!("ask the owner to run: septa admit NAME {key}");
+                Err(Failure::new("your key is not admitted", hint).with_code(PublishError::NotAdmitted(key).classify()))
             }
-            _ => Err(Failure::new("you can publish in several registries", choose_among(writable))),
+            _ => Err(Failure::new("you can publish in several registries", choose_among(writable))
+                .with_code(("ambiguous", false))),
         }
     }
 }
 
 /// Describes a release, and checks that `get` can meet its dependencies.
-fn package(registry: &Registry, publication: &Publication) -> Result<Package, Failure> {
+fn package(job: &Job<'_>, registry: &Registry, publication: &Publication) -> Result<Package, Failure> {
+    let unresolved = |error| job.unresolved(registry, error);
     let specs = Vec::from_iter(publication.needs.iter().map(|spec| spec.0.clone()));
     let needs = specs.iter().map(|spec| registry.need(spec).map_err(unresolved));
     let package = Package {
@@ -240,7 +237,8 @@ fn package(registry: &Registry, publication: &Publication) -> Result<Package, Fa
                 package.version
             ),
             "choose another version, or other dependencies",
-        )),
+        )
+        .with_code(("unmet_dependency", false))),
         None => Ok(package),
     }
 }
@@ -248,19 +246,9 @@ fn package(registry: &Registry, publication: &Publication) -> Result<Package, Fa
 fn ensure_not_yanked(registry: &Registry, Package { name, version, .. }: &Package) -> Result<(), Failure> {
     let name = registry.name().map(|publisher| FullName { publisher, package: name.clone() });
     match name.filter(|name| registry.inspect(|catalogue| catalogue.is_yanked(name, version))) {
-        Some(name) => Err(Failure::new(format_args!("{name}@{version} was yanked"), "choose a new version")),
+        Some(name) => Err(Failure::new(format_args!("{name}@{version} was yanked"), "choose a new version")
+            .with_code(("already_exists", false))),
         None => Ok(()),
-    }
-}
-
-/// Adds the advice that depends on this node's name.
-fn refusal(registry: &Registry, error: RegistryError) -> Failure {
-    match (&error, registry.name()) {
-        (RegistryError::Refused(PublishError::NameTaken(package, _)), Some(own)) => {
-            let who = if registry.key() == registry.owner() { "" } else { "ask an owner of it or of the registry to " };
-            Failure::new(&error, format!("choose another name, or {who}run: septa owner {package} --add {own}"))
-        }
-        _ => error.into(),
     }
 }
 

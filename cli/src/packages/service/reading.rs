@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use septa_driver::registry::{Need, Registry, Release, ResolveError, Spec};
+use septa_driver::registry::{Filter, Label, Need, Registry, Release, ResolveError, Spec};
 use serde_json::{Value, json};
 
 use super::{Job, MAX_SUBSCRIPTIONS, choose_among};
@@ -20,10 +20,17 @@ use crate::{
 const OLD_DAYS: u64 = 30;
 
 impl Job<'_> {
-    pub(super) async fn search(&self, query: &str) -> Result<Value, Failure> {
+    pub(super) async fn search(
+        &self,
+        query: &str,
+        categories: &[Text<Label>],
+        tags: &[Text<Label>],
+    ) -> Result<Value, Failure> {
+        let filter = categories.iter().fold(Filter::default(), |filter, category| filter.category(category.0.clone()));
+        let filter = tags.iter().fold(filter, |filter, tag| filter.tag(tag.0.clone()));
         let mut hits = Vec::new();
         for registry in self.current_registries().await? {
-            hits.extend(registry.search(query).iter().map(|release| listed(&registry, release)));
+            hits.extend(registry.search_filtered(query, &filter).iter().map(|release| listed(&registry, release)));
         }
         Ok(json!({ "packages": hits }))
     }
@@ -31,7 +38,7 @@ impl Job<'_> {
     pub(super) async fn versions(&self, spec: &Spec) -> Result<Value, Failure> {
         let registries = self.current_registries().await?;
         let registry = source(&registries, spec)?;
-        let all = versions(registry, spec).map_err(unresolved)?;
+        let all = versions(registry, spec).map_err(|error| self.unresolved(registry, error))?;
         let fitting = all.iter().filter(|release| spec.accepts(&release.version)).map(|release| {
             let mut listed = json!(listed(registry, release));
             listed["yanked"] = withdrawal(registry, release).is_some().into();
@@ -48,6 +55,7 @@ impl Job<'_> {
         }
         let (mut entries, mut shared, mut addresses) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
         for (key, (registry, specs)) in wanted {
+            let unresolved = |error| self.unresolved(registry, error);
             let releases = registry.resolve(&specs).map_err(unresolved)?;
             let mut named = Vec::new();
             for spec in &specs {
@@ -111,6 +119,10 @@ impl Job<'_> {
         }
     }
 
+    pub(super) fn unresolved(&self, registry: &Registry, error: ResolveError) -> Failure {
+        unresolved(error, &self.option_for(registry))
+    }
+
     async fn relay(&self, registry: &Registry, release: &Release) {
         if withdrawal(registry, release).is_none() {
             self.events.send(Event::Release(Box::new(listed(registry, release)))).await;
@@ -123,9 +135,10 @@ pub(super) fn source<'a>(registries: &'a [Registry], spec: &Spec) -> Result<&'a 
     let has_it = |registry: &&Registry| !matches!(registry.find(spec), Err(ResolveError::Unknown(_)));
     let sources: Vec<_> = registries.iter().filter(has_it).collect();
     match sources[..] {
-        [] => Err(unresolved(ResolveError::Unknown(spec.to_string()))),
+        [] => Err(unresolved(ResolveError::Unknown(spec.to_string()), "")),
         [registry] => Ok(registry),
-        _ => Err(Failure::new(format_args!("several registries have {spec}"), choose_among(sources))),
+        _ => Err(Failure::new(format_args!("several registries have {spec}"), choose_among(sources))
+            .with_code(("ambiguous", false))),
     }
 }
 
@@ -136,7 +149,8 @@ fn versions(registry: &Registry, spec: &Spec) -> Result<Vec<Arc<Release>>, Resol
 pub(super) fn withdrawal(registry: &Registry, release: &Release) -> Option<&'static str> {
     registry.inspect(|catalogue| {
         let removal = catalogue.is_removed(&release.key).then_some("comes from a key that was removed");
-        removal.or(catalogue.is_yanked(&release.name, &release.version).then_some("was yanked"))
+        let late = catalogue.is_late(release).then_some("was published after its publisher was removed as an owner");
+        removal.or(late).or(catalogue.is_yanked(&release.name, &release.version).then_some("was yanked"))
     })
 }
 
@@ -157,18 +171,27 @@ pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
         needs: release.needs.iter().filter_map(spec).collect(),
         indirect: false,
     };
-    Listed { entry, key: release.key, description: release.description.clone(), words: release.words.clone() }
+    Listed {
+        entry,
+        key: release.key,
+        description: release.description.clone(),
+        words: release.words.iter().filter(|word| !Label::is_in(word)).cloned().collect(),
+        categories: release.categories().map(str::to_owned).collect(),
+        tags: release.tags().map(str::to_owned).collect(),
+    }
 }
 
-pub(super) fn unresolved(error: ResolveError) -> Failure {
-    match &error {
+/// `option` selects the registry in the command that the failure recommends.
+fn unresolved(error: ResolveError, option: &str) -> Failure {
+    let failure = match &error {
         ResolveError::NoVersion { spec: wanted, .. } | ResolveError::Unmet { need: wanted, .. } => {
             let name = wanted.split('@').next().unwrap_or(wanted);
             // A removed publisher has no versions to list.
             let list = if matches!(error, ResolveError::Unmet { .. }) { "search" } else { "versions" };
-            Failure::new(&error, format!("see septa {list} {name}"))
+            Failure::new(&error, format!("see septa {list} {name}{option}"))
         }
-        ResolveError::Clash(..) => Failure::new(error, "ask for other versions, or leave out the '='"),
+        ResolveError::Clash(..) => Failure::new(&error, "ask for other versions, or leave out the '='"),
         _ => Failure::explain(&error, error.hint(), "septa search lists the packages"),
-    }
+    };
+    failure.with_code(error.classify())
 }

@@ -4,8 +4,11 @@
 mod advice;
 mod cargo;
 mod files;
+mod labels;
 mod manual;
 mod person;
+mod recommended;
+mod removals;
 mod selection;
 mod sharing;
 mod team;

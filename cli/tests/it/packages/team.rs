@@ -201,5 +201,17 @@ fn the_released_programs_share_a_registry_with_this_one() {
         alice.sees("search report", &["bob/report@0.1.0"]);
         alice.ok("get report");
         assert_eq!(alice.read("septa_packages/bob/report@0.1.0/data"), "report@0.1.0");
+
+        // Labels and the records of removals are new to the released program.
+        let carol = Person::new("carol");
+        let removed = carol.follow(&alice.ok("follow")["registries"][0]);
+        alice.ok(&format!("admit carol {removed}"));
+        alice.ok("owner tool --add carol");
+        carol.ok("yank tool@1.0.0");
+        alice.ok("owner tool --remove carol");
+        alice.ok(&format!("remove {removed}"));
+        alice.ok(&format!("remove {removed} --stolen"));
+        alice.publish("tool@1.2.0", "--category web --tag json");
+        bob.sees("search json", &["alice/tool@1.2.0"]);
     }
 }
