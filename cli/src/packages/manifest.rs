@@ -35,6 +35,10 @@ impl Manifest {
         let Some(file) = files.find(|file| file.file_name().eq_ignore_ascii_case("septa.toml")) else {
             return Ok(Self::default());
         };
+        // A named pipe would block for ever.
+        if !file.path().is_file() {
+            return Err(Failure::new(format_args!("{} is no file", file.path().display()), "replace it with one"));
+        }
         let hint = r#"its lines look like version = "1.2.0" and needs = ["bob/json@1.4"]"#;
         toml_file::parse(&file.path(), &small_file::read_text(&file.path(), MAX_LEN)?, MAX_LEN, hint)
     }
