@@ -1,4 +1,5 @@
 //! The client against a server on loopback that gives canned responses.
+#![allow(clippy::disallowed_methods, reason = "the server runs in a thread")]
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
