@@ -32,6 +32,8 @@ const NUMBERS: [&str; 6] = [
     "OTEL_SPAN_LINK_COUNT_LIMIT",
 ];
 
+const SAMPLERS: [&str; 3] = ["always_on", "always_off", "traceidratio"];
+
 /// How spans are exported.
 pub(super) struct Export {
     pub(super) endpoint: Endpoint,
@@ -90,6 +92,7 @@ pub(super) fn read(flag: Option<Endpoint>) -> Option<Export> {
     let endpoint = flag.or_else(endpoint)?;
 
     warn_of_ignored();
+    warn_of_malformed();
     let propagates = !Variable::get("OTEL_PROPAGATORS").is_some_and(|propagators| propagators.has("none"));
     Some(Export { endpoint, timeout: timeout(), propagates })
 }
@@ -153,10 +156,30 @@ fn warn_of_ignored() {
             variable.ignore(why);
         }
     }
+}
+
+/// The SDK falls back to its default for these, which for a sampler records everything.
+fn warn_of_malformed() {
     for number in NUMBERS.into_iter().filter_map(Variable::get) {
         // The SDK does not trim the value.
         if env::var(&number.name).ok().and_then(|text| text.parse::<u64>().ok()).is_none() {
             number.ignore("write a whole number");
         }
+    }
+
+    if let Some(sampler) = Variable::get("OTEL_TRACES_SAMPLER") {
+        let kind = sampler.value.strip_prefix("parentbased_").unwrap_or(&sampler.value);
+        let ratio = env::var("OTEL_TRACES_SAMPLER_ARG").ok().and_then(|text| text.parse::<f64>().ok());
+        if !SAMPLERS.contains(&kind) {
+            sampler.ignore("write always_on, always_off or traceidratio, with or without parentbased_ in front");
+        } else if kind == "traceidratio" && ratio.is_none() {
+            sampler.ignore("set OTEL_TRACES_SAMPLER_ARG to a share such as 0.01");
+        }
+    }
+    // The value is not printed, because it usually holds a token.
+    if let Some(headers) = Variable::of_exporter("HEADERS")
+        && headers.items().any(|item| item.split_once('=').is_none_or(|(name, _)| name.trim().contains([':', ' '])))
+    {
+        warn(format_args!("{} has a header that is not sent; write name=value,name=value", headers.name));
     }
 }

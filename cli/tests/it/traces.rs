@@ -164,6 +164,8 @@ fn a_variable_is_followed_or_gets_one_warning() {
         ("OTEL_PROPAGATORS", "b3", true, 1),
         ("OTEL_BSP_EXPORT_TIMEOUT", "1000", true, 1),
         ("OTEL_BSP_MAX_QUEUE_SIZE", "many", true, 1),
+        ("OTEL_TRACES_SAMPLER", "alwaysoff", true, 1),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "Authorization: Bearer x", true, 1),
     ] {
         let collector = Collector::start(200);
         let mut node = node(&folder, "a", &[], &[("OTEL_EXPORTER_OTLP_ENDPOINT", &collector.url), (name, value)]);
