@@ -102,12 +102,7 @@ impl Pattern {
 
     /// Whether it matches an entry, given the names from the pattern's folder down to it.
     pub(crate) fn matches(&self, path: &[&[u8]], is_dir: bool) -> bool {
-        let fits = |segment: &Segment, name: &&[u8]| match segment {
-            Segment::AnyFolders => true,
-            Segment::Name(tokens) => {
-                wildcard_match(tokens, name, &Token::Star, |token, byte| token.matches(*byte, self.ignores_case))
-            }
-        };
+        let fits = |segment: &Segment, name: &&[u8]| self.fits(segment, name);
         // The last name alone rules out most entries.
         (is_dir || !self.is_for_folders)
             && self.segments.last().zip(path.last()).is_some_and(|(segment, name)| fits(segment, name))
@@ -136,8 +131,31 @@ impl Pattern {
 
     /// Whether it matches the entries of a folder whatever their names, as `*`, `dist/*` and `dist/**` do.
     pub(crate) fn covers(&self, folder: &[&[u8]]) -> bool {
+        // `dist/*/` picks the folders among the entries, whereas `*/` ignores `dist` itself.
+        let is_dir = self.matches(folder, true);
         self.segments.last() == Some(&Segment::Name(vec![Token::Star]))
-            && self.matches(&[folder, &[b"x"]].concat(), true)
+            && self.matches(&[folder, &[b"x"]].concat(), is_dir)
+    }
+
+    /// Whether it could match a folder or anything below it.
+    pub(crate) fn reaches(&self, folder: &[&[u8]]) -> bool {
+        for (segment, name) in self.segments.iter().zip(folder) {
+            if *segment == Segment::AnyFolders {
+                return true;
+            } else if !self.fits(segment, name) {
+                return false;
+            }
+        }
+        self.segments.len() >= folder.len()
+    }
+
+    fn fits(&self, segment: &Segment, name: &[u8]) -> bool {
+        match segment {
+            Segment::AnyFolders => true,
+            Segment::Name(tokens) => {
+                wildcard_match(tokens, name, &Token::Star, |token, byte| token.matches(*byte, self.ignores_case))
+            }
+        }
     }
 }
 

@@ -9,7 +9,7 @@ mod walk;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    fs::{self, DirEntry},
     path::{Path, PathBuf},
 };
 
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::Home;
 use crate::{failure::Failure, output::warn, whole_file};
-use secrets::Intent;
+use secrets::{Intent, Secret};
 use walk::{Chosen, MAX_ENTRIES, Rules, Walk};
 
 /// Maximum number of links to folders within each other. Ends a loop.
@@ -27,9 +27,10 @@ const MAX_LINK_DEPTH: usize = 8;
 pub(crate) struct Selection {
     /// The place of each in the package, and on this machine.
     pub(crate) files: BTreeMap<PathBuf, PathBuf>,
-    /// Number of files and folders that are left out.
+    /// Number of files and folders that are left out, and that `--no-ignore` would include.
     pub(crate) left_out: usize,
-    has_links: bool,
+    /// Whether the user's folder has links, or any entry that is left out.
+    needs_staging: bool,
 }
 
 struct Chooser<'a> {
@@ -66,21 +67,29 @@ impl Selection {
         }
 
         let chooser = Chooser { home, root, top, rules, chosen };
-        let mut selection = Self { files: BTreeMap::new(), left_out: chooser.left_out(), has_links: false };
+        let omitted = chooser.omitted();
+        let is_ignored =
+            |entry: &&DirEntry| entry.file_type().is_ok_and(|kind| !walk::is_never_published(&entry.path(), kind));
+        let left_out = omitted.iter().filter(is_ignored).count();
+        let mut selection = Self { files: BTreeMap::new(), left_out, needs_staging: !omitted.is_empty() };
         chooser.add(root, Path::new(""), 0, &mut selection)?;
         if selection.files.values().all(|source| is_folder(source)) {
             if selection.left_out > 0 && obeys_ignore_files {
                 let what = format!("everything in {} is hidden or ignored", root.display());
                 return Err(Failure::new(what, "add --no-ignore to publish it anyway"));
             }
-            warn(format_args!("{} has no file to publish", root.display()));
+            let what = format!("{} has no file to publish", root.display());
+            if !omitted.is_empty() && obeys_ignore_files {
+                return Err(Failure::new(what, "name another folder"));
+            }
+            warn(what);
         }
         Ok(Some(selection))
     }
 
     /// Puts the files into a folder of their own, unless the user's has exactly these.
     pub(crate) fn stage(&self, home: &Home) -> Result<Option<TempDir>, Failure> {
-        if self.left_out == 0 && !self.has_links {
+        if !self.needs_staging {
             return Ok(None);
         }
         home.create()?;
@@ -127,7 +136,7 @@ impl Chooser<'_> {
                     _ if chosen.tracked.contains(leaf) => Intent::Listed,
                     _ => Intent::Unknown,
                 };
-                secrets::check(leaf, &name, intent, "move it away")?;
+                secrets::check(leaf, &name, intent, |secret| self.advice(leaf, secret))?;
             }
             to.files.insert(name, leaf.clone());
         }
@@ -143,7 +152,7 @@ impl Chooser<'_> {
             return Err(refusal("is part of a loop"));
         }
         self.home.keep_private(&target)?;
-        to.has_links = true;
+        to.needs_staging = true;
 
         let project = if self.rules == Rules::Folder { self.root } else { self.top };
         if !target.starts_with(project) || !self.add(&target, name, depth + 1, to)? {
@@ -152,11 +161,21 @@ impl Chooser<'_> {
         Ok(())
     }
 
-    fn left_out(&self) -> usize {
+    /// Returns the narrowest way to publish a file that holds a key.
+    fn advice(&self, file: &Path, secret: Secret) -> String {
+        let is_enough = self.rules == Rules::Repository && secret.can_be_listed();
+        match git::add_command(self.top, file).filter(|_| is_enough) {
+            Some(command) => format!("move it away, or if it is no secret, track it: {command}"),
+            None => "move it away, or add --no-ignore, which also publishes all hidden and ignored files".to_owned(),
+        }
+    }
+
+    fn omitted(&self) -> Vec<DirEntry> {
         let parents = self.chosen.leaves.iter().flat_map(|leaf| leaf.ancestors().skip(1));
         let folders = BTreeSet::from_iter(parents.filter(|folder| folder.starts_with(self.root)).chain([self.root]));
-        let children = folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|child| child.path());
-        children.filter(|child| !self.chosen.leaves.contains(child) && !folders.contains(&**child)).count()
+        let children = folders.iter().flat_map(fs::read_dir).flatten().flatten();
+        let is_chosen = |path: &Path| self.chosen.leaves.contains(path) || folders.contains(path);
+        children.filter(|child| !is_chosen(&child.path())).collect()
     }
 }
 
@@ -165,7 +184,7 @@ fn check_file(path: &Path, obeys_ignore_files: bool) -> Result<(), Failure> {
         secrets::check_crate(path, if obeys_ignore_files { Intent::Listed } else { Intent::Forced })
     } else {
         let intent = if obeys_ignore_files { Intent::Unknown } else { Intent::Forced };
-        secrets::check(path, path, intent, "name another file")
+        secrets::check(path, path, intent, |_| "name another file, or add --no-ignore to publish it anyway".to_owned())
     }
 }
 

@@ -60,6 +60,14 @@ pub(super) fn list(top: &Path, start: &Path, options: &[&str]) -> Result<BTreeSe
     Ok(listed.split(|byte| *byte == 0).filter(|name| !name.is_empty()).map(|name| top.join(path_of(name))).collect())
 }
 
+/// Returns the command that makes the repository `top` track a file, if there is one.
+pub(super) fn add_command(top: &Path, file: &Path) -> Option<String> {
+    let is_own = file.ancestors().skip(1).find(|folder| is_top(folder)) == Some(top);
+    let name = file.strip_prefix(top).ok().filter(|name| name.to_str().is_some())?;
+    let option = if name.to_string_lossy().contains(['*', '?', '[', ':']) { " --literal-pathspecs" } else { "" };
+    (is_own && is_installed()).then(|| format!("git -C {}{option} add {}", shell::path(top), shell::path(name)))
+}
+
 /// Returns the output of git, or `None` if it is not installed.
 fn run(folder: &Path, args: &[impl AsRef<std::ffi::OsStr>]) -> Result<Option<Vec<u8>>, Failure> {
     let mut git = Command::new("git");

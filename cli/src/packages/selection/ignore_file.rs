@@ -45,6 +45,11 @@ impl IgnoreFile {
         Ok(Self { folder: folder.into(), patterns })
     }
 
+    /// Returns the names that lead from the folder to a path below it.
+    pub(super) fn names_of<'a>(&self, path: &'a Path) -> Vec<&'a [u8]> {
+        names(path.strip_prefix(&self.folder).unwrap_or(path))
+    }
+
     /// Returns the last pattern that matches a path below the folder.
     pub(super) fn matching(&self, path: &Path, is_dir: bool) -> Option<&Pattern> {
         let names = names(path.strip_prefix(&self.folder).ok()?);

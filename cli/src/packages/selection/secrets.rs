@@ -7,6 +7,7 @@ use std::{
     path::Path,
 };
 
+use base64ct::{Base64, Encoding};
 use flate2::read::GzDecoder;
 use septa_core::{Identity, group::Key};
 
@@ -25,12 +26,19 @@ const MAX_NAME_LEN: u64 = 4096;
 const TEAM_KEY_LEN: usize = 65;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Secret {
+pub(super) enum Secret {
     TeamKey,
     Identity,
     KeyLog,
     /// The key of another program. Projects keep such keys for their tests.
     PrivateKey,
+}
+
+impl Secret {
+    /// Whether it is published with [`Intent::Listed`].
+    pub(super) fn can_be_listed(self) -> bool {
+        self == Self::PrivateKey
+    }
 }
 
 /// How sure it is that the user wants to publish a file.
@@ -44,7 +52,12 @@ pub(super) enum Intent {
 }
 
 /// Fails if a file holds a key, or warns if that is probably meant. `name` is its name in the package.
-pub(super) fn check(path: &Path, name: &Path, intent: Intent, remedy: &str) -> Result<(), Failure> {
+pub(super) fn check(
+    path: &Path,
+    name: &Path,
+    intent: Intent,
+    advice: impl Fn(Secret) -> String,
+) -> Result<(), Failure> {
     let read = || {
         let file = File::open(path)?;
         #[cfg(unix)]
@@ -57,7 +70,7 @@ pub(super) fn check(path: &Path, name: &Path, intent: Intent, remedy: &str) -> R
     let is_as_created = is_private && head.len() == TEAM_KEY_LEN;
     // A link gives a file a second name.
     let is_named = [path, name].iter().any(|name| is_name_of_key(name, is_as_created));
-    judge(path.display(), recognise(&head, is_named), intent, remedy)
+    judge(path.display(), recognise(&head, is_named), intent, advice)
 }
 
 /// Works like [`check`], for each file in a crate.
@@ -78,12 +91,9 @@ pub(super) fn check_crate(path: &Path, intent: Intent) -> Result<(), Failure> {
         let name = long_name.take().unwrap_or_else(|| entry.path_bytes().into_owned());
         let name = String::from_utf8_lossy(&name).replace('\0', "");
         let secret = recognise(&head(entry, HEAD_LEN).map_err(unreadable)?, is_name_of_key(name.as_ref(), false));
-        judge(
-            format_args!("{name} in {}", path.display()),
-            secret,
-            intent,
-            "move it away and run cargo package again",
-        )?;
+        judge(format_args!("{name} in {}", path.display()), secret, intent, |_| {
+            "move it away and run cargo package again, or add --no-ignore to publish it anyway".to_owned()
+        })?;
     }
     Ok(())
 }
@@ -93,7 +103,12 @@ fn head(source: impl Read, max_len: u64) -> io::Result<Vec<u8>> {
     source.take(max_len).read_to_end(&mut head).map(|_| head)
 }
 
-fn judge(file: impl Display, secret: Option<Secret>, intent: Intent, remedy: &str) -> Result<(), Failure> {
+fn judge(
+    file: impl Display,
+    secret: Option<Secret>,
+    intent: Intent,
+    advice: impl Fn(Secret) -> String,
+) -> Result<(), Failure> {
     let Some(secret) = secret else { return Ok(()) };
     let what = match secret {
         Secret::TeamKey => "a team's key",
@@ -101,14 +116,11 @@ fn judge(file: impl Display, secret: Option<Secret>, intent: Intent, remedy: &st
         Secret::KeyLog => "a log of connection keys",
         Secret::PrivateKey => "a private key",
     };
-    if intent == Intent::Forced || (intent, secret) == (Intent::Listed, Secret::PrivateKey) {
+    if intent == Intent::Forced || intent == Intent::Listed && secret.can_be_listed() {
         warn(format_args!("{file} looks like {what}, and is part of the package"));
         return Ok(());
     }
-    Err(Failure::new(
-        format_args!("{file} looks like {what}"),
-        format!("{remedy}, or add --no-ignore to publish it anyway"),
-    ))
+    Err(Failure::new(format_args!("{file} looks like {what}"), advice(secret)))
 }
 
 /// 32 random bytes can also be a checksum or a public key. Only the name tells, or the mode and length of `septa key new`.
@@ -138,7 +150,8 @@ fn recognise(head: &[u8], is_named_as_key: bool) -> Option<Secret> {
     } else if text.lines().find(|line| !line.starts_with('#')).is_some_and(is_line_of_key_log) {
         Some(Secret::KeyLog)
     } else {
-        (is_binary_key(head) || has_text_key(text)).then_some(Secret::PrivateKey)
+        (is_binary_key(head) || has_pgp_key(head) || has_text_key(text) || has_wrapped_key(text))
+            .then_some(Secret::PrivateKey)
     }
 }
 
@@ -170,6 +183,58 @@ fn is_der_key(der: &[u8]) -> bool {
     )
 }
 
+/// Whether a binary OpenPGP keyring has a secret key or subkey (RFC 9580, 5.5.1).
+fn has_pgp_key(mut keyring: &[u8]) -> bool {
+    while let Some((tag, body, rest)) = pgp_packet(keyring) {
+        // The version, the time and the algorithm. With the next header, they rule out other binary files.
+        let is_key = matches!(body, [4..=6, _, _, _, _, 1..=3 | 16..=22 | 25..=36, ..]);
+        if matches!(tag, 5 | 7) && is_key && (rest.is_empty() || pgp_packet(rest).is_some()) {
+            return true;
+        }
+        keyring = rest;
+    }
+    false
+}
+
+/// Returns the tag and the body of a packet that keyrings have, and the bytes after it (RFC 9580, 4.2).
+fn pgp_packet(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let (&first, rest) = bytes.split_first()?;
+    let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte));
+    let (tag, len, rest) = match (first, rest) {
+        (0x80..=0xbf, _) if first & 3 < 3 => {
+            let (len, rest) = rest.split_at_checked(1 << (first & 3))?;
+            ((first >> 2) & 0xf, number(len), rest)
+        }
+        (0xc0.., &[len @ 0..192, ref rest @ ..]) => (first & 0x3f, len.into(), rest),
+        (0xc0.., &[high @ 192..224, low, ref rest @ ..]) => (first & 0x3f, number(&[high - 192, low]) + 192, rest),
+        (0xc0.., [255, rest @ ..]) => (first & 0x3f, number(rest.get(..4)?), rest.get(4..)?),
+        _ => return None,
+    };
+    let (body, rest) = rest.split_at_checked(len)?;
+    matches!(tag, 2 | 5..=7 | 12..=14 | 17).then_some((tag, body, rest))
+}
+
+/// The files in GnuPG's `private-keys-v1.d`, in both formats.
+fn has_agent_key(text: &str) -> bool {
+    ["(11:private-key(", "(21:protected-private-key("].iter().any(|start| text.starts_with(start))
+        || text
+            .lines()
+            .any(|line| ["Key: (private-key", "Key: (protected-private-key"].iter().any(|it| line.starts_with(it)))
+}
+
+/// A PEM file in base64, as in a Kubernetes Secret or a kubeconfig.
+fn has_wrapped_key(text: &str) -> bool {
+    /// `-----BEGI` in base64.
+    const START: &str = "LS0tLS1CRUdJ";
+    text.split(START).skip(1).any(|rest| {
+        let digits = rest.chars().filter(|it| !it.is_ascii_whitespace());
+        let digits = digits.take_while(|it| it.is_ascii_alphanumeric() || "+/".contains(*it));
+        let mut data = String::from_iter(START.chars().chain(digits));
+        data.truncate(data.len() / 4 * 4);
+        Base64::decode_vec(&data).is_ok_and(|pem| has_text_key(&String::from_utf8_lossy(&pem)))
+    })
+}
+
 fn has_text_key(text: &str) -> bool {
     // A program or a manual can name a marker. Only a key has its data follow.
     let precedes_data = |marker: &str, within: usize| {
@@ -185,13 +250,13 @@ fn has_text_key(text: &str) -> bool {
         .any(|kind| precedes_data(&format!("BEGIN {kind}PRIVATE KEY"), 300));
     is_pem
         || precedes_data("AGE-SECRET-KEY-1", 58)
+        || has_agent_key(text)
         || text.starts_with("PuTTY-User-Key-File-")
         || text.starts_with("/key/swarm/psk/")
 }
 
 #[cfg(test)]
 mod tests {
-    use base64ct::{Base64, Encoding};
     use septa_core::testing::identity;
 
     use super::*;
@@ -208,6 +273,12 @@ mod tests {
         Base64::decode_vec(&String::from_iter(block.lines().filter(|line| !line.contains("-----")))).unwrap()
     }
 
+    fn in_kubernetes_secret(file: &[u8]) -> Vec<u8> {
+        let data = Base64::encode_string(file);
+        let (first, rest) = data.split_at(76);
+        format!("kind: Secret\ndata:\n  tls: |\n    {first}\n    {rest}\ntype: Opaque\n").into()
+    }
+
     #[test]
     fn private_keys_are_recognised_under_any_name() {
         let pem = String::from_utf8(sample("keys/ed25519.pkcs8.pem")).unwrap();
@@ -218,6 +289,15 @@ mod tests {
             format!("# created today\nAGE-SECRET-KEY-1{}", &HEX[..58].to_uppercase()).into(),
             format!("/key/swarm/psk/1.0.0/\n/base16/\n{HEX}").into(),
             [&[8, 2, 0x12, 32][..], &[7; 32]].concat(),
+            sample("keys/ed25519.secret.gpg"),
+            sample("keys/ed25519.gpg-agent"),
+            [sample("keys/ed25519.public.gpg"), sample("keys/ed25519.secret.gpg")].concat(),
+            // The newer header, with each form of its length.
+            [&[0xc5, 100, 6, 0, 0, 0, 0, 27][..], &[7; 94]].concat(),
+            [&[0xc5, 193, 2, 4, 0, 0, 0, 0, 1][..], &[7; 444]].concat(),
+            [&[0xc5, 255, 0, 0, 1, 0, 4, 0, 0, 0, 0, 1][..], &[7; 250]].concat(),
+            in_kubernetes_secret(pem.as_bytes()),
+            in_kubernetes_secret(&[sample("certificates/first.crt"), sample("certificates/first.key")].concat()),
         ];
         for name in ["ec.pkcs8.pem", "ec.sec1.pem", "ed25519.pkcs8.pem", "rsa.pkcs1.pem", "rsa.pkcs8.pem"] {
             keys.extend([sample(&format!("keys/{name}")), der(&format!("keys/{name}"))]);
@@ -243,6 +323,9 @@ mod tests {
             der("keys/ed25519.public.pem"),
             sample("certificates/first.crt"),
             der("certificates/first.crt"),
+            sample("keys/ed25519.public.gpg"),
+            [&[0xc5, 100, 6, 0, 0, 0, 0, 27][..], &[7; 200]].concat(),
+            in_kubernetes_secret(&sample("certificates/first.crt")),
             identity(1).public_key().to_protobuf().to_vec(),
             b"if (text.startsWith('-----BEGIN PRIVATE KEY-----')) return parse(text);".into(),
             br#"{ "PrivKey": "put yours here" }"#.into(),

@@ -16,7 +16,7 @@ fn chosen(script: &str, obeys_ignore_files: bool) -> String {
     };
     let staged = selection.stage(&home).unwrap();
     let published = Selection::of(staged.as_ref().map_or(&root, TempDir::path), false, &home).unwrap().unwrap();
-    assert!(published.files.keys().eq(selection.files.keys()) && !published.has_links && published.left_out == 0);
+    assert!(published.files.keys().eq(selection.files.keys()) && !published.needs_staging);
     Vec::from_iter(selection.files.keys().map(|name| name.to_str().unwrap())).join(" ")
 }
 
@@ -35,7 +35,7 @@ fn the_ignore_files_apply_as_in_cargo() {
         ("git init -q; printf '.env\n*.log' > .gitignore; git init -q p/sub; touch p/sub/.env", "a sub/c"),
         (
             "echo 449415588c21780b8016dab8fe719afb0e97ba5b1866bf5df730c4b328cdec63 > p/a.key",
-            "p/a.key looks like a team's key; move it away, or add --no-ignore",
+            "p/a.key looks like a team's key; move it away, or add --no-ignore, which also publishes all hidden and ignored files",
         ),
         ("git init -q; echo p/ > .gitignore; echo c > p/.gitignore", "a sub/b.log"),
         ("git init -q; echo '*' > .gitignore", "a sub/b.log sub/c"),
@@ -106,14 +106,34 @@ fn a_folder_that_is_ignored_as_a_whole_keeps_the_other_rules() {
         return;
     }
     for whole in ["p", "/p/", "p/*", "p/**", "*"] {
-        let script = format!("git init -q; printf '{whole}\\n*.log\\n!.env' > .gitignore; echo a > .git/info/exclude");
-        // `!.env` brings a file back into the repository, so that the folder is not ignored as a whole.
-        let expected = if whole.starts_with("p/*") { ".env" } else { "sub/c" };
-        assert_eq!(chosen(&script, true), expected, "{whole}");
+        let script = format!("git init -q; printf '{whole}\\n*.log\\n!/q/a' > .gitignore; echo a > .git/info/exclude");
+        assert_eq!(chosen(&script, true), "sub/c", "{whole}");
     }
+    assert_eq!(chosen("git init -q; printf 'p\\n*.log\\n!.env' > .gitignore", true), "a sub/c");
+    assert_eq!(chosen("git init -q; printf 'p\\np/*/' > .gitignore", true), "a");
     assert_eq!(chosen("git init -q; printf 'p/**\\np/sub/*' > .gitignore", true), "a");
     let only_ignored_files = "git init -q; mkdir p/empty; printf 'a\\n.env\\n*.log\\nc' > .gitignore";
     assert!(chosen(only_ignored_files, true).starts_with("everything in p is hidden or ignored"));
+}
+
+#[test]
+fn rules_that_choose_among_files_hold_when_they_leave_none() {
+    if !has_git() {
+        return;
+    }
+    for script in [
+        r"printf 'p/*\n!p/example' > .gitignore",
+        r"printf 'p/**\n!/?/sub/example' > .gitignore",
+        r"printf '*\n!*/\n!*.txt' > .gitignore",
+        r"printf '*\n!*.txt' > .gitignore",
+        r"printf '*\n!/p' > .gitignore",
+        r"echo 'p/*' > .git/info/exclude; echo '!example' > p/.gitignore",
+        r"echo '*' > p/.gitignore",
+        r"rm p/a p/.env; echo 'p/*/' > .gitignore",
+    ] {
+        let outcome = chosen(&format!("git init -q; {script}"), true);
+        assert!(outcome.starts_with("everything in p is hidden or ignored"), "{script}: {outcome}");
+    }
 }
 
 #[test]

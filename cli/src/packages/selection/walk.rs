@@ -10,7 +10,7 @@ use std::{
 use septa_driver::content::folder::{MAX_FILES, MAX_FOLDERS};
 
 use super::{git, ignore_file::IgnoreFile};
-use crate::{args::PACKAGES_FOLDER, failure::Failure, git_pattern::names};
+use crate::{args::PACKAGES_FOLDER, failure::Failure};
 
 /// The folders of version control, and that of `septa get`.
 const NEVER: [&str; 5] = [".git", ".hg", ".jj", ".svn", PACKAGES_FOLDER];
@@ -32,7 +32,7 @@ pub(super) struct Chosen {
     pub(super) leaves: BTreeSet<PathBuf>,
     /// The paths there that git tracks.
     pub(super) tracked: BTreeSet<PathBuf>,
-    /// Whether a rule from above ignores the folder that is published, or all that is in it.
+    /// Whether a rule from above ignores the folder that is published, or all that is in it without exception.
     pub(super) is_root_ignored: bool,
 }
 
@@ -67,11 +67,14 @@ impl<'a> Walk<'a> {
 
     fn visit(&mut self, folder: &Path, is_top: bool, is_ignored: bool) -> Result<(), Failure> {
         let outer = (self.files.len(), self.ignores_case);
-        if folder == self.root {
-            self.enter_root(is_ignored);
+        if folder == self.root && self.rules == Rules::Folder && !self.has_exceptions() {
+            self.drop_covering_rules();
         }
         if self.rules != Rules::None && !is_ignored {
             self.load_rules(folder, is_top)?;
+        }
+        if folder == self.root {
+            self.chosen.is_root_ignored = if self.is_root_covered() { !self.has_exceptions() } else { is_ignored };
         }
 
         let entries = self.entries(folder).map_err(|why| {
@@ -82,7 +85,7 @@ impl<'a> Walk<'a> {
         }
         for (path, kind) in entries {
             let is_above = self.root.starts_with(&path);
-            if !is_above && NEVER.iter().any(|name| path.ends_with(name)) {
+            if !is_above && is_never_published(&path, kind) {
                 continue;
             }
             let is_named = is_above && self.rules == Rules::Folder;
@@ -90,7 +93,7 @@ impl<'a> Walk<'a> {
             let is_tracked = self.chosen.tracked.range(path.clone()..).next().is_some_and(|it| it.starts_with(&path));
             if kind.is_dir() && (!is_ignored || is_tracked || is_above) {
                 self.visit(&path, false, is_ignored)?;
-            } else if (kind.is_file() || kind.is_symlink()) && (!is_ignored || self.chosen.tracked.contains(&path)) {
+            } else if !kind.is_dir() && (!is_ignored || self.chosen.tracked.contains(&path)) {
                 self.choose(path)?;
             }
         }
@@ -100,15 +103,26 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Finds the rules from above that ignore the root as a whole, and drops them unless it is part of a repository.
-    fn enter_root(&mut self, is_ignored: bool) {
-        self.chosen.is_root_ignored = is_ignored;
-        for IgnoreFile { folder, patterns } in &mut self.files {
-            let root = names(self.root.strip_prefix(folder).unwrap_or(self.root));
-            self.chosen.is_root_ignored |= patterns.iter().any(|it| !it.is_negated && it.covers(&root));
-            if self.rules == Rules::Folder {
-                patterns.retain(|it| it.is_negated || !it.covers(&root));
-            }
+    /// Whether a rule from above matches all entries of the root.
+    fn is_root_covered(&self) -> bool {
+        self.files.iter().filter(|file| file.folder != self.root).any(|file| {
+            let root = file.names_of(self.root);
+            file.patterns.iter().any(|it| !it.is_negated && it.covers(&root))
+        })
+    }
+
+    /// Whether a `!` could apply in the root. With one, a rule such as `conf/*` is part of a choice among the files.
+    fn has_exceptions(&self) -> bool {
+        self.files.iter().any(|file| {
+            let root = file.names_of(self.root);
+            file.patterns.iter().any(|it| it.is_negated && it.reaches(&root))
+        })
+    }
+
+    fn drop_covering_rules(&mut self) {
+        for file in &mut self.files {
+            let root = file.names_of(self.root);
+            file.patterns.retain(|it| !it.covers(&root));
         }
     }
 
@@ -154,6 +168,11 @@ impl<'a> Walk<'a> {
         self.chosen.leaves.insert(leaf);
         if self.chosen.leaves.len() > MAX_ENTRIES { Err(too_many(self.root)) } else { Ok(()) }
     }
+}
+
+/// Whether an entry is left out even with `--no-ignore`.
+pub(super) fn is_never_published(path: &Path, kind: FileType) -> bool {
+    NEVER.iter().any(|name| path.ends_with(name)) || !(kind.is_file() || kind.is_dir() || kind.is_symlink())
 }
 
 pub(super) fn too_many(root: &Path) -> Failure {

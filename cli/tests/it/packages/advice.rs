@@ -64,7 +64,7 @@ fn what_git_ignores_is_not_published() {
     alice.fails("search", "no registry is followed");
     alice.fails("publish tool --dry-run --home tool/new", "holds the private files");
 
-    alice.warns("publish tool --version 1.0.0", "leaving out 4 hidden or ignored entries");
+    alice.warns("publish tool --version 1.0.0", "leaving out 3 hidden or ignored entries");
     alice.write("crate/Cargo.toml", "");
     alice.warns("publish crate --dry-run", "cargo package");
     alice.write("tool/.env", "ANOTHER");

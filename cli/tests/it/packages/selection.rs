@@ -45,10 +45,34 @@ fn septas_own_keys_are_refused_wherever_they_are() {
 fn another_private_key_is_refused_unless_git_tracks_it() {
     let alice = author();
     alice.write("p/server.pem", PEM);
-    alice.fails(DRY, "p/server.pem looks like a private key");
-    if refused(&mut alice.shell("git init -q p; git -C p add .")).status.success() {
-        alice.warns(DRY, "p/server.pem looks like a private key, and is part of the package");
+    let wide_advice = "add --no-ignore, which also publishes all hidden and ignored files";
+    alice.fails(DRY, &format!("p/server.pem looks like a private key; move it away, or {wide_advice}"));
+    if !refused(&mut alice.shell("git init -q p")).status.success() {
+        return eprintln!("SKIPPED: git is not installed");
     }
+    alice.write("p/.env", "TOKEN");
+    alice.write("p/.git/info/exclude", ".env");
+    let error = stderr(&alice.run(DRY));
+    alice.obeys(error.split_once("track it: ").expect(&error).1.trim_end());
+    alice.warns(DRY, "p/server.pem looks like a private key, and is part of the package");
+    assert_eq!(listed(&alice, &format!("septa {DRY}")).unwrap(), "main.py server.pem");
+
+    // Tracking does not help with these.
+    alice.obeys("septa id new --out p/node.key");
+    alice.fails(DRY, wide_advice);
+    alice.obeys("rm p/node.key; git init -q p/nested; cp p/server.pem p/nested");
+    alice.fails(DRY, wide_advice);
+}
+
+#[test]
+fn what_no_option_includes_is_left_out_without_a_warning() {
+    let alice = author();
+    alice.obeys("mkdir p/.hg p/septa_packages; mkfifo p/pipe");
+    assert_eq!(stderr(&alice.run(DRY)), "");
+    alice.write("p/.env", "");
+    alice.warns(DRY, "leaving out 1 hidden or ignored entry");
+    alice.obeys("rm p/.env p/main.py");
+    alice.fails(DRY, "has no file to publish");
 }
 
 #[test]
