@@ -31,6 +31,8 @@ pub(super) struct Excludes {
 struct Rule {
     typed: String,
     spellings: Vec<(Spelling, Pattern)>,
+    /// Why it is a typing mistake, unless a file has such a name.
+    flaw: Option<String>,
 }
 
 /// A folder that was typed.
@@ -61,8 +63,7 @@ struct Seen {
 
 impl Excludes {
     pub(super) fn new(patterns: &[String]) -> Result<Self, Failure> {
-        let rule = |typed: &String| Ok(Rule { typed: typed.clone(), spellings: spellings::of(typed)? });
-        let rules = patterns.iter().map(rule).collect::<Result<_, Failure>>()?;
+        let rules = patterns.iter().map(|typed| spellings::of(typed)).collect::<Result<_, Failure>>()?;
         Ok(Self { rules, roots: BTreeMap::new(), ambiguities: Vec::new(), seen: Mutex::default() })
     }
 
@@ -105,6 +106,20 @@ impl Excludes {
         self.ambiguities.dedup();
         self.roots.insert(real.into(), Root { typed: typed.into(), readings });
         true
+    }
+
+    /// Fails if a malformed pattern matches nothing. Call it after all roots were added.
+    pub(super) fn check_flaws(&self) -> Result<(), Failure> {
+        for (index, Rule { typed, flaw, .. }) in self.rules.iter().enumerate() {
+            let Some(flaw) = flaw else { continue };
+            let matches_inside = |(real, root): (&PathBuf, &Root)| {
+                root.readings.iter().any(|it| it.rule == index && it.find(real, |_, _| true).is_some())
+            };
+            if !self.seen().used.contains(&index) && !self.roots.iter().any(matches_inside) {
+                return Err(spellings::refusal(typed, format_args!("{flaw}, and matches nothing")));
+            }
+        }
+        Ok(())
     }
 
     /// Whether an entry below a root is sent.

@@ -52,9 +52,11 @@ pub(super) fn find(paths: &[PathBuf], excludes: &mut Excludes, tell: impl Fn(&So
         }
         sources.push(source);
     }
+    excludes.check_flaws()?;
     let arrives = |path: &Path| path.is_file() || path.is_dir() || path.is_symlink();
     if !sources.iter().any(|source| source.real.as_deref().is_none_or(arrives)) {
-        return Err(Failure::usage("there is nothing to send: each path is excluded, or is a socket, pipe or device"));
+        let what = "there is nothing to send: each path is excluded, or is a socket, pipe or device";
+        return Err(Failure::usage(what).with_hint("check the paths and patterns"));
     }
     if sources.iter().all(|source| source.real.as_deref().is_some_and(|real| excludes.empties(real))) {
         let what = format!("there is nothing to send: --exclude leaves out everything in {:?}", sources[0].typed);

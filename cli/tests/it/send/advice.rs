@@ -95,12 +95,13 @@ fn an_empty_pipe_is_sent_with_a_warning_and_needs_a_temporary_folder() {
 }
 
 #[test]
-fn patterns_that_leave_nothing_are_refused_before_a_code_is_printed() {
+fn patterns_that_are_malformed_or_leave_nothing_are_refused_before_a_code_is_printed() {
     let folders = Folders::new("send-all-excluded", 5);
     let send = |pattern| command(&[&["send", "trip", "--exclude", pattern][..], &LOOPBACK].concat());
-    for pattern in ["*", "trip/**"] {
+    let everything = "--exclude leaves out everything";
+    for (pattern, why) in [("*", everything), ("trip/**", everything), ("*.{pem,key", "has a { without a }")] {
         let sender = End::start(send(pattern), &folders.0.file("from"));
         let error = sender.until(|_| true)["error"].to_string();
-        assert!(error.contains("--exclude leaves out everything"), "{error}");
+        assert!(error.contains(why), "{error}");
     }
 }

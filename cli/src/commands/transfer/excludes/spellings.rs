@@ -1,5 +1,8 @@
 //! The ways to read the text of one `--exclude`.
 
+use std::fmt::Display;
+
+use super::Rule;
 use crate::{
     failure::Failure,
     git_pattern::{Malformed, Pattern},
@@ -17,16 +20,17 @@ pub(super) enum Spelling {
     Plain,
 }
 
-pub(super) fn of(typed: &str) -> Result<Vec<(Spelling, Pattern)>, Failure> {
-    let wrong = |why: &dyn std::fmt::Display| Failure::usage(format_args!("--exclude {typed:?} {why}"));
+pub(super) fn of(typed: &str) -> Result<Rule, Failure> {
     // A script that reads patterns from a file of Windows leaves the CR.
     let line = typed.strip_suffix('\r').unwrap_or(typed);
     let (sign, line) = line.strip_prefix('!').map_or(("", line), |rest| ("!", rest));
     let line = line.strip_prefix("./").map_or_else(|| line.to_owned(), |rest| format!("/{rest}"));
 
     let mut lines = vec![(Spelling::Git, line.clone())];
-    let expanded =
-        expand(&line).ok_or_else(|| wrong(&format_args!("stands for more than {MAX_ALTERNATIVES} patterns")))?;
+    let expanded = expand(&line).ok_or_else(|| {
+        refusal(typed, format_args!("stands for more than {MAX_ALTERNATIVES} patterns"))
+            .with_hint("use * in place of a list")
+    })?;
     lines.extend(expanded.into_iter().map(|line| (Spelling::Braces, line)));
     if sign.is_empty() {
         let escape = |it: char| if "\\[*?# ".contains(it) { format!("\\{it}") } else { it.into() };
@@ -34,6 +38,7 @@ pub(super) fn of(typed: &str) -> Result<Vec<(Spelling, Pattern)>, Failure> {
     }
 
     let mut spellings = Vec::new();
+    let mut flaw = single_brace(&line).map(str::to_owned);
     for (spelling, line) in lines {
         match Pattern::parse(&format!("{sign}{line}")) {
             Ok(Some(pattern)) if spellings.iter().all(|(_, known)| *known != pattern) => {
@@ -41,11 +46,33 @@ pub(super) fn of(typed: &str) -> Result<Vec<(Spelling, Pattern)>, Failure> {
             }
             Ok(_) => {}
             // A plain name can have a single bracket.
-            Err(Malformed::OpenBracket) if !typed.contains(['*', '?']) => {}
-            Err(why) => return Err(wrong(&why)),
+            Err(why @ Malformed::OpenBracket) if !typed.contains(['*', '?']) => flaw = Some(why.to_string()),
+            Err(why) => return Err(refusal(typed, why)),
         }
     }
-    Ok(spellings)
+    Ok(Rule { typed: typed.to_owned(), spellings, flaw })
+}
+
+pub(super) fn refusal(typed: &str, why: impl Display) -> Failure {
+    Failure::usage(format_args!("--exclude {typed:?} {why}"))
+        .with_hint(r"correct the pattern, or put a \ before a bracket, brace or backslash that is part of a name")
+}
+
+/// Describes a brace that has no partner, and is neither escaped nor in a set.
+fn single_brace(line: &str) -> Option<&'static str> {
+    let mut depth = 0_usize;
+    let mut rest = line.chars();
+    while let Some(character) = rest.next() {
+        match character {
+            '\\' => _ = rest.next(),
+            '[' if rest.as_str().contains(']') => _ = rest.find(|it| *it == ']'),
+            '{' => depth += 1,
+            '}' if depth == 0 => return Some("has a } without a {"),
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    (depth > 0).then_some("has a { without a }")
 }
 
 /// Returns the lines that the lists in braces stand for, or `None` if there are too many.

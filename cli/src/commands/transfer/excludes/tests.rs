@@ -32,6 +32,9 @@ fn left_out(files: &str, roots: &[&str], patterns: &[&str]) -> (String, String) 
         let name = Path::new(real.file_name().unwrap());
         excludes.add_root(name, &Path::new("./build").join(name), real, roots.len() == 1)
     });
+    if let Err(failure) = excludes.check_flaws() {
+        return ("refused".into(), failure.to_string());
+    }
     let kept =
         Vec::from_iter(kept.into_iter().flat_map(|it| if it.is_dir() { sent(&excludes, &it) } else { vec![it] }));
     let lost = Vec::from_iter(files.split(' ').filter(|file| !kept.contains(&place(file))));
@@ -149,5 +152,20 @@ fn a_pattern_that_cannot_be_applied_is_refused() {
     assert!(Excludes::new(&["{a,b}".repeat(10)]).is_ok());
     for pattern in ["bin\\".to_owned(), "*.[oa".to_owned(), "[[:digits:]]".to_owned(), "{a,b}".repeat(11)] {
         assert!(Excludes::new(&[pattern]).is_err());
+    }
+}
+
+#[test]
+fn a_single_bracket_or_brace_is_refused_unless_a_name_has_it() {
+    let (files, roots) = ("app/a.pem app/d/[b app/d/{c [e", ["app", "[e"]);
+    for pattern in ["*.{pem,key", "*.pem,key}", "{a,{b,c}", "[a", "![a", "app/[a"] {
+        let (outcome, error) = left_out(files, &roots, &[pattern]);
+        assert!(outcome == "refused" && error.contains("matches nothing; correct the pattern"), "{pattern}: {error}");
+    }
+    for (pattern, lost) in [("[b", "app/d/[b"), ("app/d/[b", "app/d/[b"), ("{*", "app/d/{c"), ("[e", "[e")] {
+        assert_eq!(left_out(files, &roots, &[pattern]).0, lost, "{pattern}");
+    }
+    for pattern in [r"\[a", r"*.\{pem", "[{]a"] {
+        assert_eq!(left_out(files, &roots, &[pattern]).0, "", "{pattern}");
     }
 }
