@@ -87,6 +87,16 @@ fn the_file_is_reread_and_a_wrong_one_admits_no_one() {
 
 #[test]
 #[ignore = "needs OpenSSH: .ci/run ssh"]
+fn the_next_login_obeys_a_changed_file() {
+    let hub = Hub::start("ssh-next-login", &[]);
+    fs::write(hub.folder.file("keys"), keygen(&hub.folder, "c", "ed25519")).unwrap();
+    hub.enter("cem", "c", &[]);
+    fs::write(hub.folder.file("keys"), "").unwrap();
+    assert!(hub.refuse(hub.client("cem", "c", &[])).contains("Permission denied"));
+}
+
+#[test]
+#[ignore = "needs OpenSSH: .ci/run ssh"]
 fn a_key_that_is_removed_between_login_and_shell_gets_no_shell() {
     let hub = Hub::start("ssh-late-shell", &[]);
     let sockets = Folder::for_sockets("ssh-late-shell");
@@ -94,7 +104,6 @@ fn a_key_that_is_removed_between_login_and_shell_gets_no_shell() {
     let login = Chat::run(hub.client("ann", "a", &["-v", "-M", "-N", &control]));
     login.stderr.find("Entering interactive session");
     fs::copy(hub.folder.file("b.pub"), hub.folder.file("keys")).unwrap();
-    hub.chat.stderr.find("keys: 1");
 
     assert!(hub.refuse(hub.client("ann", "a", &[&control])).contains("your key is no longer authorized"));
 }

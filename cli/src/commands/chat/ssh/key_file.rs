@@ -1,5 +1,7 @@
 //! Keeps the authorized keys in step with their file.
 
+#[cfg(unix)]
+use std::os::unix::fs::MetadataExt;
 use std::{
     fs::File,
     io,
@@ -7,7 +9,11 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use tokio::{sync::watch, task::spawn_blocking, time::sleep};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    task::spawn_blocking,
+    time::{Instant, sleep, sleep_until},
+};
 
 use crate::{commands::chat::authorized_keys::AuthorizedKeys, failure::Failure, small_file};
 
@@ -18,6 +24,30 @@ const REREAD_INTERVAL: Duration = Duration::from_secs(5);
 const SETTLING: Duration = Duration::from_millis(250);
 /// `ENFILE` and `EMFILE`.
 const NO_DESCRIPTORS: [i32; 2] = [23, 24];
+/// Maximum number of logins that share one look at the file. Further ones wait, so strangers cannot multiply the reads.
+const MAX_CHECKS: usize = 64;
+
+/// Lets a login wait until the keys are those of the file.
+#[derive(Clone)]
+pub(super) struct Checker(mpsc::Sender<oneshot::Sender<()>>);
+
+/// The other end of the checkers. Dropping a request answers it.
+pub(super) type Checks = mpsc::Receiver<oneshot::Sender<()>>;
+
+impl Checker {
+    pub(super) fn new() -> (Self, Checks) {
+        let (sender, checks) = mpsc::channel(MAX_CHECKS);
+        (Self(sender), checks)
+    }
+
+    /// Returns at once if the file is not watched.
+    pub(super) async fn check(&self) {
+        let (request, answer) = oneshot::channel();
+        if self.0.send(request).await.is_ok() {
+            let _ = answer.await;
+        }
+    }
+}
 
 pub(super) struct KeyFile {
     pub(super) path: PathBuf,
@@ -28,9 +58,19 @@ pub(super) struct KeyFile {
 #[derive(Clone, Default, PartialEq)]
 struct Reading {
     keys: AuthorizedKeys,
-    /// The time of its last change, and its length. `None` unless it is a regular file.
-    stamp: Option<(Option<SystemTime>, u64)>,
+    /// `None` unless it is a regular file.
+    stamp: Option<Stamp>,
     warning: Option<String>,
+}
+
+/// Changes whenever the file does.
+#[derive(Clone, PartialEq)]
+struct Stamp {
+    modified: Option<SystemTime>,
+    len: u64,
+    /// Its number and the time of its last change, which `cp -p` and `rsync` cannot preserve.
+    #[cfg(unix)]
+    inode: (u64, i64, i64),
 }
 
 impl KeyFile {
@@ -47,7 +87,7 @@ impl KeyFile {
     }
 
     /// Rereads the file, and tells the owner what has changed.
-    pub(super) async fn watch(&self, keys: &watch::Sender<AuthorizedKeys>, tell: impl Fn(String)) {
+    pub(super) async fn watch(&self, keys: &watch::Sender<AuthorizedKeys>, mut checks: Checks, tell: impl Fn(String)) {
         let mut current = self.first.clone();
         tell(self.describe(&current.keys));
         // A pipe, as from `<(curl ...)`, can be read only once.
@@ -58,10 +98,24 @@ impl KeyFile {
             tell(warning.clone());
         }
 
+        let mut due = Instant::now() + REREAD_INTERVAL;
         loop {
-            sleep(REREAD_INTERVAL).await;
-            current = self.update(&current, keys, &tell).await;
+            let mut logins = Vec::new();
+            tokio::select! {
+                () = sleep_until(due) => {}
+                1.. = checks.recv_many(&mut logins, MAX_CHECKS) => {}
+            }
+            if due <= Instant::now() || self.differs_from(&current).await {
+                current = self.update(&current, keys, &tell).await;
+                due = Instant::now() + REREAD_INTERVAL;
+            }
+            drop(logins);
         }
+    }
+
+    async fn differs_from(&self, reading: &Reading) -> bool {
+        let path = self.path.clone();
+        !spawn_blocking(move || stamp(&path)).await.is_ok_and(|stamp| stamp == reading.stamp)
     }
 
     async fn update(&self, current: &Reading, keys: &watch::Sender<AuthorizedKeys>, tell: impl Fn(String)) -> Reading {
@@ -124,8 +178,14 @@ impl Reading {
     }
 }
 
-fn stamp(path: &Path) -> Option<(Option<SystemTime>, u64)> {
-    path.metadata().ok().filter(|found| found.is_file()).map(|found| (found.modified().ok(), found.len()))
+fn stamp(path: &Path) -> Option<Stamp> {
+    let found = path.metadata().ok().filter(|found| found.is_file())?;
+    Some(Stamp {
+        modified: found.modified().ok(),
+        len: found.len(),
+        #[cfg(unix)]
+        inode: (found.ino(), found.ctime(), found.ctime_nsec()),
+    })
 }
 
 fn lacks_descriptors(error: &io::Error) -> bool {
@@ -135,8 +195,6 @@ fn lacks_descriptors(error: &io::Error) -> bool {
 /// Returns a warning if other users can change or replace the file, which sshd's `StrictModes` refuses.
 #[cfg(unix)]
 fn writable_by_others(file: &Path) -> Option<String> {
-    use std::os::unix::fs::MetadataExt;
-
     let real = file.canonicalize().ok()?;
     // In a folder with the sticky bit, only its owner can replace a file.
     let is_open =
@@ -182,6 +240,30 @@ mod tests {
         file.update(&changed, &keys, tell).await;
         let left = keys.borrow().clone();
         (left, notices.take())
+    }
+
+    #[tokio::test]
+    async fn logins_see_a_replacement_with_the_same_time_and_length() {
+        let folder = tempfile::tempdir().unwrap();
+        let [path, next] = [("keys", ANN), ("next", BOB)].map(|(name, key)| {
+            let path = folder.path().join(name);
+            std::fs::write(&path, key).unwrap();
+            File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            path
+        });
+        let (file, keys) = KeyFile::load(path.clone()).unwrap();
+        let keys = watch::Sender::new(keys);
+        let (checker, checks) = Checker::new();
+        std::fs::rename(next, path).unwrap();
+
+        let login = async |_| {
+            checker.check().await;
+            assert_eq!(*keys.borrow(), AuthorizedKeys::parse(BOB));
+        };
+        tokio::select! {
+            () = file.watch(&keys, checks, drop) => panic!("the file is not watched"),
+            _ = join_all((0..=2 * MAX_CHECKS).map(login)) => {}
+        }
     }
 
     #[tokio::test]

@@ -11,6 +11,7 @@ use russh::{
 use ssh_key::{Algorithm, PrivateKey, PublicKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::key_file::Checker;
 use crate::commands::chat::authorized_keys::AuthorizedKeys;
 
 /// Maximum number of refused attempts of a connection.
@@ -50,6 +51,7 @@ pub(super) struct Client {
 
 pub(super) struct Login {
     keys: watch::Receiver<AuthorizedKeys>,
+    checker: Checker,
     proved: Option<(String, PublicKey)>,
     opened: Option<oneshot::Sender<Client>>,
     has_shell: bool,
@@ -61,13 +63,15 @@ pub(super) struct Login {
 impl Login {
     pub(super) fn new(
         keys: watch::Receiver<AuthorizedKeys>,
+        checker: Checker,
         opened: oneshot::Sender<Client>,
         report: (mpsc::Sender<IpAddr>, IpAddr),
     ) -> Self {
-        Self { keys, proved: None, opened: Some(opened), has_shell: false, is_refused: false, report }
+        Self { keys, checker, proved: None, opened: Some(opened), has_shell: false, is_refused: false, report }
     }
 
-    fn judge(&mut self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
+    async fn judge(&mut self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
+        self.checker.check().await;
         self.is_refused = is_sha1(algorithm) || !self.keys.borrow().admits(key.key_data());
         if self.is_refused { only_keys() } else { Auth::Accept }
     }
@@ -91,12 +95,12 @@ impl Handler for Login {
     type Error = russh::Error;
 
     async fn auth_publickey_offered(&mut self, _: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, Self::Error> {
-        Ok(self.judge(offer.public_key, offer.algorithm))
+        Ok(self.judge(offer.public_key, offer.algorithm).await)
     }
 
     /// Only this call follows a check of the signature.
     async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, Self::Error> {
-        let verdict = self.judge(key.public_key, key.algorithm);
+        let verdict = self.judge(key.public_key, key.algorithm).await;
         self.proved = (verdict == Auth::Accept).then(|| (user.to_owned(), key.public_key.clone()));
         Ok(verdict)
     }

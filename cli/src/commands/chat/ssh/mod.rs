@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{authorized_keys::AuthorizedKeys, conversation, person::Person, room::Room};
 use crate::{args::SshArgs, context::Context, failure::Failure, own_sockets::served_sockets};
-use key_file::KeyFile;
+use key_file::{Checker, KeyFile};
 use places::Gate;
 
 /// Pause after a failure to accept, which would otherwise repeat at once.
@@ -93,7 +93,8 @@ impl Server {
                 }
             }
         };
-        let watch_keys = self.key_file.watch(&self.keys, |text| room.owner.notice(text));
+        let (checker, checks) = Checker::new();
+        let watch_keys = self.key_file.watch(&self.keys, checks, |text| room.owner.notice(text));
         let (refused, mut refusals) = mpsc::channel(1);
         let report = async {
             while let Some(ip) = refusals.recv().await {
@@ -102,7 +103,7 @@ impl Server {
                 self.report_refusal(&room.owner, ip, why);
             }
         };
-        let (accept, invite) = (self.accept(&room.owner, door, refused), self.invite(context, &room.owner));
+        let (accept, invite) = (self.accept(&room.owner, door, refused, checker), self.invite(context, &room.owner));
         tokio::join!(accept, invite, watch_keys, host, report).0
     }
 
@@ -135,6 +136,7 @@ impl Server {
         owner: &Person,
         door: mpsc::Sender<conversation::Visit>,
         refused: mpsc::Sender<IpAddr>,
+        checker: Checker,
     ) -> Infallible {
         let mut is_failing = false;
         loop {
@@ -154,7 +156,8 @@ impl Server {
                     let (config, keys, is_closing) =
                         (self.config.clone(), self.keys.subscribe(), self.is_closing.subscribe());
                     let (gate, door, refused) = (self.gate.clone(), door.clone(), refused.clone());
-                    let shared = session::Shared { config, gate, keys, is_closing, door, refused };
+                    let shared =
+                        session::Shared { config, gate, keys, checker: checker.clone(), is_closing, door, refused };
                     tokio::spawn(session::serve(socket, from.ip(), place, shared));
                 }
                 Err(why) => self.report_refusal(owner, from.ip(), why),

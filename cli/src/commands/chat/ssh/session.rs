@@ -16,6 +16,7 @@ use tokio::{
 };
 
 use super::{
+    key_file::Checker,
     login::{Client, Login},
     places::{Gate, Place},
 };
@@ -51,6 +52,7 @@ pub(super) struct Shared {
     pub(super) config: Arc<Config>,
     pub(super) gate: Arc<Gate>,
     pub(super) keys: watch::Receiver<AuthorizedKeys>,
+    pub(super) checker: Checker,
     pub(super) is_closing: watch::Receiver<bool>,
     pub(super) door: mpsc::Sender<Visit>,
     /// Takes the addresses of clients whose keys were all refused.
@@ -60,8 +62,8 @@ pub(super) struct Shared {
 pub(super) async fn serve(socket: TcpStream, ip: IpAddr, place: Place<Prefix>, mut shared: Shared) {
     let _ = socket.set_nodelay(true);
     let (opened, client) = oneshot::channel();
-    let (config, login) =
-        (shared.config.clone(), Login::new(shared.keys.clone(), opened, (shared.refused.clone(), ip)));
+    let config = shared.config.clone();
+    let login = Login::new(shared.keys.clone(), shared.checker.clone(), opened, (shared.refused.clone(), ip));
     // Dropping this future closes the socket.
     let mut connection = pin!(async { russh::server::start_stream(config, socket, login).await?.1.await });
     tokio::select! {
@@ -87,6 +89,7 @@ async fn attend(
     let columns = timeout_at(deadline, wait_for_shell(&mut input)).await.ok()??;
     let nick = args::nick(&user).map_err(|rule| format!("{rule}; write NICK@ before the host"));
     // A client can wait between its login and its shell.
+    timeout_at(deadline, shared.checker.check()).await.ok()?;
     let is_listed = shared.keys.borrow().keys.contains(key.key_data());
     let nick = if is_listed { nick } else { Err(REMOVED.to_owned()) };
     let admitted = nick.and_then(|nick| Ok((nick, shared.gate.admit_session(ip, key.key_data().clone())?)));
