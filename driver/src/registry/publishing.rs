@@ -34,6 +34,9 @@ impl Registry {
 
     /// Works like [`remove`](Self::remove), but voids the yanks of `key`, even if it was removed before.
     ///
+    /// Its changes of owners are void too, unless this node has confirmed them, or has kept them at an earlier
+    /// removal. [`Catalogue::owners_set_by`](super::Catalogue::owners_set_by) lists those that stay.
+    ///
     /// # Errors
     /// The same.
     pub async fn remove_stolen(&self, key: PeerId) -> Result<(), RegistryError> {

@@ -42,6 +42,25 @@ impl Catalogue {
         members.into_iter().filter(|member| self.is_active(member)).map(|member| member.name).collect()
     }
 
+    /// The names in which `key` has added or removed another owner, where that change still holds.
+    ///
+    /// A change outlasts its key once the owner of the registry has confirmed it.
+    pub fn owners_set_by(&self, key: &PeerId) -> Vec<&Name> {
+        let mut names = Vec::new();
+        for (package, family) in &self.families {
+            let lists = Vec::from_iter(family.lists.iter().filter(|(_, author)| author == key));
+            let Some(current) = lists.first().and_then(|_| self.list(package)) else { continue };
+            let changed = lists.iter().flat_map(|(list, _)| {
+                list.members.iter().filter(|member| list.changed.as_ref().is_none_or(|name| *name == member.name))
+            });
+            let mut others = changed.filter(|member| self.names.get(key) != Some(&member.name));
+            if others.any(|member| current.is_owner(&member.name) != member.is_former()) {
+                names.push(family.packages.first().map_or(package, |(name, _)| &name.package));
+            }
+        }
+        names
+    }
+
     /// The crates that cargo gets for this name, including yanked ones, the highest version first.
     ///
     /// These are the owners' crates. If the owners have none, a publisher from before owners existed keeps the name.
@@ -108,7 +127,7 @@ impl Catalogue {
         // The author comes last, so that an owner can make each change that is refused for lack of the right.
         if self.family(package).is_none() {
             return Err(PublishError::NotPublished(package.to_string()));
-        } else if !is_listed && !is_incomplete && !self.is_active(&Member::owner(publisher)) {
+        } else if (is_owner || !is_listed && !is_incomplete) && !self.is_active(&Member::owner(publisher)) {
             return Err(PublishError::UnknownPublisher(publisher.clone()));
         } else if !is_owner && owners == [publisher.clone()] {
             return Err(PublishError::LastOwner(publisher.clone()));

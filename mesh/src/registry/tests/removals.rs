@@ -236,6 +236,10 @@ fn the_yanks_and_removals_of_a_removed_key_stay_unless_it_was_stolen() {
 
     team.append(ALICE, 15, &Record::Stolen(key(DAVE))).unwrap();
     team.shows("bob", ALL);
+    assert_eq!(text(team.0[ALICE].0.catalogue().owners_set_by(&key(DAVE))), "t");
+    assert_eq!(team.set(BOB, 16, "dave/t", true).unwrap_err(), "the registry has no publisher dave");
+    team.set(BOB, 16, "carol/t", true).unwrap();
+    assert_eq!(text(team.0[BOB].0.catalogue().owners_set_by(&key(DAVE))), "");
 }
 
 #[test]
