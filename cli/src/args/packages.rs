@@ -172,7 +172,7 @@ pub(crate) struct RemoveArgs {
     /// The key, as septa follow lists it.
     #[arg(value_parser = key)]
     pub(crate) key: PeerId,
-    /// Also undo the key's yanks, even if it was removed before.
+    /// Also undo the key's yanks, and those of its changes of owners that your node has not confirmed yet.
     #[arg(long)]
     pub(crate) stolen: bool,
 }

@@ -10,7 +10,7 @@ use septa_driver::registry::{FullName, Major, Spec, Version};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Entry, toml_file};
+use super::{Entry, Text, toml_file};
 use crate::{args::address, escape, failure::Failure, small_file, whole_file};
 
 const NAME: &str = "septa.lock";
@@ -107,6 +107,18 @@ impl LockFile {
         }
     }
 
+    /// Keeps the `superseded` releases only while other entries need them, because `resolved` takes their place.
+    pub(crate) fn demote(&mut self, superseded: &[(Text<FullName>, Text<Version>)], resolved: &[Entry]) {
+        for (Text(name), Text(version)) in superseded {
+            if let Some(old) = self.entries.get_mut(&(name.clone(), Major::of(version)))
+                && old.version.0 == *version
+                && resolved.iter().any(|new| new.registry == old.registry && new.name.0.package == name.package)
+            {
+                old.indirect = true;
+            }
+        }
+    }
+
     /// Adds newly resolved releases. [`needed`](Self::needed) then drops those that are no longer needed.
     ///
     /// A release that was asked for by name stays for as long as it fits the needs of the new ones, unless a release
@@ -165,7 +177,7 @@ impl LockFile {
         // All at once, because a command that leaves one missing fails, too.
         let all = BTreeMap::from_iter(missing.iter().map(|(_, need)| (need.to_string(), need.clone())));
         let hint = format!("to go on without {entry}, delete its entry and those that need it");
-        let failure = Failure::new(format_args!("{entry} in {NAME} needs {need}"), hint);
+        let failure = Failure::new(format_args!("{entry} in {NAME} needs {need} or a compatible later release"), hint);
         let dependents = missing.iter().map(|(entry, _)| (slot(entry), (*entry).clone()));
         Err(Incomplete {
             failure: Box::new(failure.with_code(("unmet_dependency", false))),
@@ -220,7 +232,7 @@ fn slot(entry: &Entry) -> Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{packages::Text, toml_limits};
+    use crate::toml_limits;
 
     #[test]
     fn the_longest_file_is_within_the_limits_of_toml() {

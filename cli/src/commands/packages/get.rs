@@ -73,7 +73,12 @@ fn resolve(specs: &[Spec]) -> Action {
 fn merged(old: &LockFile, response: &Value) -> Result<LockFile, Failure> {
     let shared = read::<Option<Vec<Text<FullName>>>>(&response["shared"])?.unwrap_or_default();
     let shared = Vec::from_iter(shared.into_iter().map(|name| name.0));
-    let mut lock = old.clone().merge(read(&response["packages"])?, &shared)?;
+    let superseded = read::<Option<Vec<_>>>(&response["superseded"])?.unwrap_or_default();
+    let resolved: Vec<Entry> = read(&response["packages"])?;
+
+    let mut lock = old.clone();
+    lock.demote(&superseded, &resolved);
+    let mut lock = lock.merge(resolved, &shared)?;
     lock.add_addresses(read::<Option<_>>(&response["addresses"])?.unwrap_or_default());
     Ok(lock)
 }

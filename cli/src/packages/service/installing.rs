@@ -12,7 +12,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{task::spawn_blocking, time::sleep};
 
-use super::{Job, reading::withdrawal};
+use super::{
+    Job,
+    withdrawn::{replacement, withdrawal},
+};
 use crate::{
     failure::Failure,
     packages::{
@@ -60,7 +63,11 @@ impl Job<'_> {
     pub(super) async fn install(&self, entry: &Entry, path: &Path, repairs: bool) -> Result<Value, Failure> {
         let registry = self.service.registry(entry.registry)?;
         let release = registry.inspect(|catalogue| catalogue.release(&entry.name.0, &entry.version.0).cloned());
-        for doubt in release.as_ref().map(|release| doubts(&registry, release, entry)).unwrap_or_default() {
+        for doubt in release
+            .as_ref()
+            .map(|release| doubts(&registry, release, entry, &self.option_for(&registry)))
+            .unwrap_or_default()
+        {
             self.events.warn(doubt).await;
         }
         if path.symlink_metadata().is_err() {
@@ -132,11 +139,16 @@ impl Job<'_> {
     }
 }
 
-/// Returns the reasons not to trust the release that a lock file names.
-fn doubts(registry: &Registry, release: &Release, entry: &Entry) -> Vec<String> {
+/// Returns the reasons not to trust the release that a lock file names. `option` selects the registry.
+fn doubts(registry: &Registry, release: &Release, entry: &Entry, option: &str) -> Vec<String> {
     let mismatch = (release.id != entry.id.0).then_some("has other content in the registry than in septa.lock");
     let conflicts = registry.conflicts().into_iter().filter(|conflict| *conflict.kept == *release);
-    let doubts = mismatch.into_iter().chain(withdrawal(registry, release)).map(|doubt| format!("{release} {doubt}"));
+    let withdrawn = withdrawal(registry, release).map(|why| match replacement(registry, release) {
+        _ if entry.indirect => format!("{why}; another entry of septa.lock needs it, so update or delete that one"),
+        Some(spec) => format!("{why}; to replace it, add {spec}{option} to this command"),
+        None => format!("{why}; to go on without it, delete its entry in septa.lock and those that need it"),
+    });
+    let doubts = mismatch.map(str::to_owned).into_iter().chain(withdrawn).map(|doubt| format!("{release} {doubt}"));
     doubts.chain(conflicts.map(|conflict| conflict.to_string())).collect()
 }
 

@@ -2,6 +2,7 @@
 
 mod book;
 mod crates;
+mod effects;
 mod following;
 mod installing;
 mod publishing;
@@ -9,6 +10,7 @@ mod reaching;
 mod reading;
 mod removing;
 mod start;
+mod withdrawn;
 
 use std::{collections::BTreeMap, sync::Arc};
 

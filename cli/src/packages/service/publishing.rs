@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::{
     Job, choose_among, crates,
+    effects::Snapshot,
     reaching::{Flow, while_followed},
     reading::listed,
 };
@@ -145,7 +146,10 @@ impl Job<'_> {
         }
         let registry = self.own_registry().await?;
         let is_shared = registry.inspect(|all| all.publishers().any(|(other, known)| other != key && known == name));
+        let before = Snapshot::of(&registry);
         registry.admit(name.clone(), key).await?;
+        // A new key gives a publisher its names back.
+        self.report_owners_and_releases(&registry, &before).await;
         if is_shared {
             self.events
                 .warn(format!("{name} has several keys now; each can publish and yank the packages of {name}"))

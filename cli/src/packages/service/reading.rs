@@ -10,7 +10,10 @@ use futures_util::future::join_all;
 use septa_driver::registry::{Filter, Label, Need, Registry, Release, ResolveError, Spec};
 use serde_json::{Value, json};
 
-use super::{Job, MAX_SUBSCRIPTIONS, choose_among};
+use super::{
+    Job, MAX_SUBSCRIPTIONS, choose_among,
+    withdrawn::{self, withdrawal},
+};
 use crate::{
     failure::Failure,
     packages::{Entry, Event, Listed, Text, call::hex},
@@ -54,6 +57,7 @@ impl Job<'_> {
             wanted.entry(registry.owner()).or_insert((registry, Vec::new())).1.push(spec.clone());
         }
         let (mut entries, mut shared, mut addresses) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+        let mut superseded = Vec::new();
         for (key, (registry, specs)) in wanted {
             let unresolved = |error| self.unresolved(registry, error);
             let releases = registry.resolve(&specs).map_err(unresolved)?;
@@ -67,6 +71,7 @@ impl Job<'_> {
                 if let Some(newest) = registry.find(spec).ok().filter(|newest| !chosen.contains(&newest)) {
                     self.events.warn(format!("{newest} is passed over, because its dependencies do not fit")).await;
                 }
+                superseded.extend(chosen.iter().flat_map(|release| withdrawn::superseded(registry, spec, release)));
                 named.extend(chosen);
             }
             // The addresses of each member would change the lock file all the time.
@@ -87,7 +92,7 @@ impl Job<'_> {
                 }
             }
         }
-        Ok(json!({ "packages": entries, "shared": shared, "addresses": addresses }))
+        Ok(json!({ "packages": entries, "shared": shared, "superseded": superseded, "addresses": addresses }))
     }
 
     /// Sends all known releases and then each new one. The command drops repeats, so it misses none between two nodes.
@@ -120,7 +125,13 @@ impl Job<'_> {
     }
 
     pub(super) fn unresolved(&self, registry: &Registry, error: ResolveError) -> Failure {
-        unresolved(error, &self.option_for(registry))
+        let option = self.option_for(registry);
+        if let ResolveError::Unmet { by, need } = &error
+            && let Some((what, listed)) = registry.inspect(|catalogue| withdrawn::unmet(catalogue, by, need))
+        {
+            return Failure::new(what, format!("see septa versions {listed}{option}")).with_code(error.classify());
+        }
+        unresolved(error, &option)
     }
 
     async fn relay(&self, registry: &Registry, release: &Release) {
@@ -144,14 +155,6 @@ pub(super) fn source<'a>(registries: &'a [Registry], spec: &Spec) -> Result<&'a 
 
 fn versions(registry: &Registry, spec: &Spec) -> Result<Vec<Arc<Release>>, ResolveError> {
     registry.inspect(|catalogue| Ok(catalogue.versions(spec)?.into_iter().cloned().collect()))
-}
-
-pub(super) fn withdrawal(registry: &Registry, release: &Release) -> Option<&'static str> {
-    registry.inspect(|catalogue| {
-        let removal = catalogue.is_removed(&release.key).then_some("comes from a key that was removed");
-        let late = catalogue.is_late(release).then_some("was published after its publisher was removed as an owner");
-        removal.or(late).or(catalogue.is_yanked(&release.name, &release.version).then_some("was yanked"))
-    })
 }
 
 pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
@@ -184,11 +187,9 @@ pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
 /// `option` selects the registry in the command that the failure recommends.
 fn unresolved(error: ResolveError, option: &str) -> Failure {
     let failure = match &error {
-        ResolveError::NoVersion { spec: wanted, .. } | ResolveError::Unmet { need: wanted, .. } => {
+        ResolveError::NoVersion { spec: wanted, .. } | ResolveError::Unmet { by: wanted, .. } => {
             let name = wanted.split('@').next().unwrap_or(wanted);
-            // A removed publisher has no versions to list.
-            let list = if matches!(error, ResolveError::Unmet { .. }) { "search" } else { "versions" };
-            Failure::new(&error, format!("see septa {list} {name}{option}"))
+            Failure::new(&error, format!("see septa versions {name}{option}"))
         }
         ResolveError::Clash(..) => Failure::new(&error, "ask for other versions, or leave out the '='"),
         _ => Failure::explain(&error, error.hint(), "septa search lists the packages"),

@@ -1,4 +1,4 @@
-//! The calls that change the owners of a name or remove a key, and what they do to existing releases.
+//! The calls that change the owners of a name or remove a key.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,12 @@ use septa_core::PeerId;
 use septa_driver::registry::{FullName, Name, PublishError, Registry, RegistryError};
 use serde_json::{Value, json};
 
-use super::{Job, reading::source};
+use super::{
+    Job,
+    effects::{Snapshot, named},
+    reading::source,
+};
 use crate::{failure::Failure, packages::Text};
-
-/// Maximum number of releases that a warning names.
-const MAX_NAMED: usize = 10;
 
 impl Job<'_> {
     pub(super) async fn owners(&self, package: &Name, changes: &[(Text<Name>, bool)]) -> Result<Value, Failure> {
@@ -35,7 +36,20 @@ impl Job<'_> {
         package: &Name,
         changes: &[(Text<Name>, bool)],
     ) -> Result<Value, Failure> {
-        let before = available(registry);
+        let before = Snapshot::of(registry);
+        let outcome = self.set_owners(registry, package, changes).await;
+        // The changes before a refused one have been made.
+        self.report_releases(registry, &before).await;
+        outcome?;
+        Ok(self.announce(registry).await)
+    }
+
+    async fn set_owners(
+        &self,
+        registry: &Registry,
+        package: &Name,
+        changes: &[(Text<Name>, bool)],
+    ) -> Result<(), Failure> {
         for (Text(publisher), is_owner) in changes {
             let name = FullName { publisher: publisher.clone(), package: package.clone() };
             registry.set_owner(&name, *is_owner).await.map_err(|error| match error {
@@ -51,21 +65,26 @@ impl Job<'_> {
                 error => error.into(),
             })?;
         }
-        self.report_returned(registry, &before).await;
-        Ok(self.announce(registry).await)
+        Ok(())
     }
 
     pub(super) async fn remove(&self, key: PeerId, is_stolen: bool) -> Result<Value, Failure> {
         self.ensure_owner()?;
         let registry = self.own_registry().await?;
-        let before = available(&registry);
+        let before = Snapshot::of(&registry);
         if is_stolen {
             registry.remove_stolen(key).await?;
         } else {
             registry.remove(key).await?;
         }
 
-        self.report_returned(&registry, &before).await;
+        self.report_owners_and_releases(&registry, &before).await;
+        let set = registry.inspect(|catalogue| Vec::from_iter(catalogue.owners_set_by(&key).into_iter().cloned()));
+        if let Some(first) = set.first() {
+            let what = format!("the key's changes to the owners of {} stay", named(set.iter()));
+            let hint = format!("to check them, run: septa owner {first}{}", self.option_for(&registry));
+            self.events.warn(format!("{what}; {hint}; --add and --remove correct them")).await;
+        }
         let kept = registry.inspect(|catalogue| {
             let kept = catalogue.log().iter().filter(|release| catalogue.is_yank_kept(release, &key));
             BTreeSet::from_iter(kept.map(ToString::to_string))
@@ -76,38 +95,4 @@ impl Job<'_> {
         }
         Ok(self.announce(&registry).await)
     }
-
-    async fn report_returned(&self, registry: &Registry, before: &Available) {
-        let after = available(registry);
-        // Releases that have arrived meanwhile do not return.
-        let is_known = |(place, _): &&(usize, String)| *place < before.known;
-        let returned = Vec::from_iter(after.releases.difference(&before.releases).filter(is_known));
-        if !returned.is_empty() {
-            let names = named(returned.into_iter().map(|(_, name)| name));
-            self.events.warn(format!("{names} can now be chosen; an owner can yank what should stay withdrawn")).await;
-        }
-    }
-}
-
-/// The releases that `get` can choose.
-struct Available {
-    /// Each with its place in the catalogue's log.
-    releases: BTreeSet<(usize, String)>,
-    /// The length of the log.
-    known: usize,
-}
-
-fn available(registry: &Registry) -> Available {
-    registry.inspect(|all| {
-        let log = all.log().iter().enumerate();
-        let counting = log.filter(|(_, it)| !all.is_removed(&it.key) && !all.is_late(it));
-        let releases = counting.filter(|(_, release)| !all.is_yanked(&release.name, &release.version));
-        let releases = releases.map(|(place, release)| (place, release.to_string())).collect();
-        Available { releases, known: all.log().len() }
-    })
-}
-
-fn named<'a>(releases: impl ExactSizeIterator<Item = &'a String>) -> String {
-    let more = (releases.len() > MAX_NAMED).then(|| format!("and {} more", releases.len() - MAX_NAMED));
-    Vec::from_iter(releases.take(MAX_NAMED).cloned().chain(more)).join(", ")
 }
