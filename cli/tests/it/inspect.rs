@@ -98,7 +98,8 @@ fn faulty_line(target: u16) -> u16 {
         let (mut from, mut to) = (target.try_clone()?, dialer.try_clone()?);
         thread::spawn(move || std::io::copy(&mut from, &mut to));
 
-        std::io::copy(&mut (&dialer).take(10_000), &mut &target)?;
+        // More than a stream's first window, so that the listener has answered on an open connection.
+        std::io::copy(&mut (&dialer).take(500_000), &mut &target)?;
         let mut byte = [0];
         (&dialer).read_exact(&mut byte)?;
         (&target).write_all(&[byte[0] ^ 1])?;

@@ -95,7 +95,7 @@ impl Cluster {
         unix_time: Duration,
     ) -> Result<Self, InvalidConfig> {
         let group = options.group();
-        let requires_snapshot = options.requires_snapshot;
+        let require_snapshot = options.require_snapshot;
         let ClusterOptions { config, leave_timeout, start_alone, own_addrs, sizing, snapshots: store, .. } = options;
         let mut instance = Instance::new(group.name(), local, config, seed, now, unix_time)?;
         instance.set_size(now, sizing.max_members, sizing.owners)?;
@@ -103,7 +103,7 @@ impl Cluster {
         if store.is_some() {
             instance.enable_snapshots(now);
         }
-        if requires_snapshot {
+        if require_snapshot {
             instance.require_snapshot();
         }
 

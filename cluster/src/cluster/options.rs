@@ -32,7 +32,7 @@ pub struct ClusterOptions {
     pub(super) config: Config,
     pub(super) sizing: Sizing,
     pub(super) snapshots: Option<Store>,
-    pub(super) requires_snapshot: bool,
+    pub(super) require_snapshot: bool,
 }
 
 /// The machine only holds it for its carrier, so a panic there cannot leave it half changed.
@@ -60,7 +60,7 @@ impl ClusterOptions {
             config: Config::default(),
             sizing: Sizing::default(),
             snapshots: None,
-            requires_snapshot: false,
+            require_snapshot: false,
         }
     }
 
@@ -189,7 +189,7 @@ impl ClusterOptions {
     ///
     /// Default: false.
     pub fn require_snapshot(mut self, is_required: bool) -> Self {
-        self.requires_snapshot = is_required;
+        self.require_snapshot = is_required;
         self
     }
 

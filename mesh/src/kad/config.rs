@@ -19,10 +19,12 @@ pub struct Config {
     pub max_questions: usize,
     /// Maximum number of keys that this node provides. Each costs a lookup every 22 hours. Default: 1000.
     pub max_own_keys: usize,
-    /// Maximum number of stored pairs of a key and a provider. Stops a crowd from filling memory. Default: 100000.
+    /// Maximum number of stored pairs of a key and a provider. Stops a crowd from filling memory.
     ///
     /// One provider can use all free room. In a full store, a new record displaces one of the provider that has the
     /// most, but never one of a provider with at most 1000.
+    ///
+    /// Default: 100000.
     pub max_records: usize,
     /// Maximum number of providers stored for a key. The oldest stay, so a flood displaces none. Default: 100.
     pub max_records_per_key: usize,

@@ -48,7 +48,7 @@ impl Saver {
             Some(name) => self.begin_call(now, round, Operation::Get(name)),
             None if round.put != Put::NotYet => self.verify_put(now, round, &local),
             None if !self.is_loaded => self.finish_loading(now, round, &local),
-            None if self.saved > 0 && !round.has_listed_whole() => self.handle_loss(now, round, &local),
+            None if self.has_lost_snapshots(&round) => self.handle_loss(now, round, &local),
             None => self.save(now, round, &local),
         }
     }
@@ -86,7 +86,12 @@ impl Saver {
         Ok(())
     }
 
-    /// The store had a whole snapshot, and now has none. The state is saved all the same, since it may be the only copy.
+    /// Whether the store had a whole snapshot, and now has none. Unusable ones are a problem that is reported already.
+    fn has_lost_snapshots(&self, round: &Round) -> bool {
+        self.saved > 0 && !round.has_listed_whole() && self.inventory.first_unusable().is_none()
+    }
+
+    /// The state is saved all the same, since it may be the only copy.
     fn handle_loss(&mut self, now: Instant, round: Round, local: &Local<'_>) {
         if !round.is_stable {
             return self.list_again(now, round);

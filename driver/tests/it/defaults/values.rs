@@ -43,6 +43,9 @@ pub(super) fn agrees(stated: &str, actual: &str, values: &[Value]) -> bool {
     if let Some((_, printed)) = [("empty", "\"\""), ("zero", "0ns")].iter().find(|(word, _)| *word == stated) {
         return actual == *printed;
     }
+    if stated == "no limit" {
+        return actual == usize::MAX.to_string();
+    }
     if stated == "one per core" {
         return actual == thread::available_parallelism().map_or(1, usize::from).to_string();
     }
