@@ -263,6 +263,8 @@ fn the_released_program_shares_a_store_of_changes() {
     save(&new, &["state", "set", "a", "v"]);
     save(&old, &["state", "set", "b", "v"]);
     drop(old);
+    // This one writes the whole state, to add the fingerprints.
+    new.ask(&["state", "flush"]);
     save(&new, &["state", "del", "large"]);
     drop(new);
     assert!(store.objects().keys().any(|name| name.contains("-since-")));
