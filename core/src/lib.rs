@@ -107,6 +107,7 @@ mod any_error;
 #[doc(hidden)]
 pub mod buf;
 pub mod channel;
+mod collections;
 pub mod connection;
 #[cfg(any(feature = "multiaddr", feature = "libp2p-identity"))]
 mod conversions;
@@ -145,6 +146,7 @@ mod seed;
 pub mod services;
 pub mod signed_envelope;
 mod stream_id;
+pub mod sync;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text_file;

@@ -21,7 +21,7 @@ mod tests;
 mod text;
 mod to_multiaddr;
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use core::{fmt, net::SocketAddr, str::FromStr};
 
 pub use binary::MAX_NAME_LEN;
@@ -32,7 +32,7 @@ pub use protocol::Protocol;
 use text::Parts;
 pub use to_multiaddr::{AddressError, ToMultiaddr};
 
-use crate::{InvalidPeerId, PeerId, varint};
+use crate::{InvalidPeerId, PeerId, sync::Arc, varint};
 
 /// Longest address, in bytes of its binary form.
 ///

@@ -5,13 +5,14 @@
 #[cfg(test)]
 mod tests;
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 
 use crate::{
     Identity, InvalidPeerId, Multiaddr, PeerId, PublicKey,
     crypto::Provider,
     protobuf,
     signed_envelope::{self, SignedEnvelope},
+    sync::Arc,
 };
 
 /// Maximum number of addresses in one record.

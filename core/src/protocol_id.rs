@@ -1,7 +1,8 @@
 //! Protocol names as used by multistream-select.
 
-use alloc::{collections::BTreeSet, sync::Arc};
 use core::{cmp::Ordering, fmt, hash};
+
+use crate::{collections::OrdSet, sync::Arc};
 
 /// Longest protocol name, in bytes. With its newline it has 256 bytes, which every implementation accepts.
 pub const MAX_PROTOCOL_ID_LEN: usize = 255;
@@ -120,7 +121,7 @@ impl core::str::FromStr for ProtocolId {
 
 /// The set of protocols that a listener serves, matched by exact bytes.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct ProtocolSet(Arc<BTreeSet<ProtocolId>>);
+pub struct ProtocolSet(Arc<OrdSet<ProtocolId>>);
 
 impl ProtocolSet {
     /// Looks up a protocol by name.

@@ -48,6 +48,7 @@ pub use septa_core::{
     noise::Credentials,
     protocol::identify::Info,
     requests::{Event as RequestsEvent, Requests},
+    sync::Arc,
 };
 #[cfg(feature = "async")]
 pub use septa_driver::adapter::{new_seed, set_congestion};

@@ -1,8 +1,8 @@
 //! Tracks one operation for many peers, with limited parallelism and a result for each.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 
-use crate::PeerId;
+use crate::{PeerId, collections::OrdMap};
 
 /// Tracks an operation for each of a set of peers, and limits how many run at once.
 ///
@@ -12,7 +12,7 @@ use crate::PeerId;
 #[derive(Debug)]
 pub struct Broadcast<R> {
     waiting: VecDeque<PeerId>,
-    peers: BTreeMap<PeerId, Progress<R>>,
+    peers: OrdMap<PeerId, Progress<R>>,
     under_way: usize,
     done: usize,
     max_parallel: usize,
@@ -32,7 +32,7 @@ impl<R> Broadcast<R> {
     pub fn new(peers: impl IntoIterator<Item = PeerId>, max_parallel: usize) -> Self {
         let mut broadcast = Self {
             waiting: VecDeque::new(),
-            peers: BTreeMap::new(),
+            peers: OrdMap::new(),
             under_way: 0,
             done: 0,
             max_parallel: max_parallel.max(1),

@@ -1,8 +1,7 @@
 //! Decides when a channel is too full to send, and which sender goes next. `capacity.rs` covers receiving.
 
-use alloc::collections::BTreeSet;
-
 use super::{Watermarks, WhenFull, encoded_queue::Amount};
+use crate::collections::OrdSet;
 
 /// Tracks whether a queue has room, with hysteresis.
 ///
@@ -80,7 +79,7 @@ pub struct Ticket(u64);
 /// and a cancellation loses no wake-up.
 #[derive(Debug)]
 pub(super) struct WaitQueue {
-    waiting: BTreeSet<Ticket>,
+    waiting: OrdSet<Ticket>,
     next: u64,
     /// The first sender, once it has been woken.
     woken: Option<Ticket>,
@@ -93,7 +92,7 @@ pub(super) struct TooManyWaiting;
 
 impl WaitQueue {
     pub(super) fn new(max: usize) -> Self {
-        Self { waiting: BTreeSet::new(), next: 0, woken: None, max }
+        Self { waiting: OrdSet::new(), next: 0, woken: None, max }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,9 +1,9 @@
 //! Names of channels, and the protocols that they stand for.
 
-use alloc::{format, string::String, sync::Arc};
+use alloc::{format, string::String};
 use core::{fmt, str::FromStr};
 
-use crate::ProtocolId;
+use crate::{ProtocolId, sync::Arc};
 
 /// Longest name of a channel, in bytes.
 pub const MAX_NAME_LEN: usize = 64;

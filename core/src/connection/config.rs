@@ -1,10 +1,9 @@
 //! Limits and timeouts of a [`Connection`](super::Connection).
 
-use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::negotiation::BASIC;
-use crate::{ProtocolId, ProtocolSet, channel::handshake, tls, validation::Checker, yamux};
+use crate::{ProtocolId, ProtocolSet, channel::handshake, sync::Arc, tls, validation::Checker, yamux};
 
 /// Longest drain timeout that can be configured. Stops a dead or banned peer from delaying a close.
 pub const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);

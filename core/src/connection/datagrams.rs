@@ -1,6 +1,6 @@
 //! A connection over QUIC: datagrams in and out, in place of the upgrade and the records.
 
-use alloc::{boxed::Box, string::ToString, sync::Arc};
+use alloc::{boxed::Box, string::ToString};
 use core::net::IpAddr;
 
 use super::{
@@ -13,6 +13,7 @@ use crate::{
     Instant, Link, Role,
     noise::Credentials,
     quic::{self, Datagrams, Pending, Session, Setup},
+    sync::Arc,
 };
 
 /// Unlike TCP, UDP does not tell a closed port from a lost packet.

@@ -32,7 +32,7 @@ mod transmit;
 mod watchdog;
 mod websocket;
 
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, time::Duration};
 
 pub use close::DENIAL_WINDOW;
@@ -60,6 +60,7 @@ use crate::{
     buf::SpareBlocks,
     multistream::FirstBytes,
     noise,
+    sync::Arc,
     time::{TimerKey, TimerTable, earlier},
     websocket::Framing,
     yamux,

@@ -1,6 +1,6 @@
 //! Securing a connection: choosing between Noise and TLS, and running the handshake of the chosen one.
 
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::fmt;
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     ExpectedPeer, PeerId, ProtocolId, PublicKey, Role, Seed,
     noise::{self, Credentials},
+    sync::Arc,
     tls::{self, CipherSuite},
 };
 

@@ -14,11 +14,7 @@ mod outstanding;
 mod retiring;
 mod unfinished;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, VecDeque},
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::time::Duration;
 
 use deadlines::Deadlines;
@@ -38,6 +34,7 @@ use super::{
 };
 use crate::{
     Instant, PeerId, ProtocolId, ProtocolSet, Role,
+    collections::OrdMap,
     time::earlier,
     yamux::{self, Purpose, StreamId, Violation},
 };
@@ -54,7 +51,7 @@ pub const MAX_ANSWER_DELAY: Duration = Duration::from_millis(5);
 pub(super) struct Streams {
     pub(super) session: Mux,
     /// Boxed because most connections have few streams, and a leaf of the tree has room for eleven.
-    entries: BTreeMap<StreamId, Box<Entry>>,
+    entries: OrdMap<StreamId, Box<Entry>>,
     /// Whether the peer can handle a stream that ends before its protocol is agreed.
     takes_early_end: bool,
     /// Inbound streams whose protocol is agreed and that the application has not accepted yet.
@@ -123,7 +120,7 @@ impl Streams {
         }
         Self {
             session,
-            entries: BTreeMap::new(),
+            entries: OrdMap::new(),
             takes_early_end,
             incoming: VecDeque::new(),
             deferred: None,

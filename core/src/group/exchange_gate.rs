@@ -1,9 +1,6 @@
 //! Closes an exchange to peers that have not proved a group's key.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    vec::Vec,
-};
+use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +11,7 @@ use super::{
 };
 use crate::{
     Instant, InvalidProtocolId, PeerId, ProtocolId, Role,
+    collections::{OrdMap, OrdSet},
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation},
     time::earlier,
 };
@@ -40,12 +38,12 @@ pub struct ExchangeGate<M> {
     protocols: Vec<ProtocolId>,
     served: Vec<ProtocolId>,
     /// The connected peers. Like the following tables, it is empty without a group.
-    links: BTreeMap<PeerId, GatedPeer>,
+    links: OrdMap<PeerId, GatedPeer>,
     /// At most `max_outbound` inner requests. Each is ready, paused, or has one request with the carrier.
-    open: BTreeMap<u64, Open>,
+    open: OrdMap<u64, Open>,
     next_key: u64,
     ready: VecDeque<u64>,
-    paused: BTreeSet<(Instant, u64)>,
+    paused: OrdSet<(Instant, u64)>,
     /// Unreported verdicts. Each needs a message, and the carrier stops those while events wait.
     verdicts: VecDeque<(PeerId, Result<(), Refusal>)>,
 }
@@ -80,11 +78,11 @@ impl<M: Exchange> ExchangeGate<M> {
             group,
             protocols,
             served,
-            links: BTreeMap::new(),
-            open: BTreeMap::new(),
+            links: OrdMap::new(),
+            open: OrdMap::new(),
             next_key: 0,
             ready: VecDeque::new(),
-            paused: BTreeSet::new(),
+            paused: OrdSet::new(),
             verdicts: VecDeque::new(),
         })
     }

@@ -1,10 +1,6 @@
 //! Closes a machine to peers that have not proved a group's key.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    format,
-    vec::Vec,
-};
+use alloc::{collections::VecDeque, format, vec::Vec};
 use core::{mem, time::Duration};
 
 use bytes::Bytes;
@@ -12,6 +8,7 @@ use bytes::Bytes;
 use super::{Group, PROOF_LEN, Refusal};
 use crate::{
     Instant, InvalidProtocolId, PeerId, ProtocolId,
+    collections::{OrdMap, OrdSet},
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
     protocol::identify::RemoteInfo,
     time::earlier,
@@ -39,11 +36,11 @@ pub struct Gate<M> {
     protocols: Vec<ProtocolId>,
     served: Vec<ProtocolId>,
     /// Empty without a group. Like the following tables, it holds only peers of the carrier.
-    peers: BTreeMap<Peer, Candidate>,
-    by_id: BTreeMap<PeerId, Peer>,
-    deadlines: BTreeSet<(Instant, Peer)>,
+    peers: OrdMap<Peer, Candidate>,
+    by_id: OrdMap<PeerId, Peer>,
+    deadlines: OrdSet<(Instant, Peer)>,
     /// New members, for which the inner machine has yet to be polled.
-    admitted: BTreeSet<Peer>,
+    admitted: OrdSet<Peer>,
     /// Unreported verdicts. Each needs a message or an arrival, and the carrier stops both while events wait.
     verdicts: VecDeque<(PeerId, Result<(), Refusal>)>,
 }
@@ -98,10 +95,10 @@ impl<M: Machine> Gate<M> {
             group,
             protocols,
             served,
-            peers: BTreeMap::new(),
-            by_id: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            admitted: BTreeSet::new(),
+            peers: OrdMap::new(),
+            by_id: OrdMap::new(),
+            deadlines: OrdSet::new(),
+            admitted: OrdSet::new(),
             verdicts: VecDeque::new(),
         })
     }

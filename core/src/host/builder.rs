@@ -1,6 +1,6 @@
 //! Creates a host from one identity and one seed.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::fmt;
 
 use super::Host;
@@ -16,6 +16,8 @@ use crate::{
     noise::Credentials,
     tls::Handshaker,
 };
+
+use crate::sync::Arc;
 
 /// The settings of a new [`Host`]. Each has a default.
 #[must_use]
@@ -53,7 +55,7 @@ impl Host {
             config: node::Config::default(),
             connection_config: connection::Config::default(),
             served: Vec::new(),
-            provider: Arc::new(DefaultProvider),
+            provider: Arc::from(Box::new(DefaultProvider) as Box<dyn Provider>),
             tls: None,
             congestion: None,
         }

@@ -1,6 +1,6 @@
 //! Schedules the [`Services`] of each connection.
 
-use alloc::{boxed::Box, sync::Arc};
+use alloc::boxed::Box;
 use core::{net::IpAddr, time::Duration};
 
 use super::{Event, Host, Output, PingError, slots::index_of};
@@ -13,6 +13,7 @@ use crate::{
         ping,
     },
     services::{self, Failure, Profile, Services},
+    sync::Arc,
 };
 
 /// The state of ping and identify that all connections share.

@@ -2,11 +2,12 @@
 //!
 //! The loop never sees them: the host carries out their actions and transmissions itself.
 
-use alloc::{boxed::Box, collections::BTreeMap};
+use alloc::boxed::Box;
 
 use super::{Action, Event, Host, Output, StreamId};
 use crate::{
     ConnectionId, Link,
+    collections::OrdMap,
     connection::{ReadError, WriteError},
     node::{Circuit, Endpoints, Node},
 };
@@ -14,8 +15,8 @@ use crate::{
 /// The circuits of a host. Each is a connection of the node, so its limits bound them.
 #[derive(Debug, Default)]
 pub(super) struct Circuits {
-    by_stream: BTreeMap<StreamId, ConnectionId>,
-    streams: BTreeMap<ConnectionId, StreamId>,
+    by_stream: OrdMap<StreamId, ConnectionId>,
+    streams: OrdMap<ConnectionId, StreamId>,
 }
 
 impl Host {

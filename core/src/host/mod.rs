@@ -33,11 +33,7 @@ mod transport;
 pub mod traversal;
 mod udp;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-};
+use alloc::{boxed::Box, collections::VecDeque};
 
 pub use builder::{BuildError, HostBuilder};
 pub use machines::{MachineId, Running};
@@ -50,11 +46,13 @@ pub use crate::quic::Datagrams;
 pub use crate::stream_id::StreamId;
 use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed, ToMultiaddr,
+    collections::{OrdMap, OrdSet},
     connection::{self, ConfigErrors, Congestion},
     node::{AttemptId, KeepError, Node},
     noise::Credentials,
     protocol::{identify::Info, perf},
     services,
+    sync::Arc,
 };
 use builtins::Builtins;
 use circuits::Circuits;
@@ -109,9 +107,9 @@ pub struct Host {
     /// The latest `now` seen.
     now: Instant,
     slots: Slots,
-    dialing: BTreeMap<AttemptId, ConnectionId>,
+    dialing: OrdMap<AttemptId, ConnectionId>,
     /// A deadline for each connection that has one. Never later than the connection's own.
-    deadlines: BTreeSet<(Instant, u32)>,
+    deadlines: OrdSet<(Instant, u32)>,
     /// Connections that may have an output or a new deadline, polled in turn.
     queue: VecDeque<u32>,
     /// Closed connections that are kept for their streams, the oldest first.
@@ -180,8 +178,8 @@ impl Host {
             credentials,
             now,
             slots: Slots::default(),
-            dialing: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
+            dialing: OrdMap::new(),
+            deadlines: OrdSet::new(),
             queue: VecDeque::new(),
             closed: VecDeque::new(),
             backlog: VecDeque::new(),

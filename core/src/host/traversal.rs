@@ -1,6 +1,6 @@
 //! What the other crates of Septa need of a host. It is not for applications, and can change in any release.
 
-use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 
 use super::{Action, Entry, Event, Host, MachineId, Output, Running, StreamId, udp::Settings};
 use crate::{
@@ -12,6 +12,7 @@ use crate::{
     node::{self, AttemptId, Circuit, DialFailure, Route},
     noise::Credentials,
     services,
+    sync::Arc,
 };
 
 /// Carries out the events of a machine on its host, in place of the application.

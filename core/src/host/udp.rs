@@ -2,7 +2,7 @@
 //!
 //! The loop sees only datagrams. It is told neither to connect nor to close anything for such a connection.
 
-use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{cmp::Reverse, net::SocketAddr};
 
 use super::{Action, Entry, Host, Output, entry::Socket};
@@ -13,6 +13,7 @@ use crate::{
     node::{AttemptId, DialFailure, Endpoints},
     noise::Credentials,
     quic::{Datagrams, Endpoint, EndpointEvent, Pending, closeness, destination},
+    sync::Arc,
 };
 
 /// Maximum number of unsent datagrams that belong to no connection; further ones are dropped. Stops a flood of first

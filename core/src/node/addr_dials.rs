@@ -1,6 +1,6 @@
 //! Dials of an address instead of a peer. They share attempts, slots and the queue with [all others](super::dialing).
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{
     AttemptId, DialFailure, DialId, Event, FailedAttempt, Node, Provenance, Scope,
@@ -8,7 +8,7 @@ use super::{
     dial::{Dial, Target},
     stats,
 };
-use crate::{Instant, Multiaddr, PeerId, connection::DenyReason};
+use crate::{Instant, Multiaddr, PeerId, collections::OrdMap, connection::DenyReason};
 
 /// Maximum number of running [`Node::dial_addr`] dials. Stops a flood of discovered addresses from filling memory.
 pub const MAX_ADDR_DIALS: usize = 128;
@@ -32,7 +32,7 @@ impl Dialed {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct AddrDials(BTreeMap<DialId, AddrDial>);
+pub(super) struct AddrDials(OrdMap<DialId, AddrDial>);
 
 #[derive(Debug)]
 pub(super) struct AddrDial {

@@ -1,13 +1,16 @@
 //! Enforces manual bans and bans for misbehaviour.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
 use super::{
     Ban, BanReason, BanSubject, BansFull, Event, Intent, LimitName, Misbehaviour, Node, ScoreConfig, Threshold,
     bans::Banned, leading_ip, score::Score, transition::Input,
 };
-use crate::{Instant, Multiaddr, PeerId, connection::codes};
+use crate::{
+    Instant, Multiaddr, PeerId,
+    collections::{OrdMap, OrdSet},
+    connection::codes,
+};
 
 /// Maximum number of peers with a score. Stops a flood of identities from filling memory. At the limit, a new entry
 /// replaces the peer whose last offence is the oldest.
@@ -16,8 +19,8 @@ pub(super) const MAX_SCORES: usize = 4096;
 /// The scores of peers that have misbehaved, connected or not.
 #[derive(Debug, Default)]
 pub(super) struct Scores {
-    scores: BTreeMap<PeerId, (Instant, Score)>,
-    by_age: BTreeSet<(Instant, PeerId)>,
+    scores: OrdMap<PeerId, (Instant, Score)>,
+    by_age: OrdSet<(Instant, PeerId)>,
 }
 
 impl Scores {

@@ -1,13 +1,15 @@
 //! Banned peers and networks, and the duration of their bans.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use core::{net::IpAddr, time::Duration};
 
 use super::{
     Ban, BanPhase, BanReason, BanRecord, BanSubject, InvalidValue, InvalidValues, Misbehaviour, Prefix, WallTime,
     backoff::doubled, changed::Changed,
 };
-use crate::{Instant, PeerId};
+use crate::{
+    Instant, PeerId,
+    collections::{OrdMap, OrdSet},
+};
 
 /// Duration of automatic bans and the maximum number of bans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,11 +101,11 @@ enum Phase {
 #[derive(Debug)]
 pub(super) struct Bans {
     config: BanConfig,
-    entries: BTreeMap<BanSubject, Entry>,
-    ending: BTreeSet<(Instant, BanSubject)>,
-    forgetting: BTreeSet<(Instant, BanSubject)>,
+    entries: OrdMap<BanSubject, Entry>,
+    ending: OrdSet<(Instant, BanSubject)>,
+    forgetting: OrdSet<(Instant, BanSubject)>,
     // Number of entries by address family and prefix length.
-    lengths: BTreeMap<(Family, u8), usize>,
+    lengths: OrdMap<(Family, u8), usize>,
     latest: Instant,
     revision: u64,
     pub(super) changed: Changed<BanSubject>,
@@ -113,10 +115,10 @@ impl Bans {
     pub(super) fn new(config: BanConfig) -> Self {
         Self {
             config,
-            entries: BTreeMap::new(),
-            ending: BTreeSet::new(),
-            forgetting: BTreeSet::new(),
-            lengths: BTreeMap::new(),
+            entries: OrdMap::new(),
+            ending: OrdSet::new(),
+            forgetting: OrdSet::new(),
+            lengths: OrdMap::new(),
             latest: Instant::EPOCH,
             revision: 0,
             changed: Changed::new(config.max_entries),

@@ -7,11 +7,7 @@ mod restore;
 #[cfg(test)]
 mod tests;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{boxed::Box, vec::Vec};
 
 use self::entry::{Clocks, Entry, Moment, metadata_cost, without_peer};
 pub use self::{
@@ -19,7 +15,10 @@ pub use self::{
     restore::Restored,
 };
 use super::{Backoff, Intent, KnownPeer, WallTime, changed::Changed};
-use crate::{Instant, Multiaddr, PeerId};
+use crate::{
+    Instant, Multiaddr, PeerId,
+    collections::{OrdMap, OrdSet},
+};
 
 /// Known peers with their addresses and the application's metadata.
 ///
@@ -38,11 +37,11 @@ pub struct Book {
     limits: BookLimits,
     /// The latest time seen.
     now: Instant,
-    peers: BTreeMap<PeerId, Entry>,
+    peers: OrdMap<PeerId, Entry>,
     /// Pins by peer, never zero. Bounded by the dials and connections of the code that pins.
-    pins: BTreeMap<PeerId, u32>,
+    pins: OrdMap<PeerId, u32>,
     /// Exactly the peers that can be evicted, in order of eviction.
-    evictable: BTreeSet<(Rank, PeerId)>,
+    evictable: OrdSet<(Rank, PeerId)>,
     /// Bytes charged for all peers. `kept_bytes` is the share of peers that cannot be evicted.
     bytes: usize,
     kept_bytes: usize,
@@ -144,9 +143,9 @@ impl Book {
         Self {
             limits,
             now: Instant::EPOCH,
-            peers: BTreeMap::new(),
-            pins: BTreeMap::new(),
-            evictable: BTreeSet::new(),
+            peers: OrdMap::new(),
+            pins: OrdMap::new(),
+            evictable: OrdSet::new(),
             bytes: 0,
             kept_bytes: 0,
             persistent: 0,

@@ -1,6 +1,8 @@
 //! Tracks which entries of a table have changed since it was last stored.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
+
+use crate::collections::OrdMap;
 
 /// The keys of entries that have changed.
 ///
@@ -22,7 +24,7 @@ enum State<K> {
     Unknown,
     /// The changed keys, each with the round in which it last changed. The set is complete only once an earlier round
     /// has been stored.
-    Known { round: u64, keys: BTreeMap<K, u64>, is_stored: bool },
+    Known { round: u64, keys: OrdMap<K, u64>, is_stored: bool },
 }
 
 impl<K: Ord + Copy> Changed<K> {
@@ -33,7 +35,7 @@ impl<K: Ord + Copy> Changed<K> {
 
     /// Records changes from now on, since everything so far is stored.
     pub(super) fn begin(&mut self) {
-        self.state = State::Known { round: 0, keys: BTreeMap::new(), is_stored: true };
+        self.state = State::Known { round: 0, keys: OrdMap::new(), is_stored: true };
     }
 
     pub(super) fn note(&mut self, key: K) {
@@ -50,7 +52,7 @@ impl<K: Ord + Copy> Changed<K> {
     pub(super) fn take(&mut self) -> Option<Vec<K>> {
         match &mut self.state {
             State::Unknown => {
-                self.state = State::Known { round: 0, keys: BTreeMap::new(), is_stored: false };
+                self.state = State::Known { round: 0, keys: OrdMap::new(), is_stored: false };
                 None
             }
             State::Known { round, keys, is_stored } => {

@@ -2,7 +2,7 @@
 //!
 //! The remote address of a circuit begins with that of its relay, so limits and bans by network apply to the relay's.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{
     AttemptId, Circuit, Endpoints, Event, Intent, Node, Path, Scope, alternate_families, connections::Entry,
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
+    collections::OrdMap,
     connection::{DenyReason, codes},
     multiaddr::Transport,
 };
@@ -22,11 +23,11 @@ pub const MAX_PENDING_CIRCUITS: usize = 16;
 #[derive(Default, Debug)]
 pub(super) struct Relaying {
     /// The local port from which each [pinned](Node::pin) peer is dialed.
-    pinned: BTreeMap<PeerId, u16>,
-    circuits: BTreeMap<ConnectionId, Relayed>,
+    pinned: OrdMap<PeerId, u16>,
+    circuits: OrdMap<ConnectionId, Relayed>,
     /// Number of circuits through each relay.
-    carried: BTreeMap<PeerId, usize>,
-    pub(super) punches: BTreeMap<(PeerId, Transport), Punching>,
+    carried: OrdMap<PeerId, usize>,
+    pub(super) punches: OrdMap<(PeerId, Transport), Punching>,
 }
 
 /// How the driver must carry out an [`Action::StartDial`](super::Action::StartDial).

@@ -3,10 +3,8 @@
 //! Connections that have not finished their handshake give way to new ones. Ordinary peers give way to *kept* peers,
 //! which are those that are persistent or protected. No other connection is evicted.
 
-use alloc::collections::BTreeMap;
-
 use super::{LimitName, Node, Prefix, connections::Phase, leading_ip};
-use crate::{ConnectionId, Multiaddr, PeerId, Role};
+use crate::{ConnectionId, Multiaddr, PeerId, Role, collections::OrdMap};
 
 impl Node {
     /// Selects the connection to evict so that a new one from `remote` fits [`Config::max_pending_inbound`].
@@ -17,7 +15,7 @@ impl Node {
     ///
     /// [`Config::max_pending_inbound`]: super::Config::max_pending_inbound
     pub(super) fn pending_to_evict(&self, remote: &Multiaddr) -> Option<ConnectionId> {
-        let mut held: BTreeMap<Prefix, usize> = BTreeMap::new();
+        let mut held: OrdMap<Prefix, usize> = OrdMap::new();
         for network in self.pending.iter().filter_map(|id| self.network_of(*id)) {
             let count = held.entry(network).or_default();
             *count = count.saturating_add(1);

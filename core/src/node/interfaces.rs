@@ -1,11 +1,6 @@
 //! Notices that the machine has lost the local address of a connection. TCP does not report that.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    format,
-    string::String,
-    vec::Vec,
-};
+use alloc::{format, string::String, vec::Vec};
 use core::{mem, net::IpAddr, time::Duration};
 
 use super::{
@@ -14,7 +9,11 @@ use super::{
     leading_ip,
     transition::{DialState, Input},
 };
-use crate::{ConnectionId, Instant, PeerId, Role, multiaddr::Transport};
+use crate::{
+    ConnectionId, Instant, PeerId, Role,
+    collections::{OrdMap, OrdSet},
+    multiaddr::Transport,
+};
 
 /// How long an address can be missing while the machine has another one. A connection survives a shorter outage.
 const GRACE: Duration = Duration::from_secs(3);
@@ -26,7 +25,7 @@ const MIGRATION_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Interfaces {
     listed: Vec<IpAddr>,
     /// Addresses that were listed and are gone, while a connection uses them, with the end of their [`GRACE`].
-    missing: BTreeMap<IpAddr, Instant>,
+    missing: OrdMap<IpAddr, Instant>,
 }
 
 impl Node {
@@ -48,7 +47,7 @@ impl Node {
         let mut listed = ips.iter().map(IpAddr::to_canonical).collect::<Vec<_>>();
         listed.sort_unstable();
 
-        let first = || Interfaces { listed: listed.clone(), missing: BTreeMap::new() }.into();
+        let first = || Interfaces { listed: listed.clone(), missing: OrdMap::new() }.into();
         let interfaces = &mut **self.interfaces.get_or_insert_with(first);
         let before = mem::replace(&mut interfaces.listed, listed);
         let Interfaces { listed, missing } = interfaces;
@@ -65,7 +64,7 @@ impl Node {
 
         missing.extend(before.iter().filter(|ip| lacks(listed, ip)).map(|ip| (*ip, Instant::NEVER)));
         if !missing.is_empty() {
-            let in_use: BTreeSet<IpAddr> = self.connections.values().filter_map(|entry| entry.exposed_ip()).collect();
+            let in_use: OrdSet<IpAddr> = self.connections.values().filter_map(|entry| entry.exposed_ip()).collect();
             missing.retain(|ip, _| in_use.contains(ip) && lacks(listed, ip));
         }
 

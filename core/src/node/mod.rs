@@ -69,11 +69,7 @@ mod undelivered;
 mod wall;
 mod websocket;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-};
+use alloc::{boxed::Box, collections::VecDeque};
 
 pub use action::{Action, DialError, DialFailure, Event, FailedAttempt};
 pub use addr_dials::{Dialed, MAX_ADDR_DIALS};
@@ -114,7 +110,9 @@ pub use wall::WallTime;
 
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream,
+    collections::{OrdMap, OrdSet},
     metrics::{Histogram, Tally},
+    sync::Arc,
 };
 use addr_dials::AddrDials;
 use banning::Scores;
@@ -203,26 +201,26 @@ pub struct Node {
     seeds: Seed,
     last_id: u64,
     book: Book,
-    peers: BTreeMap<PeerId, Peer>,
+    peers: OrdMap<PeerId, Peer>,
     /// Peers with a deadline.
-    timers: BTreeSet<(Instant, PeerId)>,
+    timers: OrdSet<(Instant, PeerId)>,
     /// Peers that are tracked only for their cooldown, at most [`Config::max_cooling`].
-    cooling: BTreeSet<(Instant, PeerId)>,
+    cooling: OrdSet<(Instant, PeerId)>,
     /// Boxed, because usually there are none.
     addr_dials: Option<Box<AddrDials>>,
     /// Boxed, because most nodes use no relay.
     relaying: Option<Box<Relaying>>,
     /// Set once the driver has listed the addresses of the machine.
     interfaces: Option<Box<Interfaces>>,
-    attempts: BTreeMap<AttemptId, Target>,
+    attempts: OrdMap<AttemptId, Target>,
     /// Dials waiting for a slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
-    dial_queue: BTreeMap<u64, Target>,
+    dial_queue: OrdMap<u64, Target>,
     /// When the last address was dialed.
     last_attempt: Option<Instant>,
-    connections: BTreeMap<ConnectionId, Box<Entry>>,
+    connections: OrdMap<ConnectionId, Box<Entry>>,
     inbound: usize,
     /// Inbound connections that are neither open nor being closed, at most [`Config::max_pending_inbound`].
-    pending: BTreeSet<ConnectionId>,
+    pending: OrdSet<ConnectionId>,
     /// Connections that are open, including those that another one has replaced, and not being drained.
     open: usize,
     /// When to [trim](Self::trim) again, if there are still too many connections.
@@ -236,17 +234,17 @@ pub struct Node {
     handshakes: RateLimiter,
     actions: VecDeque<Action>,
     /// Connections with queued messages.
-    pending_outboxes: BTreeSet<ConnectionId>,
+    pending_outboxes: OrdSet<ConnectionId>,
     events: VecDeque<Event>,
     /// Peers whose state has changed since it was last reported to the application.
-    changed: BTreeSet<PeerId>,
+    changed: OrdSet<PeerId>,
     counters: Counters,
     dial_times: Histogram,
     handshake_times: Histogram,
     offences: Tally,
     /// Set once a connection has closed, or metrics were collected.
     traffic: Option<Box<Traffic>>,
-    limits_reached: BTreeSet<LimitName>,
+    limits_reached: OrdSet<LimitName>,
     /// Protocols that inbound streams can negotiate, once the application has set them.
     served: Option<ProtocolSet>,
     /// Whether the driver can dial an address.
@@ -285,30 +283,30 @@ impl Node {
             scores: Scores::default(),
             prefixes: PrefixCounts::default(),
             config: Arc::new(config),
-            peers: BTreeMap::new(),
-            timers: BTreeSet::new(),
-            cooling: BTreeSet::new(),
+            peers: OrdMap::new(),
+            timers: OrdSet::new(),
+            cooling: OrdSet::new(),
             addr_dials: None,
             relaying: None,
             interfaces: None,
-            attempts: BTreeMap::new(),
-            dial_queue: BTreeMap::new(),
+            attempts: OrdMap::new(),
+            dial_queue: OrdMap::new(),
             last_attempt: None,
-            connections: BTreeMap::new(),
+            connections: OrdMap::new(),
             inbound: 0,
-            pending: BTreeSet::new(),
+            pending: OrdSet::new(),
             open: 0,
             trim_at: None,
             actions: VecDeque::new(),
-            pending_outboxes: BTreeSet::new(),
+            pending_outboxes: OrdSet::new(),
             events: VecDeque::new(),
-            changed: BTreeSet::new(),
+            changed: OrdSet::new(),
             counters: Counters::default(),
             dial_times: Histogram::default(),
             handshake_times: Histogram::default(),
             offences: Tally::default(),
             traffic: None,
-            limits_reached: BTreeSet::new(),
+            limits_reached: OrdSet::new(),
             served: None,
             is_dialable: |_| true,
             transports: Default::default(),

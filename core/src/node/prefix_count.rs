@@ -1,9 +1,9 @@
 //! Connection counts by network.
 
-use alloc::collections::BTreeMap;
 use core::net::IpAddr;
 
 use super::{Prefix, prefix::SIZES};
+use crate::collections::OrdMap;
 
 /// A network has reached its connection limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub struct PrefixFull {
 /// each. Every operation costs O(log n) in the number of networks.
 #[derive(Debug, Default)]
 pub(super) struct PrefixCounts {
-    counts: [BTreeMap<Prefix, u32>; SIZES.len()],
+    counts: [OrdMap<Prefix, u32>; SIZES.len()],
 }
 
 impl PrefixCounts {
@@ -68,6 +68,6 @@ impl PrefixCounts {
     /// Number of networks with connections.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.counts.iter().map(BTreeMap::len).sum()
+        self.counts.iter().map(OrdMap::len).sum()
     }
 }

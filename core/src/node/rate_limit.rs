@@ -1,10 +1,12 @@
 //! Rate limits per network and across all networks.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use core::{net::IpAddr, time::Duration};
 
 use super::{InvalidValue, InvalidValues, Prefix, Rate, prefix::SIZES, token_bucket::TokenBucket};
-use crate::Instant;
+use crate::{
+    Instant,
+    collections::{OrdMap, OrdSet},
+};
 
 /// Number of full buckets that each check drops. A check adds at most one, so dropping two shrinks the table.
 const DROPPED_EACH_CHECK: usize = 2;
@@ -135,8 +137,8 @@ fn bucket_of(tables: &mut [Buckets; SIZES.len()], ip: IpAddr, max: usize) -> Opt
 /// The buckets for one prefix length, indexed by network and by the time at which they are full again.
 #[derive(Debug, Default)]
 struct Buckets {
-    full_at: BTreeMap<Prefix, Instant>,
-    by_full_at: BTreeSet<(Instant, Prefix)>,
+    full_at: OrdMap<Prefix, Instant>,
+    by_full_at: OrdSet<(Instant, Prefix)>,
 }
 
 impl Buckets {

@@ -1,11 +1,14 @@
 //! One ChaCha20-Poly1305 key and its message counter (Noise specification, CipherState).
 
-use alloc::{boxed::Box, sync::Arc};
+use alloc::boxed::Box;
 use core::fmt;
 
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-use crate::crypto::{AeadKey, OpenFailed, Provider, TAG_LEN};
+use crate::{
+    crypto::{AeadKey, OpenFailed, Provider, TAG_LEN},
+    sync::Arc,
+};
 
 /// A key that encrypts or decrypts up to 2^64 - 1 messages, each under its own nonce.
 pub(super) struct CipherState {

@@ -1,12 +1,12 @@
 //! The static key and identity signature that a node presents in every handshake.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use core::fmt;
 
 use zeroize::ZeroizeOnDrop;
 
 use super::{Error, KeyLog, keys::KeyPair, payload};
-use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider, tls};
+use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider, sync::Arc, tls};
 
 /// Length of the message that an identity signs to claim a static key, in bytes.
 pub const STATIC_KEY_SIGNING_LEN: usize = 56;

@@ -1,6 +1,6 @@
 //! The libp2p layer of the handshake: framing, identities and early muxer negotiation.
 
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::mem;
 
 use zeroize::ZeroizeOnDrop;
@@ -14,7 +14,7 @@ use super::{
     record::body_len_bytes,
     xx::{self, InitiatorStart, InitiatorVerifying, InitiatorWaiting, Remote, ResponderStart, ResponderWaiting},
 };
-use crate::{ExpectedPeer, PeerId, ProtocolId, PublicKey, Seed};
+use crate::{ExpectedPeer, PeerId, ProtocolId, PublicKey, Seed, sync::Arc};
 
 /// Room for any message of a peer with an Ed25519 identity, in bytes. Saves growing a buffer field by field.
 const USUAL_MESSAGE_LEN: usize = 256;

@@ -1,12 +1,11 @@
 //! Exports connection keys for decrypting packet captures.
 
-use alloc::sync::Arc;
 use core::{fmt, str::FromStr};
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use super::{Opener, cipher_state::CipherState};
-use crate::crypto::Provider;
+use crate::{crypto::Provider, sync::Arc};
 
 /// Receives connection keys; see [`Credentials::dangerous_key_log`](super::Credentials::dangerous_key_log).
 ///

@@ -1,6 +1,6 @@
 //! Chaining key, transcript hash and current cipher (Noise specification, SymmetricState).
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use core::fmt;
 
 use hkdf::Hkdf;
@@ -11,7 +11,10 @@ use super::{
     Error, TransportKeys,
     cipher_state::{CipherState, DecryptError},
 };
-use crate::crypto::{Provider, TAG_LEN};
+use crate::{
+    crypto::{Provider, TAG_LEN},
+    sync::Arc,
+};
 
 /// The state that both ends derive from the handshake messages.
 ///

@@ -10,12 +10,15 @@
 //! and a failure leaves nothing behind. Messages carry no framing here; payload and prologue are
 //! whatever the caller wants.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 
 use zeroize::ZeroizeOnDrop;
 
 use super::{Error, TransportKeys, keys::KeyPair, symmetric_state::SymmetricState};
-use crate::crypto::{Provider, TAG_LEN};
+use crate::{
+    crypto::{Provider, TAG_LEN},
+    sync::Arc,
+};
 
 /// Bytes that message 1 adds to its payload: the ephemeral key.
 pub(super) const MESSAGE_1_OVERHEAD: usize = 32;

@@ -1,6 +1,6 @@
 //! What a QUIC library provides: packets, loss recovery, the handshake, and streams named by their QUIC id.
 
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::{
     fmt,
     net::{IpAddr, SocketAddr},
@@ -13,6 +13,7 @@ use super::Datagrams;
 use crate::{
     ExpectedPeer, Identity, Instant, PublicKey, Seed,
     connection::{CloseReason, Congestion},
+    sync::Arc,
     tls::CipherSuite,
     yamux::{self, Priority},
 };

@@ -1,11 +1,6 @@
 //! The streams of a QUIC connection, with the calls, errors and events of a Yamux session.
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{mem, net::IpAddr, time::Duration};
 
 use bytes::Bytes;
@@ -18,8 +13,10 @@ use super::{
 use crate::{
     Instant, Role,
     buf::{SendQueue, SpareBlocks},
+    collections::{OrdMap, OrdSet},
     connection::{CloseReason, codes},
     node::UndeliveredCause,
+    sync::Arc,
     time::earlier,
     yamux::{self, Account, KeepAliveTimeout, MAX_PAUSED_CHECKS, OpenError, StreamId, StreamStats},
 };
@@ -46,11 +43,11 @@ pub(crate) struct Session {
     pub(crate) is_path_unreported: bool,
     /// The streams that this end has opened. They have a limit of their own, since the peer's are already granted.
     outbound: usize,
-    pub(super) streams: BTreeMap<StreamId, Box<Stream>>,
+    pub(super) streams: OrdMap<StreamId, Box<Stream>>,
     /// At most two for each stream, and two others.
     pub(super) events: VecDeque<yamux::Event>,
     /// The streams that have output and may have credit, by [`Stream::place`].
-    pub(super) ready: BTreeSet<(u8, u64, StreamId)>,
+    pub(super) ready: OrdSet<(u8, u64, StreamId)>,
     pub(super) turns: u64,
     /// How often a stream had input. Wraps around.
     inputs: u32,
@@ -88,9 +85,9 @@ impl Session {
             status: Status::default(),
             last_received: now,
             last_input: now,
-            streams: BTreeMap::new(),
+            streams: OrdMap::new(),
             events: VecDeque::new(),
-            ready: BTreeSet::new(),
+            ready: OrdSet::new(),
             turns: 0,
             inputs: 0,
             account: Account::new(config.memory.clone()),
@@ -395,6 +392,6 @@ impl Session {
     }
 }
 
-pub(super) fn held(streams: &mut BTreeMap<StreamId, Box<Stream>>, id: StreamId) -> Option<&mut Stream> {
+pub(super) fn held(streams: &mut OrdMap<StreamId, Box<Stream>>, id: StreamId) -> Option<&mut Stream> {
     streams.get_mut(&id).map(|stream| &mut **stream).filter(|stream| stream.released.is_none())
 }

@@ -1,10 +1,9 @@
 //! Stops sending requests to a peer that does not answer.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use super::error::RequestError;
-use crate::{Instant, PeerId, log};
+use crate::{Instant, PeerId, collections::OrdMap, log};
 
 /// Maximum number of peers whose timeouts are remembered. Stops an application that asks every peer it meets from
 /// filling memory. At the limit, the peer with the lowest id gets a fresh start.
@@ -32,7 +31,7 @@ impl Default for CircuitBreaker {
 pub(super) struct Breakers {
     config: CircuitBreaker,
     /// The peers whose latest result was a timeout.
-    peers: BTreeMap<PeerId, Circuit>,
+    peers: OrdMap<PeerId, Circuit>,
 }
 
 #[derive(Default)]
@@ -44,7 +43,7 @@ struct Circuit {
 
 impl Breakers {
     pub(super) fn new(config: CircuitBreaker) -> Self {
-        Self { config, peers: BTreeMap::new() }
+        Self { config, peers: OrdMap::new() }
     }
 
     /// Checks whether a request can be sent. If the circuit is open, that request is the probe.

@@ -1,6 +1,6 @@
 //! The requests of this end from their start to their result, and what is counted about them.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 
 use bytes::Bytes;
 
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     Instant, PeerId,
     channel::rpc::RequestId,
+    collections::OrdMap,
     machine::Deadlines,
     metrics::{Histogram, Metrics, Tally},
     stream_id::StreamId,
@@ -21,7 +22,7 @@ use crate::{
 /// The requests that have not ended, and the results of those that have.
 #[derive(Default)]
 pub(super) struct Calls {
-    pub(super) open: BTreeMap<OutboundId, Call>,
+    pub(super) open: OrdMap<OutboundId, Call>,
     last_id: u64,
     pub(super) deadlines: Deadlines<OutboundId>,
     pub(super) responses: VecDeque<Event>,

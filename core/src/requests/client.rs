@@ -1,6 +1,6 @@
 //! The requesting side: lines requests up for each peer, opens their streams, and keeps their deadlines.
 
-use alloc::{boxed::Box, collections::BTreeMap};
+use alloc::boxed::Box;
 use core::{mem, slice, task::Poll, time::Duration};
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use crate::{
         message::TooLong,
         rpc::{self, ClientStats, answering::Mode, exchange::Requester},
     },
+    collections::OrdMap,
     connection::codes::stream::NO_ERROR,
     machine::{Io, Status, UniqueQueue},
     node::MessageCounts,
@@ -28,8 +29,8 @@ use crate::{
 /// Bounded by `max_peers`, and for each peer by `max_waiting` and `max_pending`.
 #[derive(Default)]
 pub(super) struct Client {
-    peers: BTreeMap<PeerId, Peer>,
-    streams: BTreeMap<StreamId, (PeerId, Outbound)>,
+    peers: OrdMap<PeerId, Peer>,
+    streams: OrdMap<StreamId, (PeerId, Outbound)>,
     pub(super) calls: Calls,
     due_peers: UniqueQueue<PeerId>,
     due_streams: UniqueQueue<StreamId>,
@@ -40,7 +41,7 @@ pub(super) struct Client {
 #[derive(Default)]
 struct Peer {
     /// Requests that have no stream yet, in order of arrival.
-    waiting: BTreeMap<OutboundId, Bytes>,
+    waiting: OrdMap<OutboundId, Bytes>,
     /// The multiplexed stream that takes new requests. Others, whose connections are being replaced, await responses.
     current: Option<StreamId>,
     streams: usize,
@@ -233,7 +234,7 @@ impl Client {
             let stream = io.open((id, connection), protocols, setup.options.priority)?;
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
-            let shared = Multiplexed { client, calls: BTreeMap::new(), takes_contexts, uncounted: 0 };
+            let shared = Multiplexed { client, calls: OrdMap::new(), takes_contexts, uncounted: 0 };
             self.streams.insert(stream, (id, Outbound::Multiplexed(Box::new(shared))));
             peer.current = Some(stream);
             peer.streams = peer.streams.saturating_add(1);

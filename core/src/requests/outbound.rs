@@ -1,6 +1,5 @@
 //! One stream on which this end sends requests: many, or a single exchange.
 
-use alloc::collections::BTreeMap;
 use core::{mem, task::Poll};
 
 use bytes::Bytes;
@@ -20,6 +19,7 @@ use crate::{
         },
         transmit::Source,
     },
+    collections::OrdMap,
     connection::{ReadError, RefuseReason, codes::stream::PROTOCOL_VIOLATION},
     machine::Io,
     stream_id::StreamId,
@@ -41,7 +41,7 @@ pub(super) enum Next {
 /// A stream that many requests share.
 pub(super) struct Multiplexed {
     pub(super) client: Client,
-    pub(super) calls: BTreeMap<RequestId, OutboundId>,
+    pub(super) calls: OrdMap<RequestId, OutboundId>,
     /// Whether the peer understands trace contexts. `None` until the version is agreed.
     pub(super) takes_contexts: Option<bool>,
     /// Requests that are not yet in the totals of the peer.

@@ -2,10 +2,7 @@
 
 mod streams;
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::vec::Vec;
 use core::mem;
 
 use super::{
@@ -23,6 +20,7 @@ use crate::{
             answering::{Mode, RequestStream, Scheduler, Wake},
         },
     },
+    collections::{OrdMap, OrdSet},
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
     stream_id::StreamId,
@@ -36,14 +34,14 @@ pub const DROPPED: &str = "the request was dropped";
 /// Every table is bounded by the limits of the scheduler.
 pub(super) struct Server {
     scheduler: Scheduler<StreamId, StreamId>,
-    streams: BTreeMap<StreamId, Inbound>,
+    streams: OrdMap<StreamId, Inbound>,
     /// Streams that wait unread for a slot.
-    parked: BTreeSet<StreamId>,
+    parked: OrdSet<StreamId>,
     /// The requests that the application holds.
-    taken: BTreeMap<InboundId, Taken>,
+    taken: OrdMap<InboundId, Taken>,
     last_id: u64,
     /// Taken requests whose cancellation has not been reported.
-    cancelled: BTreeSet<InboundId>,
+    cancelled: OrdSet<InboundId>,
     /// Faults of taken requests, until the next round reports them.
     faults: Vec<((PeerId, ConnectionId), Fault)>,
     has_request: bool,
@@ -60,7 +58,7 @@ pub(super) struct Server {
 struct Inbound {
     requests: RequestStream,
     /// The taken requests whose response is awaited.
-    awaited: BTreeMap<RequestId, InboundId>,
+    awaited: OrdMap<RequestId, InboundId>,
     /// Once the stream has ended gracefully: until when its last responses are written.
     flush_until: Option<Instant>,
     /// The end of a delay for the peer's rate, in which the stream is not read.
@@ -85,11 +83,11 @@ impl Server {
         let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
         Self {
             scheduler: if setup.has_length_prefix { scheduler } else { scheduler.without_length_prefix() },
-            streams: BTreeMap::new(),
-            parked: BTreeSet::new(),
-            taken: BTreeMap::new(),
+            streams: OrdMap::new(),
+            parked: OrdSet::new(),
+            taken: OrdMap::new(),
             last_id: 0,
-            cancelled: BTreeSet::new(),
+            cancelled: OrdSet::new(),
             faults: Vec::new(),
             has_request: false,
             is_request_reported: false,

@@ -10,10 +10,7 @@ mod ping;
 mod profile;
 mod task;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, VecDeque},
-};
+use alloc::{boxed::Box, collections::VecDeque};
 use core::{mem, time::Duration};
 
 pub use perf::{Measured, Measurement};
@@ -23,6 +20,7 @@ pub use profile::{Profile, Traversal};
 pub use crate::protocol::identify::{Info, RemoteInfo};
 use crate::{
     Connection, Instant, ProtocolId, Role, Seed,
+    collections::OrdMap,
     connection::{self, OpenError, ReadError, StreamId, WriteError, codes},
     protocol::{
         self,
@@ -60,7 +58,7 @@ pub struct Services {
 #[derive(Debug, Default)]
 struct Work {
     /// Bounded by the limit of each kind.
-    tasks: BTreeMap<StreamId, Task>,
+    tasks: OrdMap<StreamId, Task>,
     /// Tasks that wait until a stream can be opened, at most one of each kind.
     unopened: VecDeque<Task>,
     /// At most one for each task that there was after the last was taken.

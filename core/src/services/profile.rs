@@ -1,6 +1,6 @@
 //! Which addresses a node tells each peer, and their signed record.
 
-use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
 use core::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -14,6 +14,7 @@ use crate::{
     node::Scope,
     peer_record::{Format, MAX_ADDRS},
     protocol::identify::{Info, Listener},
+    sync::Arc,
 };
 
 /// The addresses that NAT traversal has chosen. They replace those of the listeners.

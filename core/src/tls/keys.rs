@@ -1,13 +1,16 @@
 //! Traffic secrets and the keys that follow from them (RFC 8446, sections 7.2 and 7.3).
 
-use alloc::{boxed::Box, sync::Arc};
+use alloc::boxed::Box;
 use core::fmt;
 
 use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-use crate::crypto::{AeadKey, Provider};
+use crate::{
+    crypto::{AeadKey, Provider},
+    sync::Arc,
+};
 
 /// Most records of data that one key can seal. Beyond 2^24.5, AES-GCM loses its safety margin (RFC 8446, section 5.5).
 pub const MAX_RECORDS_PER_KEY: u32 = 1 << 24;

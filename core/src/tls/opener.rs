@@ -1,6 +1,6 @@
 //! Opens incoming records in place, and handles those that carry no data.
 
-use alloc::{boxed::Box, sync::Arc};
+use alloc::boxed::Box;
 use core::mem;
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
         note_content_len, record_len,
     },
 };
-use crate::{Role, crypto::Provider};
+use crate::{Role, crypto::Provider, sync::Arc};
 
 /// Most records in a row that carry no data: empty ones, session tickets and key updates. Stops a peer from keeping
 /// this end busy with records that Yamux and its flood limits never see.

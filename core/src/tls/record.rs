@@ -6,10 +6,11 @@
 //!
 //! The first five bytes are the header. The rest before the tag is encrypted. This end never pads with zeros.
 
-use alloc::sync::Arc;
-
 use super::keys::{CipherSuite, TrafficKey, TrafficSecret};
-use crate::crypto::{Provider, TAG_LEN};
+use crate::{
+    crypto::{Provider, TAG_LEN},
+    sync::Arc,
+};
 
 pub(crate) const HEADER_LEN: usize = 5;
 /// Bytes that a record adds to its content: header, content type and tag.

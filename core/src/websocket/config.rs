@@ -1,10 +1,10 @@
 //! The settings of WebSocket listeners and dialers.
 
-use alloc::{format, string::String, sync::Arc};
+use alloc::{format, string::String};
 use core::net::IpAddr;
 
 use super::{framing::EntryPoints, tls::Tls};
-use crate::node::Prefix;
+use crate::{node::Prefix, sync::Arc};
 
 /// Settings of WebSocket connections. Cheap to clone.
 #[derive(Clone, Default, Debug)]

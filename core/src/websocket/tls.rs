@@ -1,9 +1,9 @@
 //! The interface to the web's TLS, which needs certificate authorities, files and a clock.
 
-use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use core::{fmt, time::Duration};
 
-use crate::Instant;
+use crate::{Instant, sync::Arc};
 
 /// Begins the TLS sessions of `/tls/ws`. Errors are texts for people.
 ///

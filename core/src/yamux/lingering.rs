@@ -1,6 +1,6 @@
 //! Streams that the application has released and the remote has not finished.
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use super::{
@@ -9,7 +9,7 @@ use super::{
     keep_alive::Pinger,
     scheduler::Streams,
 };
-use crate::Instant;
+use crate::{Instant, collections::OrdMap};
 
 /// Maximum number of bytes received and discarded for a stream after it was finished and released.
 ///
@@ -28,7 +28,7 @@ pub(super) struct Lingering(Option<Box<Table>>);
 
 #[derive(Debug)]
 struct Table {
-    streams: BTreeMap<StreamId, Lingerer>,
+    streams: OrdMap<StreamId, Lingerer>,
     /// No stream is due before this. Can be earlier than the first due time, because streams also leave.
     next: Instant,
 }
@@ -49,7 +49,7 @@ struct Lingerer {
 impl Lingering {
     pub(super) fn insert(&mut self, id: StreamId, due: Instant, frames_sent: u64, bytes_received: u64) {
         let max_received = bytes_received.saturating_add(MAX_DISCARDED);
-        let table = self.0.get_or_insert_with(|| Box::new(Table { streams: BTreeMap::new(), next: due }));
+        let table = self.0.get_or_insert_with(|| Box::new(Table { streams: OrdMap::new(), next: due }));
         table
             .streams
             .insert(id, Lingerer { due, frames_sent, paused_checks: 0, delivery: Delivery::Sent, max_received });

@@ -1,12 +1,11 @@
 //! The receive memory that all sessions of a node share.
 
-use alloc::sync::Arc;
-use core::{
-    fmt,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
-};
+use core::{fmt, sync::atomic::Ordering::Relaxed};
 
-use crate::buf::BLOCK_LEN;
+use crate::{
+    buf::BLOCK_LEN,
+    sync::{Arc, AtomicUsize},
+};
 
 /// The limits of a [`MemoryPool`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,14 +1,15 @@
 //! Round-robin queues of streams, and the scheduling of their data.
 
-use alloc::{boxed::Box, collections::BTreeMap, collections::VecDeque};
+use alloc::{boxed::Box, collections::VecDeque};
 
 use super::{
     StreamId,
     header::HEADER_LEN,
     stream::{Opening, RingName, Stream},
 };
+use crate::collections::OrdMap;
 
-pub(super) type Streams = BTreeMap<StreamId, Box<Stream>>;
+pub(super) type Streams = OrdMap<StreamId, Box<Stream>>;
 
 /// A queue that holds each stream at most once, tracked by a flag in the stream.
 ///

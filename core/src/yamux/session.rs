@@ -1,6 +1,6 @@
 //! The session: its state, getters, timers and events.
 
-use alloc::{boxed::Box, sync::Arc};
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::{
@@ -15,7 +15,7 @@ use super::{
     scheduler::{Popped, Ready, Ring, Streams},
     stream::{RecvHalf, RingName, SendHalf},
 };
-use crate::{Instant, Role, buf::SpareBlocks, node::UndeliveredCause, time::earlier};
+use crate::{Instant, Role, buf::SpareBlocks, node::UndeliveredCause, sync::Arc, time::earlier};
 
 /// A Yamux session over an ordered, secure byte stream.
 ///

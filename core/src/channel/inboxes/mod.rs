@@ -39,7 +39,7 @@ mod duplex;
 mod interface;
 mod peer;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use core::mem;
 
 use bytes::Bytes;
@@ -51,7 +51,10 @@ use super::{
     capacity::{Capacity, Resume, StreamCapacity},
     message,
 };
-use crate::{ConnectionId, PeerId};
+use crate::{
+    ConnectionId, PeerId,
+    collections::{OrdMap, OrdSet},
+};
 
 /// Maximum number of losses that wait to be delivered; further ones are discarded.
 ///
@@ -73,13 +76,13 @@ pub const MAX_LOST: usize = 1024;
 pub struct Inboxes<S> {
     config: Config,
     capacity: Capacity,
-    peers: BTreeMap<PeerId, Peer<S>>,
+    peers: OrdMap<PeerId, Peer<S>>,
     last_number: u64,
     /// Peers with a message to take, each once, in the order in which they are served.
     ready: VecDeque<PeerId>,
     lost: VecDeque<(PeerId, Epoch)>,
     /// Peers that may be owed an acknowledgement.
-    taken: BTreeSet<PeerId>,
+    taken: OrdSet<PeerId>,
     is_closed: bool,
     /// Counters of the streams that were removed.
     past: InboxStats,
@@ -91,11 +94,11 @@ impl<S> Inboxes<S> {
         Self {
             config: config.clone(),
             capacity: Capacity::new(limits),
-            peers: BTreeMap::new(),
+            peers: OrdMap::new(),
             last_number: 0,
             ready: VecDeque::new(),
             lost: VecDeque::new(),
-            taken: BTreeSet::new(),
+            taken: OrdSet::new(),
             is_closed: false,
             past: InboxStats::default(),
         }

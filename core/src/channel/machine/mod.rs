@@ -21,7 +21,7 @@ mod tests;
 #[cfg(feature = "typed")]
 mod typed;
 
-use alloc::{collections::BTreeMap, vec, vec::Vec};
+use alloc::{vec, vec::Vec};
 use core::fmt;
 
 pub use codec::{Codec, Encoded, Malformed};
@@ -43,7 +43,7 @@ use super::{
     ChannelName, InboxStats, IntoMessage, Message, OutboxStats, Pushed, Variant,
     inboxes::{Delivery, InboxKey},
 };
-use crate::{ConnectionId, FormatError, PeerId, ProtocolId};
+use crate::{ConnectionId, FormatError, PeerId, ProtocolId, collections::OrdMap};
 
 /// A named, bounded and ordered flow of messages to and from each peer of a node. [`Host::run`](crate::Host::run) runs
 /// it, and the async `Channel` is a handle to one.
@@ -65,7 +65,7 @@ pub struct Channel {
     /// A call of `take_returned` has found nothing since the last [`Event::Returned`].
     awaits_returned: bool,
     /// Connections with a rejected message, until the next round reports it. One for each stream at most.
-    rejected: BTreeMap<(PeerId, ConnectionId), Rejection>,
+    rejected: OrdMap<(PeerId, ConnectionId), Rejection>,
     /// [`Event::Readable`] was returned, and `recv` has not returned `None` since.
     is_readable_reported: bool,
     is_closed_reported: bool,
@@ -138,7 +138,7 @@ impl Channel {
             senders: Senders::default(),
             reports: Reports::default(),
             awaits_returned: false,
-            rejected: BTreeMap::new(),
+            rejected: OrdMap::new(),
             is_readable_reported: false,
             is_closed_reported: false,
         })

@@ -1,13 +1,10 @@
 //! Holds what the application has yet to learn about undelivered messages, and those messages.
 
-use alloc::{
-    collections::{BTreeMap, VecDeque},
-    vec::Vec,
-};
+use alloc::{collections::VecDeque, vec::Vec};
 
 use bytes::Bytes;
 
-use crate::{PeerId, node::Undelivered};
+use crate::{PeerId, collections::OrdMap, node::Undelivered};
 
 /// Maximum number of bytes of messages that wait to be handed back, including their entries. Beyond it, the oldest are
 /// discarded, but none of the latest report. Stops an application that never takes them from filling memory.
@@ -35,9 +32,9 @@ pub(super) struct Reports {
     /// The bodies are in their wire form.
     returned: VecDeque<Returned>,
     returned_bytes: usize,
-    losses: BTreeMap<PeerId, Loss>,
+    losses: OrdMap<PeerId, Loss>,
     /// The peers in `losses`, by the serial number of their loss.
-    loss_order: BTreeMap<u64, PeerId>,
+    loss_order: OrdMap<u64, PeerId>,
     last_serial: u64,
 }
 

@@ -1,6 +1,5 @@
 //! The queues of a channel, one for each peer: admits messages, and schedules the queues.
 
-use alloc::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 use core::{mem, task::Poll};
 
 use super::{
@@ -14,6 +13,7 @@ use super::{
 use crate::{
     Instant, PeerId,
     channel::{DropReason, OutboxStats, PushError, Pushed, message::TooLong},
+    collections::{Entry, OrdMap, OrdSet},
     machine::{Deadlines, UniqueQueue},
     metrics::Stopwatch,
     node::{Undelivered, UndeliveredCause},
@@ -22,14 +22,14 @@ use crate::{
 /// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
 #[derive(Default)]
 pub(super) struct Senders {
-    of: BTreeMap<PeerId, Sender>,
+    of: OrdMap<PeerId, Sender>,
     last_number: u64,
     /// Counts of the peers that were removed.
     past: OutboxStats,
     due: UniqueQueue<PeerId>,
     deadlines: Deadlines<PeerId>,
     /// At most three for each peer that the application has sent to, and one for each waiting sender.
-    pub(super) events: BTreeSet<Event>,
+    pub(super) events: OrdSet<Event>,
     /// The number of queues whose stream takes no more, and the time for which there has been any.
     stalled: usize,
     pub(super) backpressure: Stopwatch,
@@ -280,7 +280,7 @@ impl Senders {
 }
 
 /// Tells the senders that can go on.
-fn report_room(sender: &mut Sender, events: &mut BTreeSet<Event>) {
+fn report_room(sender: &mut Sender, events: &mut OrdSet<Event>) {
     while let Some(ticket) = sender.outbox.next_to_wake() {
         events.insert(Event::Turn(Place { queue: sender.number, ticket }));
     }

@@ -1,11 +1,12 @@
 //! The receiver's memory of how many messages each sender has delivered. It outlives streams and connections.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 use super::frames::Receipt;
 use crate::{
     PeerId,
     channel::inboxes::{InboxKey, Inboxes},
+    collections::OrdMap,
     stream_id::StreamId,
 };
 
@@ -19,9 +20,9 @@ pub(super) type SessionKey = (PeerId, u64);
 
 #[derive(Default)]
 pub(super) struct Sessions {
-    table: BTreeMap<SessionKey, Session>,
+    table: OrdMap<SessionKey, Session>,
     /// The sessions without a stream, in the order in which they lost it.
-    idle: BTreeMap<u64, SessionKey>,
+    idle: OrdMap<u64, SessionKey>,
     last_rank: u64,
 }
 

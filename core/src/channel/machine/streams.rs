@@ -2,10 +2,7 @@
 
 mod receipts;
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec,
-};
+use alloc::vec;
 use core::{mem, task::Poll};
 
 use bytes::Bytes;
@@ -18,6 +15,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId,
     channel::inboxes::{AddError, InboxKey, Inboxes, Opener, Readers, Stopped},
+    collections::{OrdMap, OrdSet},
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
     node::MessageCounts,
@@ -34,14 +32,14 @@ const MAX_ABSORBED: usize = 32 * 1024 * 1024;
 
 /// Bounded by the limits of [`Inboxes`], and by one stream for each peer with a queue.
 pub(super) struct Streams {
-    table: BTreeMap<StreamId, Entry>,
+    table: OrdMap<StreamId, Entry>,
     /// The streams that are read.
-    by_peer: BTreeSet<(PeerId, StreamId)>,
+    by_peer: OrdSet<(PeerId, StreamId)>,
     pub(super) inboxes: Inboxes<StreamId>,
     pub(super) readers: Wakes,
     sessions: Sessions,
     /// The inbound streams with acknowledgements. One that is no longer read stays until its messages were taken.
-    receipts: BTreeMap<StreamId, Receipts>,
+    receipts: OrdMap<StreamId, Receipts>,
     /// When the receipts that are held back are due.
     delayed: Deadlines<StreamId>,
 }
@@ -65,7 +63,7 @@ struct Entry {
 #[derive(Default)]
 pub(super) struct Wakes {
     /// Streams that are read, and whose peer was seen to have ended its half.
-    ended: BTreeSet<StreamId>,
+    ended: OrdSet<StreamId>,
     pub(super) due: UniqueQueue<StreamId>,
     pub(super) is_readable: bool,
 }
@@ -117,12 +115,12 @@ pub(super) struct ReadEnd {
 impl Streams {
     pub(super) fn new(setup: &Setup) -> Self {
         Self {
-            table: BTreeMap::new(),
-            by_peer: BTreeSet::new(),
+            table: OrdMap::new(),
+            by_peer: OrdSet::new(),
             inboxes: Inboxes::new(&setup.wire, setup.options.limits()),
             readers: Wakes::default(),
             sessions: Sessions::default(),
-            receipts: BTreeMap::new(),
+            receipts: OrdMap::new(),
             delayed: Deadlines::default(),
         }
     }

@@ -1,9 +1,10 @@
 //! The requests that have no response yet.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::RequestId;
-use crate::Instant;
+use crate::{
+    Instant,
+    collections::{OrdMap, OrdSet},
+};
 
 /// Unanswered requests with their deadlines, and abandoned ones whose response may still arrive.
 ///
@@ -15,10 +16,10 @@ use crate::Instant;
 /// | never asked | unknown | - |
 #[derive(Debug)]
 pub(super) struct Pending {
-    deadlines: BTreeMap<RequestId, Instant>,
-    by_deadline: BTreeSet<(Instant, RequestId)>,
+    deadlines: OrdMap<RequestId, Instant>,
+    by_deadline: OrdSet<(Instant, RequestId)>,
     /// The latest `max` abandoned requests. The limit stops a peer that never answers from filling memory.
-    given_up: BTreeSet<RequestId>,
+    given_up: OrdSet<RequestId>,
     next: RequestId,
     max: usize,
 }
@@ -34,13 +35,7 @@ pub(super) enum Match {
 
 impl Pending {
     pub(super) fn new(max: usize) -> Self {
-        Self {
-            deadlines: BTreeMap::new(),
-            by_deadline: BTreeSet::new(),
-            given_up: BTreeSet::new(),
-            next: RequestId(0),
-            max,
-        }
+        Self { deadlines: OrdMap::new(), by_deadline: OrdSet::new(), given_up: OrdSet::new(), next: RequestId(0), max }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,7 +1,5 @@
 //! The answering end of a stream of requests.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 
 use super::{
@@ -9,7 +7,10 @@ use super::{
     Config, Error, MAX_REASON_LEN, RequestId,
     frame::{Frame, FrameReader, Head, Kind},
 };
-use crate::trace::TraceContext;
+use crate::{
+    collections::{OrdMap, OrdSet},
+    trace::TraceContext,
+};
 
 /// A request or cancellation of the peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -100,16 +101,16 @@ pub struct Server {
     max_answering: usize,
     queue: EncodedQueue,
     gate: Gate,
-    answering: BTreeSet<RequestId>,
+    answering: OrdSet<RequestId>,
     /// The expected number of the next request.
     next: RequestId,
     /// Requests that are held because there was no room.
-    held: BTreeMap<RequestId, Bytes>,
+    held: OrdMap<RequestId, Bytes>,
     held_bytes: usize,
     max_held: usize,
     max_held_bytes: usize,
     /// The contexts of the requests that are held or being answered, and of the next. `None` if none is allowed.
-    contexts: Option<BTreeMap<RequestId, TraceContext>>,
+    contexts: Option<OrdMap<RequestId, TraceContext>>,
     reader: FrameReader,
     stats: ServerStats,
 }
@@ -139,9 +140,9 @@ impl Server {
             max_answering: config.max_answering,
             queue: EncodedQueue::new(),
             gate: Gate::new(config.watermarks),
-            answering: BTreeSet::new(),
+            answering: OrdSet::new(),
             next: RequestId(0),
-            held: BTreeMap::new(),
+            held: OrdMap::new(),
             held_bytes: 0,
             max_held: config.max_held,
             max_held_bytes: config.max_held_bytes,

@@ -1,8 +1,8 @@
 //! Deadlines of streams.
 
-use alloc::{boxed::Box, collections::BTreeSet};
+use alloc::boxed::Box;
 
-use crate::{Instant, yamux::StreamId};
+use crate::{Instant, collections::OrdSet, yamux::StreamId};
 
 /// Streams in the order of their deadlines. Bounded by the session's stream limit.
 #[derive(Debug, Default)]
@@ -12,7 +12,7 @@ pub(super) enum Deadlines {
     /// Most streams are negotiated alone, and that needs no allocation.
     One(Instant, StreamId),
     #[expect(clippy::box_collection, reason = "idle connections would pay for the set")]
-    Many(Box<BTreeSet<(Instant, StreamId)>>),
+    Many(Box<OrdSet<(Instant, StreamId)>>),
 }
 
 impl Deadlines {
@@ -20,7 +20,7 @@ impl Deadlines {
         match self {
             Self::None => *self = Self::One(deadline, id),
             Self::One(first, other) => {
-                let mut set = BTreeSet::new();
+                let mut set = OrdSet::new();
                 set.extend([(*first, *other), (deadline, id)]);
                 *self = Self::Many(Box::new(set));
             }

@@ -1,9 +1,6 @@
 //! The streams of a [`Dialogue`]: admission, dials, turns and deadlines.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::vec::Vec;
 use core::{mem, task::Poll, time::Duration};
 
 use super::{
@@ -15,6 +12,7 @@ use super::{
 };
 use crate::{
     Instant, PeerId, Role,
+    collections::{OrdMap, OrdSet},
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Dialogue, DialogueId, Failure, Handover, Limits, Wish},
     node::UndeliveredCause,
@@ -30,13 +28,13 @@ const CROWDED_SHARE: usize = 4;
 #[derive(Default)]
 pub(super) struct Dialogues {
     pub(super) framing: Framing,
-    running: BTreeMap<DialogueId, Conversation>,
+    running: OrdMap<DialogueId, Conversation>,
     next_id: u64,
     outbound: usize,
     /// The dialogues that each peer began.
-    inbound: BTreeMap<PeerId, BTreeSet<DialogueId>>,
-    by_peer: BTreeSet<(PeerId, DialogueId)>,
-    by_stream: BTreeMap<StreamId, DialogueId>,
+    inbound: OrdMap<PeerId, OrdSet<DialogueId>>,
+    by_peer: OrdSet<(PeerId, DialogueId)>,
+    by_stream: OrdMap<StreamId, DialogueId>,
     deadlines: Deadlines<DialogueId>,
     retries: Deadlines<DialogueId>,
     ready: UniqueQueue<DialogueId>,
@@ -201,7 +199,7 @@ impl Dialogues {
 
     /// Whether `peer` can begin another dialogue, if necessary at the expense of the peer with the most.
     fn room_for(&self, limits: &Limits, peer: &PeerId) -> Room {
-        let wanted = self.inbound.get(peer).map_or(0, BTreeSet::len).saturating_add(1);
+        let wanted = self.inbound.get(peer).map_or(0, OrdSet::len).saturating_add(1);
         if wanted > limits.max_inbound_per_peer {
             return Room::Full;
         }
@@ -209,14 +207,14 @@ impl Dialogues {
             return Room::Free;
         }
         let most = self.inbound.values().max_by_key(|held| held.len()).filter(|held| held.len() > wanted);
-        most.and_then(BTreeSet::first).copied().map_or(Room::Full, Room::HeldBy)
+        most.and_then(OrdSet::first).copied().map_or(Room::Full, Room::HeldBy)
     }
 
     /// Whether a new stream of `peer` should wait if it can, so that no running dialogue has to be evicted.
     ///
     /// A peer's first one does not wait for a place that it can take. Otherwise a crowd could lock it out.
     fn should_wait(&self, limits: &Limits, peer: &PeerId, room: &Room) -> bool {
-        let own = self.inbound.get(peer).map_or(0, BTreeSet::len);
+        let own = self.inbound.get(peer).map_or(0, OrdSet::len);
         let of_others = self.running.len().saturating_sub(self.outbound).saturating_sub(own);
         match room {
             Room::Free => own >= CROWDED_SHARE && of_others >= limits.max_inbound / 2,

@@ -1,6 +1,5 @@
 //! Runs an [`Exchange`] as dialogues of two messages.
 
-use alloc::collections::BTreeMap;
 use core::mem;
 
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use super::{
 };
 use crate::{
     Instant, PeerId, ProtocolId,
+    collections::OrdMap,
     connection::Priority,
     machine::{
         Dialogue, DialogueId, Exchange, Failure, InboundLimits, Inquiry, Opening, Protocol, Reply, Step, Violation,
@@ -23,7 +23,7 @@ use crate::{
 pub(super) struct Exchanges {
     dialogues: Dialogues,
     /// One for each running dialogue.
-    states: BTreeMap<DialogueId, State>,
+    states: OrdMap<DialogueId, State>,
 }
 
 /// The asking end passes through the first three states, the answering end through the next three.
@@ -50,7 +50,7 @@ impl State {
 /// Presents an exchange as a [`Dialogue`].
 struct Adapter<'a, M> {
     machine: &'a mut M,
-    states: &'a mut BTreeMap<DialogueId, State>,
+    states: &'a mut OrdMap<DialogueId, State>,
 }
 
 impl<M: Exchange> Form<M> for Exchanges {

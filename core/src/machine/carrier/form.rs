@@ -1,10 +1,6 @@
 //! The interface between the carrier and the streams of one form of machine.
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, VecDeque},
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{
     task::{Poll, ready},
     time::Duration,
@@ -15,6 +11,7 @@ use bytes::Bytes;
 use super::admission::{Admission, Verdict, Wait};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
+    collections::OrdMap,
     connection::Priority,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
     node::UndeliveredCause,
@@ -89,7 +86,7 @@ pub(super) struct Connected {
 /// The state that all parts of a carrier use.
 pub(super) struct Shared<E> {
     pub(super) limits: Limits,
-    pub(super) connected: BTreeMap<PeerId, Connected>,
+    pub(super) connected: OrdMap<PeerId, Connected>,
     pub(super) events: VecDeque<E>,
     pub(super) handovers: VecDeque<Handover<StreamId>>,
     /// Peers to dial at the end of the round, for new dialogues.

@@ -1,10 +1,9 @@
 //! Decides when to dial the peers that a machine keeps.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use super::schedule::Deadlines;
-use crate::{Instant, PeerId, node::Backoff};
+use crate::{Instant, PeerId, collections::OrdMap, node::Backoff};
 
 /// Minimum delay. A dial can fail without any time passing.
 const MIN_DELAY: Duration = Duration::from_millis(250);
@@ -17,7 +16,7 @@ const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 #[derive(Default)]
 pub(super) struct Kept {
     /// Failures in a row, and the time of the last dial.
-    peers: BTreeMap<PeerId, (u32, Instant)>,
+    peers: OrdMap<PeerId, (u32, Instant)>,
     pub(super) dials: Deadlines<PeerId>,
 }
 

@@ -11,7 +11,7 @@
 //! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
 //! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 use core::{task::Poll, time::Duration};
 
 use super::{
@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId,
+    collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SHUTDOWN, SUPPLANTED},
@@ -50,11 +51,11 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Lanes {
     lanes: Vec<Option<Lane>>,
     free: Vec<Peer>,
-    by_id: BTreeMap<PeerId, Peer>,
-    by_stream: BTreeMap<StreamId, Peer>,
+    by_id: OrdMap<PeerId, Peer>,
+    by_stream: OrdMap<StreamId, Peer>,
     /// Inbound streams on connections without a lane. They are not read: their messages belong to another channel
     /// binding than the one that the machine knows.
-    parked: BTreeMap<ConnectionId, (PeerId, StreamId)>,
+    parked: OrdMap<ConnectionId, (PeerId, StreamId)>,
     parked_until: Deadlines<ConnectionId>,
     reopen_at: Deadlines<Peer>,
     /// Lanes that have lost their inbound stream.
@@ -188,9 +189,9 @@ impl Lanes {
         Self {
             lanes: Vec::new(),
             free: Vec::new(),
-            by_id: BTreeMap::new(),
-            by_stream: BTreeMap::new(),
-            parked: BTreeMap::new(),
+            by_id: OrdMap::new(),
+            by_stream: OrdMap::new(),
+            parked: OrdMap::new(),
             parked_until: Deadlines::default(),
             reopen_at: Deadlines::default(),
             prompt_at: Deadlines::default(),

@@ -14,15 +14,12 @@ mod peers;
 mod schedule;
 mod unmanaged;
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{fmt, mem};
 
 use crate::{
     ConnectionId, Instant, PeerId,
+    collections::{OrdMap, OrdSet},
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     metrics::Metrics,
     node,
@@ -61,9 +58,9 @@ pub struct Carrier<M: Protocol> {
     peers: Peers,
     shared: Shared<M::Event>,
     /// Streams that peers have opened since the last round.
-    accepted: BTreeMap<StreamId, PeerId>,
+    accepted: OrdMap<StreamId, PeerId>,
     /// Connections of which [`handle_connection`](Self::handle_connection) was told since the last round.
-    connections: BTreeSet<ConnectionId>,
+    connections: OrdSet<ConnectionId>,
     is_closing: bool,
     /// Whether the machine was told of the node's shutdown.
     knows_shutdown: bool,
@@ -83,7 +80,7 @@ impl<M: Protocol> Carrier<M> {
         let shared = Shared {
             buffers,
             limits: machine.limits(),
-            connected: BTreeMap::new(),
+            connected: OrdMap::new(),
             events: VecDeque::new(),
             handovers: VecDeque::new(),
             dials: Vec::new(),
@@ -98,8 +95,8 @@ impl<M: Protocol> Carrier<M> {
             form,
             peers: Peers::default(),
             shared,
-            accepted: BTreeMap::new(),
-            connections: BTreeSet::new(),
+            accepted: OrdMap::new(),
+            connections: OrdSet::new(),
             is_closing: false,
             knows_shutdown: false,
         }

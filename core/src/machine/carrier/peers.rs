@@ -3,10 +3,7 @@
 //! An event only marks its peer. The next round compares the peer's current status with what the machine knows, so
 //! events can be late, repeated or lost.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::vec::Vec;
 use core::{mem, time::Duration};
 
 use super::{
@@ -16,6 +13,7 @@ use super::{
 };
 use crate::{
     Instant, Multiaddr, PeerId, Role,
+    collections::{OrdMap, OrdSet},
     connection::{CloseReason, ProtocolStats},
     machine::{Protocol, Status, Wish},
     node::{DialFailure, DialId, Dialed, Event, FailedAttempt},
@@ -39,17 +37,17 @@ struct Dialing {
 pub(super) struct Peers {
     /// `None` before the first round.
     lost_events: Option<u64>,
-    changed: BTreeSet<PeerId>,
+    changed: OrdSet<PeerId>,
     /// Connected peers about which the machine may need to be told.
-    unannounced: BTreeSet<PeerId>,
+    unannounced: OrdSet<PeerId>,
     identifying: Deadlines<PeerId>,
     rechecks: Deadlines<PeerId>,
-    dialing: BTreeMap<PeerId, Dialing>,
+    dialing: OrdMap<PeerId, Dialing>,
     /// Peers that are connecting for any reason, until they are connected or absent.
-    connecting: BTreeSet<PeerId>,
+    connecting: OrdSet<PeerId>,
     kept: Kept,
     /// Running [`Wish::Dial`]s.
-    addr_dials: BTreeMap<DialId, Multiaddr>,
+    addr_dials: OrdMap<DialId, Multiaddr>,
     /// Outcomes for the next round.
     dialed: Vec<Dialed>,
 }

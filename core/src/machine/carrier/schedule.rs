@@ -1,18 +1,21 @@
 //! Turns and deadlines, at most one for each key.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 
-use crate::Instant;
+use crate::{
+    Instant,
+    collections::{OrdMap, OrdSet},
+};
 
 /// A first-in, first-out queue without duplicates.
 pub(crate) struct UniqueQueue<K> {
     order: VecDeque<K>,
-    queued: BTreeSet<K>,
+    queued: OrdSet<K>,
 }
 
 impl<K> Default for UniqueQueue<K> {
     fn default() -> Self {
-        Self { order: VecDeque::new(), queued: BTreeSet::new() }
+        Self { order: VecDeque::new(), queued: OrdSet::new() }
     }
 }
 
@@ -42,13 +45,13 @@ impl<K: Copy + Ord> UniqueQueue<K> {
 
 /// Deadlines by key.
 pub(crate) struct Deadlines<K> {
-    by_key: BTreeMap<K, Instant>,
-    by_time: BTreeSet<(Instant, K)>,
+    by_key: OrdMap<K, Instant>,
+    by_time: OrdSet<(Instant, K)>,
 }
 
 impl<K> Default for Deadlines<K> {
     fn default() -> Self {
-        Self { by_key: BTreeMap::new(), by_time: BTreeSet::new() }
+        Self { by_key: OrdMap::new(), by_time: OrdSet::new() }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Such a machine hears only that a peer may have changed, so it keeps nothing for peers that it does not talk to.
 
-use alloc::{boxed::Box, collections::BTreeMap};
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::{
@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     ConnectionId, FormatError, Instant, PeerId, ProtocolId,
+    collections::OrdMap,
     connection::Priority,
     machine::{InboundLimits, Protocol, Status, Transport},
     node::{Event, MessageCounts, Undelivered},
@@ -159,7 +160,7 @@ struct Forwarder {
 
 /// For each peer, the latest connection on which one kind of bad message was reported.
 #[derive(Default)]
-struct Reported(BTreeMap<PeerId, ConnectionId>);
+struct Reported(OrdMap<PeerId, ConnectionId>);
 
 impl Reported {
     /// Returns whether the connection is new.

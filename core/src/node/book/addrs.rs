@@ -1,12 +1,12 @@
 //! The addresses of a peer: which are kept, and the results of dialing them.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{
     AddrAdded, Book, BookError,
     entry::{Address, Entry, Place, without_peer},
 };
-use crate::{Instant, Multiaddr, PeerId, node::Provenance};
+use crate::{Instant, Multiaddr, PeerId, collections::OrdSet, node::Provenance};
 
 impl Book {
     /// Adds an address, and its peer if it is new. A `/p2p` suffix with the id of `peer` is dropped.
@@ -105,7 +105,7 @@ impl Book {
 
     /// Returns the `max` wanted peers that a dial is most likely to reach, best first.
     pub(in crate::node) fn best_peers(&self, max: usize, is_wanted: impl Fn(&PeerId) -> bool) -> Vec<PeerId> {
-        let mut best = BTreeSet::new();
+        let mut best = OrdSet::new();
         for (peer, entry) in &self.peers {
             // Dials count first: an attacker can connect with any number of identities, and so be seen last.
             let reached = entry.addrs.iter().filter(|known| !known.is_hearsay()).map(|known| known.last_success).max();

@@ -39,7 +39,7 @@ fn ids(book: &Book) -> Vec<PeerId> {
 fn check(book: &Book) {
     let limits = &book.limits;
     let evictable = |(id, entry): &(&PeerId, &Entry)| !entry.is_kept() && !book.pins.contains_key(*id);
-    let expected: BTreeSet<_> =
+    let expected: OrdSet<_> =
         book.peers.iter().filter(evictable).map(|(id, e)| ((e.has_user_data(), e.last_seen), *id)).collect();
     assert_eq!(book.evictable, expected);
     assert_eq!(book.bytes, book.peers.values().map(Entry::cost).sum::<usize>());

@@ -1,6 +1,6 @@
 //! The server's streams: admits them, reads and writes them, and ends them.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 use core::{mem, task::Poll, time::Duration};
 
 use super::{Inbound, Server};
@@ -10,6 +10,7 @@ use crate::{
         rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
         transmit::Source,
     },
+    collections::OrdMap,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Hold, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
@@ -113,7 +114,7 @@ impl Server {
                 stream,
                 Inbound {
                     requests,
-                    awaited: BTreeMap::new(),
+                    awaited: OrdMap::new(),
                     flush_until: None,
                     not_before,
                     hold: Hold::default(),

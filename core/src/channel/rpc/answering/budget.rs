@@ -1,10 +1,8 @@
 //! Accounts for the memory of requests that wait for the application.
 
-use alloc::sync::Arc;
-use core::{
-    mem,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use core::{mem, sync::atomic::Ordering};
+
+use crate::sync::{Arc, AtomicUsize};
 
 /// A limit on request bytes that several streams share. Clones refer to the same count.
 ///

@@ -1,12 +1,9 @@
 //! Admits inbound streams, and shares the application fairly among their peers.
 
-use alloc::{
-    collections::{BTreeMap, VecDeque},
-    vec::Vec,
-};
+use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{Budget, Limits, Mode, RequestStream, StreamKey, budget::Reservation, wire::Wire};
-use crate::{ConnectionId, Instant, PeerId, channel::rpc::Config};
+use crate::{ConnectionId, Instant, PeerId, channel::rpc::Config, collections::OrdMap};
 
 /// Decides which streams are read, and whose request the application takes next.
 ///
@@ -30,11 +27,11 @@ pub struct Scheduler<S, P> {
     config: Config,
     limits: Limits,
     budget: Budget,
-    peers: BTreeMap<PeerId, Peer<S, P>>,
+    peers: OrdMap<PeerId, Peer<S, P>>,
     /// Peers with a request that can be taken, in order.
-    turns: BTreeMap<u64, PeerId>,
+    turns: OrdMap<u64, PeerId>,
     /// Streams that wait for the common budget, in order.
-    stalled: BTreeMap<u64, S>,
+    stalled: OrdMap<u64, S>,
     /// Parked streams that have been given a slot.
     unparked: VecDeque<(Permit, P)>,
     /// The last number given to a stream, a turn or a stalled entry.
@@ -47,7 +44,7 @@ pub struct Scheduler<S, P> {
 struct Peer<S, P> {
     /// Slots in use: one for each of `streams`, and one for each permit.
     slots: usize,
-    streams: BTreeMap<u64, Entry<S>>,
+    streams: OrdMap<u64, Entry<S>>,
     /// Unread streams that wait for a slot.
     parked: VecDeque<P>,
     /// Announced streams with their numbers, in order.
@@ -102,9 +99,9 @@ impl<S: Clone, P> Scheduler<S, P> {
             config: config.clone(),
             limits,
             budget: Budget::new(limits.max_received_bytes_in_all),
-            peers: BTreeMap::new(),
-            turns: BTreeMap::new(),
-            stalled: BTreeMap::new(),
+            peers: OrdMap::new(),
+            turns: OrdMap::new(),
+            stalled: OrdMap::new(),
             unparked: VecDeque::new(),
             last_number: 0,
             answering: 0,
@@ -310,7 +307,7 @@ impl<S: Clone, P> Peer<S, P> {
     fn new() -> Self {
         Self {
             slots: 0,
-            streams: BTreeMap::new(),
+            streams: OrdMap::new(),
             parked: VecDeque::new(),
             ready: VecDeque::new(),
             answering: 0,

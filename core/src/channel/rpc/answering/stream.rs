@@ -1,6 +1,6 @@
 //! One inbound stream: the requests that wait for the application, and those that it has taken.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use core::mem;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use crate::{
         Payload,
         rpc::{AnswerError, RequestId, ServerStats},
     },
+    collections::OrdSet,
     node::MessageCounts,
     trace::TraceContext,
 };
@@ -42,7 +43,7 @@ pub struct RequestStream {
     unchecked: Option<usize>,
     /// Covers the waiting requests and, in an exchange, the one that is arriving.
     reservation: Reservation,
-    taken: BTreeSet<RequestId>,
+    taken: OrdSet<RequestId>,
     /// The scheduler was told that a request waits.
     is_announced: bool,
     /// The scheduler was told that this stream waits for the common budget.
@@ -65,7 +66,7 @@ impl RequestStream {
             waiting_bytes: 0,
             unchecked: None,
             reservation,
-            taken: BTreeSet::new(),
+            taken: OrdSet::new(),
             is_announced: false,
             is_stalled: false,
             is_idle: false,
