@@ -1,6 +1,8 @@
 //! Limits the spare capacity of collections. A node has thousands of them, most with one item or none.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
+
+use crate::collections::{OrdMap, OrdSet};
 
 /// A collection that can free its memory when it is empty.
 ///
@@ -22,13 +24,13 @@ impl<T> GiveBack for VecDeque<T> {
     }
 }
 
-impl<T> GiveBack for BTreeSet<T> {
+impl<T> GiveBack for OrdSet<T> {
     fn holds_nothing(&self) -> bool {
         self.is_empty()
     }
 }
 
-impl<K, V> GiveBack for BTreeMap<K, V> {
+impl<K, V> GiveBack for OrdMap<K, V> {
     fn holds_nothing(&self) -> bool {
         self.is_empty()
     }
@@ -57,12 +59,12 @@ mod tests {
         queue.give_back_if_empty();
         assert_eq!(queue.capacity(), 0);
 
-        let mut set = BTreeSet::from([1]);
+        let mut set = OrdSet::from([1]);
         set.give_back_if_empty();
-        assert_eq!(set, BTreeSet::from([1]));
-        let mut map = BTreeMap::from([(1, "one")]);
+        assert_eq!(set, OrdSet::from([1]));
+        let mut map = OrdMap::from([(1, "one")]);
         map.give_back_if_empty();
-        assert_eq!(map, BTreeMap::from([(1, "one")]));
+        assert_eq!(map, OrdMap::from([(1, "one")]));
     }
 
     #[test]

@@ -198,7 +198,7 @@ impl Host {
         let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
         let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));
         let ends = (&endpoints.local, Some(&endpoints.remote).filter(|_| node.path(connection) == Some(Path::Direct)));
-        profile.describe(self.now, unix_time, info.clone(), ends, in_use).map(|(message, _)| message)
+        profile.encode(self.now, unix_time, info.clone(), ends, in_use).map(|(message, _)| message)
     }
 }
 

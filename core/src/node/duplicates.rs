@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::{Node, connections::Phase};
 use crate::{
     ConnectionId, Instant, PeerId, Role,
+    collections::sort_by_key,
     connection::codes,
     link::{ConnectionMessage, Query, ToConnection},
 };
@@ -211,7 +212,7 @@ impl Node {
             _ => None,
         };
         let mut present: alloc::vec::Vec<_> = connections.iter().filter_map(opened).collect();
-        present.sort_unstable();
+        sort_by_key(&mut present, |opened| *opened);
         present.into_iter().map(|(_, id)| id).collect()
     }
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
-    collections::{OrdMap, OrdSet},
+    collections::{OrdMap, OrdSet, sort_by_key},
     multiaddr::Transport,
 };
 
@@ -45,7 +45,7 @@ impl Node {
         self.advance(now);
         let now = self.now;
         let mut listed = ips.iter().map(IpAddr::to_canonical).collect::<Vec<_>>();
-        listed.sort_unstable();
+        sort_by_key(&mut listed, |ip| *ip);
 
         let first = || Interfaces { listed: listed.clone(), missing: OrdMap::new() }.into();
         let interfaces = &mut **self.interfaces.get_or_insert_with(first);
@@ -97,7 +97,7 @@ impl Node {
         }
 
         // Relays first, so that no circuit is dialed again over a dead connection.
-        lost.sort_by_key(|(id, _)| self.is_relayed(*id));
+        sort_by_key(&mut lost, |(id, _)| self.is_relayed(*id));
         if !appeared.is_empty() {
             self.end_backoffs();
         }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Intent, Node, connections::Phase, stats, transition::Presence};
-use crate::{ConnectionId, Instant, PeerId, connection::codes};
+use crate::{ConnectionId, Instant, PeerId, collections::sort_by_key, connection::codes};
 
 /// Whether the peer behaves well, and when the connection opened. The smallest rank is closed first.
 pub(super) type TrimRank = (bool, Reverse<Instant>);
@@ -31,7 +31,7 @@ impl Node {
         }
         let open = self.open;
         let mut candidates: Vec<_> = self.connections.keys().filter_map(|id| self.candidate(*id)).collect();
-        candidates.sort_unstable();
+        sort_by_key(&mut candidates, |candidate| *candidate);
         for (_, id) in candidates.into_iter().take(open.saturating_sub(self.config.low_watermark)) {
             self.trim_connection(id);
         }

@@ -1,9 +1,9 @@
 //! The local addresses of this machine, learned from its connections and from the scheduler.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::vec::Vec;
 use core::{mem, net::IpAddr, time::Duration};
 
-use crate::{Instant, Multiaddr, node::Scope};
+use crate::{Instant, Multiaddr, collections::OrdSet, node::Scope};
 
 /// Maximum number of remembered addresses; further ones are left out until others expire. A peer that reaches a machine
 /// with a whole network of addresses could otherwise cause a new signed record for each.
@@ -36,7 +36,7 @@ struct Interface {
 
 impl Interfaces {
     /// Notes that a connection uses `ip`. `in_use` returns the addresses of all connections; called only if one is old.
-    pub(super) fn note(&mut self, now: Instant, ip: IpAddr, in_use: impl FnOnce() -> BTreeSet<IpAddr>) {
+    pub(super) fn note(&mut self, now: Instant, ip: IpAddr, in_use: impl FnOnce() -> OrdSet<IpAddr>) {
         if let Some(known) = self.used.iter_mut().find(|known| known.ip == ip) {
             known.last_used = now;
         }
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn an_address_that_no_connection_uses_is_forgotten_after_an_hour() {
         let mut interfaces = Interfaces::default();
-        let unused = BTreeSet::new;
+        let unused = OrdSet::new;
         interfaces.note(at(0), ip(1), unused);
         interfaces.note(at(0), ip(2), unused);
         interfaces.note(at(3000), ip(2), unused);
@@ -158,12 +158,12 @@ mod tests {
     #[test]
     fn a_lost_address_returns_or_gives_its_place_to_a_new_one() {
         let mut interfaces = Interfaces::default();
-        interfaces.note(at(0), ip(1), BTreeSet::new);
+        interfaces.note(at(0), ip(1), OrdSet::new);
         assert!(!interfaces.handle_list(at(0), &[ip(1), ip(2)]));
         assert!(interfaces.handle_list(at(1), &[ip(2)]) && interfaces.is_lost(ip(1)));
         assert!(interfaces.handle_list(at(2), &[ip(1), ip(2)]) && !interfaces.is_lost(ip(1)));
         assert!(interfaces.handle_list(at(3), &[ip(2), ip(3)]));
-        interfaces.note(at(3), ip(1), BTreeSet::new);
+        interfaces.note(at(3), ip(1), OrdSet::new);
         assert_eq!(ips(&interfaces), [ip(3)]);
     }
 
@@ -180,7 +180,7 @@ mod tests {
             ("10.0.0.1", "10.0.0.1 172.17.0.1 fe80::1", "", ""),
         ] {
             let mut interfaces = Interfaces { wildcards: parse("0.0.0.0 ::"), ..Interfaces::default() };
-            interfaces.note(at(0), used.parse().unwrap(), BTreeSet::new);
+            interfaces.note(at(0), used.parse().unwrap(), OrdSet::new);
             let all = [parse(far), parse(near)].concat();
 
             assert_eq!(interfaces.handle_list(at(0), &parse(listed)), !all.is_empty(), "{listed}");
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn at_most_sixteen_addresses_are_remembered() {
         let mut interfaces = Interfaces::default();
-        (0..20).for_each(|last| interfaces.note(at(0), ip(last), BTreeSet::new));
+        (0..20).for_each(|last| interfaces.note(at(0), ip(last), OrdSet::new));
         assert_eq!(ips(&interfaces), (0..16).map(ip).collect::<Vec<_>>());
     }
 }

@@ -10,6 +10,7 @@ use core::{
 use super::interfaces::Interfaces;
 use crate::{
     Identity, Instant, Multiaddr, SignedPeerRecord,
+    collections::{OrdSet, sort_by_key},
     crypto::Provider,
     node::Scope,
     peer_record::{Format, MAX_ADDRS},
@@ -69,7 +70,7 @@ impl Profile {
             return self.without_lost(traversal.addrs(true));
         }
         let mut addrs = self.without_lost(listening.iter().flat_map(|addr| concrete(addr, self.interfaces.iter())));
-        addrs.sort_by_key(Multiaddr::socket);
+        sort_by_key(&mut addrs, Multiaddr::socket);
         addrs.dedup();
         addrs
     }
@@ -83,9 +84,21 @@ impl Profile {
         &mut self,
         now: Instant,
         unix_time: Duration,
+        info: Info,
+        ends: (&Multiaddr, Option<&Multiaddr>),
+        in_use: impl FnOnce() -> BTreeSet<IpAddr>,
+    ) -> Option<(Listener, usize)> {
+        self.encode(now, unix_time, info, ends, || in_use().into_iter().collect())
+    }
+
+    /// Works like [`describe`](Self::describe), but links no B-tree into a small target.
+    pub(crate) fn encode(
+        &mut self,
+        now: Instant,
+        unix_time: Duration,
         mut info: Info,
         (local, remote): (&Multiaddr, Option<&Multiaddr>),
-        in_use: impl FnOnce() -> BTreeSet<IpAddr>,
+        in_use: impl FnOnce() -> OrdSet<IpAddr>,
     ) -> Option<(Listener, usize)> {
         let listening = &info.listen_addrs;
         let local = own_ip(local, listening);

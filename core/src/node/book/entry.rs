@@ -1,6 +1,6 @@
 //! One peer's entry in the address book.
 
-use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use core::{
     cmp::{Ordering, Reverse},
     time::Duration,
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     Instant, Multiaddr, PeerId,
+    collections::{OrdMap, sort_by_key},
     node::{Backoff, Intent, KnownAddr, KnownPeer, Provenance, WallTime},
 };
 
@@ -102,7 +103,7 @@ pub(super) enum Place {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) addrs: Vec<Address>,
-    pub(super) metadata: BTreeMap<String, Vec<u8>>,
+    pub(super) metadata: OrdMap<String, Vec<u8>>,
     pub(super) protected: bool,
     pub(super) intent: Intent,
     pub(super) last_seen: Moment,
@@ -118,7 +119,7 @@ impl Entry {
     pub(super) fn new(last_seen: Moment) -> Self {
         Self {
             addrs: Vec::new(),
-            metadata: BTreeMap::new(),
+            metadata: OrdMap::new(),
             protected: false,
             intent: Intent::default(),
             last_seen,
@@ -151,7 +152,7 @@ impl Entry {
 
     pub(super) fn ranked(&self) -> Vec<&Address> {
         let mut ranked: Vec<_> = self.addrs.iter().collect();
-        ranked.sort_unstable_by(|left, right| left.compare(right));
+        sort_by_key(&mut ranked, |&address| address.rank());
         ranked
     }
 
@@ -206,7 +207,7 @@ impl Entry {
         KnownPeer {
             peer,
             addrs: self.ranked().into_iter().map(known_addr).collect(),
-            metadata: self.metadata.clone(),
+            metadata: self.metadata.clone().into_iter().collect(),
             protected: self.protected,
             intent: self.intent,
             last_seen: self.last_seen.to_wall(clocks),
