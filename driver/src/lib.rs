@@ -23,7 +23,7 @@
 //! application.
 //!
 //! The same types serve tokio, other runtimes and the deterministic simulator. Except for the [parts of
-//! adapters](adapter), nothing here reads a clock, draws randomness, sleeps or spawns other than through the runtime,
+//! adapters](adapter) and the module `mio`, nothing here reads a clock, draws randomness, sleeps or spawns other than through the runtime,
 //! and nothing depends on the iteration order of a hash map. Under a deterministic runtime the whole node is
 //! deterministic.
 //!
@@ -54,7 +54,8 @@ pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
-mod event_loop;
+#[doc(hidden)]
+pub mod event_loop;
 mod files;
 pub mod fs;
 #[cfg(feature = "inspect")]
@@ -64,6 +65,10 @@ pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;
 pub mod metrics;
+#[cfg(feature = "mio")]
+pub mod mio;
+#[cfg(feature = "gossip")]
+mod multicast;
 pub mod nat;
 pub mod node;
 #[cfg(all(feature = "content", feature = "discovery"))]
@@ -79,6 +84,8 @@ pub mod storage;
 mod system_error;
 mod tasks;
 mod time;
+#[cfg(feature = "gossip")]
+mod txt_lookup;
 mod waiters;
 pub mod websocket;
 
@@ -89,6 +96,7 @@ pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
     PingError,
 };
+#[doc(inline)]
 pub use event_loop::EventLoop;
 pub use files::Disk;
 pub use node::{Node, NodeBuilder};

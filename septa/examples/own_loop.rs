@@ -4,7 +4,7 @@
 //! cargo run -p septa --example own_loop
 //! ```
 //!
-//! This loop gives up at the first error. The example `mio` of `septa-core` has many sockets, listens and reconnects.
+//! This loop gives up at the first error. It teaches the raw interface; the feature `mio` has a complete loop.
 #![allow(clippy::disallowed_methods, reason = "an event loop reads the real clock")]
 
 use std::{

@@ -3,7 +3,8 @@
 //! | to | start with | feature |
 //! |---|---|---|
 //! | **embed** it in tokio | [`start`], which returns a [`Node`] | `tokio`, a default |
-//! | embed it in your own event loop | [`host`] | none |
+//! | embed it in your own event loop, or in a game | [`mio`] | `mio` |
+//! | embed it with sockets of your own, or without `std` | [`host`] | none |
 //! | **simulate** your network under faults | [`sim`] | `sim` |
 //! | **fuzz** your handler or protocol | [`fuzz`] | `fuzz` |
 //!
@@ -50,6 +51,7 @@
 //! | feature | adds |
 //! |---|---|
 //! | `tokio` (default), `smol`, `async-std` | the [`Node`] and its handles on that runtime |
+//! | `mio` | sockets for a [`Host`](host::Host), without an async runtime |
 //! | `async` | the same types without a runtime, for libraries |
 //! | `sim`, `fuzz` | the simulator and the fuzzer, usually in `[dev-dependencies]` |
 //! | `aws-lc-rs` (default) | faster cryptography, which needs a C compiler |
@@ -71,7 +73,14 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // The text above links to modules that a build can lack.
 #![cfg_attr(
-    not(all(feature = "sim", feature = "fuzz", feature = "packages", feature = "cluster", feature = "tokio")),
+    not(all(
+        feature = "sim",
+        feature = "fuzz",
+        feature = "packages",
+        feature = "cluster",
+        feature = "tokio",
+        feature = "mio"
+    )),
     allow(rustdoc::broken_intra_doc_links)
 )]
 
@@ -86,6 +95,8 @@ pub mod dht;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod host;
+#[cfg(feature = "mio")]
+pub mod mio;
 pub mod nat;
 mod points;
 pub mod protocol;

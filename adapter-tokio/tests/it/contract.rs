@@ -31,6 +31,19 @@ mod current_thread {
     septa_driver::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
 }
 
+/// Hosts on the sockets of the feature `mio`, with each other and with nodes on tokio.
+#[cfg(unix)]
+mod on_mio {
+    fn ends() -> septa_driver::contract::Ends {
+        super::ends(tokio::runtime::Builder::new_current_thread()).on_mio()
+    }
+
+    septa_driver::contract!(nodes crate::contract::on_mio::ends());
+    septa_driver::contract!(quic crate::contract::on_mio::ends());
+    septa_driver::cluster_contract!(nodes crate::contract::on_mio::ends());
+    septa_driver::mesh_contract!(nodes crate::contract::on_mio::ends());
+}
+
 #[cfg(unix)]
 #[test]
 fn descriptors_run_out() {

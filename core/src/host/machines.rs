@@ -190,6 +190,13 @@ impl Host {
         carrier
     }
 
+    /// Returns the first running machine of this type, for an event loop that does its I/O.
+    #[doc(hidden)]
+    pub fn find<M: Protocol + 'static>(&self) -> Option<Running<M>> {
+        let slot = self.slots_of_machines().find(|slot| (&*slot.carrier as &dyn Any).is::<Carried<M>>())?;
+        Some(Running { id: slot.id, machine: PhantomData })
+    }
+
     /// The protocols that the machines serve.
     pub(super) fn machine_protocols(&self) -> impl Iterator<Item = &ProtocolId> {
         self.slots_of_machines().flat_map(|slot| slot.carrier.served())

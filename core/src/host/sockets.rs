@@ -20,6 +20,15 @@ impl Host {
         self.congestion
     }
 
+    /// Adds the addresses of new listeners to those that are [announced](Self::announce).
+    #[doc(hidden)]
+    pub fn announce_also(&mut self, listeners: &[Multiaddr]) {
+        let Some(mut info) = self.builtins.as_ref().map(|builtins| builtins.info.clone()) else { return };
+        info.listen_addrs.extend_from_slice(listeners);
+        // The versions were accepted before.
+        let _ = self.announce(info);
+    }
+
     /// Handles an accepted socket.
     ///
     /// # Errors

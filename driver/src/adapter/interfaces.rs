@@ -14,7 +14,7 @@ pub fn interfaces(runtime: &dyn Runtime) -> BoxFuture<'static, io::Result<Vec<In
 }
 
 #[cfg(any(feature = "discovery", not(target_os = "android")))]
-pub(super) fn list() -> io::Result<Vec<InterfaceAddr>> {
+pub(crate) fn list() -> io::Result<Vec<InterfaceAddr>> {
     use if_addrs::{IfAddr, Interface};
 
     let convert = |interface: Interface| {
@@ -31,6 +31,6 @@ pub(super) fn list() -> io::Result<Vec<InterfaceAddr>> {
 }
 
 #[cfg(all(not(feature = "discovery"), target_os = "android"))]
-pub(super) fn list() -> io::Result<Vec<InterfaceAddr>> {
+pub(crate) fn list() -> io::Result<Vec<InterfaceAddr>> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "listing network interfaces needs the feature `discovery`"))
 }

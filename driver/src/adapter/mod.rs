@@ -1,7 +1,7 @@
 //! Building blocks for adapters, which implement [`Runtime`](crate::Runtime) on an async runtime.
 //!
-//! Each adapter uses those that its runtime does not provide. All of them access the operating system, so nothing else
-//! in this crate uses them.
+//! Each adapter uses those that its runtime does not provide. All of them access the operating system, so in this
+//! crate only the module `mio` uses them.
 
 mod build;
 mod congestion;
@@ -29,6 +29,8 @@ pub use identity::{
     IdentityError, is_readable_by_others, load_identity, load_or_create_identity, new_identity, save_identity,
 };
 pub use interfaces::interfaces;
+#[cfg(feature = "mio")]
+pub(crate) use interfaces::list as list_interfaces;
 pub use listen::listen;
 #[doc(hidden)]
 pub use offload::{Offload, UdpIo};

@@ -26,7 +26,7 @@ use crate::{
 #[macro_export]
 #[doc(hidden)]
 macro_rules! cluster_contract {
-    ($ends:expr) => {
+    (nodes $ends:expr) => {
         $crate::contract! { @nodes $ends, cluster_nodes,
             cluster {
                 members_read_each_others_typed_values
@@ -34,6 +34,9 @@ macro_rules! cluster_contract {
                 a_wrong_key_keeps_an_instance_out
             }
         }
+    };
+    ($ends:expr) => {
+        $crate::cluster_contract!(nodes $ends);
         $crate::contract! { @cases $ends,
             cluster {
                 fifty_tasks_share_one_load

@@ -1,4 +1,4 @@
-//! A `Host` in an event loop of its own, on the sockets of a runtime.
+//! A `Host` in an event loop of its own, on the sockets of a runtime or of mio.
 
 use std::{
     fmt,
@@ -7,11 +7,12 @@ use std::{
     net::SocketAddr,
     sync::{Arc, Mutex},
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use septa_core::{
     Host, Identity, Instant, Multiaddr, connection,
-    host::{Event, Running},
+    host::{BuildError, Event, HostBuilder, Running},
     multiaddr::Transport,
     node,
     noise::Credentials,
@@ -21,7 +22,7 @@ use septa_nat::Nat;
 use septa_quic::Quic;
 use septa_tls::Tls;
 
-use crate::{EventLoop, Runtime};
+use crate::{EventLoop, Runtime, mio::Sockets};
 
 /// A handle to the loop of a host. Cheap to clone.
 #[derive(Clone)]
@@ -30,12 +31,17 @@ pub struct Embedded(Arc<Mutex<Loop>>);
 struct Loop {
     host: Host,
     events: Vec<Event>,
-    runtime: Arc<dyn Runtime>,
     local: Multiaddr,
-    sockets: EventLoop,
+    io: Io,
+    has_ended: bool,
     task: Option<Waker>,
     /// Callers that wait for the next event.
     waiters: Vec<Waker>,
+}
+
+enum Io {
+    Runtime(Arc<dyn Runtime>, Box<EventLoop>),
+    Mio(Box<Sockets>),
 }
 
 impl Embedded {
@@ -72,12 +78,52 @@ impl Embedded {
         host.node_mut().set_listeners(std::slice::from_ref(&local));
         host.announce(Info { listen_addrs: vec![local.clone()], ..Info::default() }).unwrap();
         assert!(host.sign_addrs(now, runtime.unix_time(), identity));
-        let (events, task, waiters) = Default::default();
-        let state = Loop { host, events, runtime: runtime.clone(), local, sockets, task, waiters };
-        let embedded = Self(Arc::new(Mutex::new(state)));
+        let embedded = Self::new(host, local, Io::Runtime(runtime.clone(), Box::new(sockets)));
         let running = embedded.clone();
         runtime.spawn("host", Box::pin(poll_fn(move |cx| running.0.lock().unwrap().poll(cx))));
         Ok(embedded)
+    }
+
+    /// Starts a host on a thread that waits in a `Poll` of its own, as an application does. `None` if `listen` is in use.
+    pub(super) fn start_on_mio(
+        identity: Identity,
+        build: impl FnOnce(HostBuilder, Instant) -> Result<Host, BuildError>,
+        listen: &Multiaddr,
+    ) -> Option<Self> {
+        let (mut host, mut sockets) = crate::mio::start_with(identity, build).unwrap();
+        sockets.bind(&mut host, listen).ok()?;
+        let local = host.listen_addrs()[0].clone();
+
+        let mut poll = mio::Poll::new().unwrap();
+        #[cfg(unix)]
+        poll.registry().register(&mut sockets, mio::Token(0), mio::Interest::READABLE).unwrap();
+        let embedded = Self::new(host, local, Io::Mio(Box::new(sockets)));
+
+        let running = embedded.clone();
+        let run = move || {
+            let mut events = mio::Events::with_capacity(1);
+            loop {
+                let Some(timeout) = running.0.lock().unwrap().pump() else { return };
+                if let Err(error) = poll.poll(&mut events, timeout) {
+                    assert_eq!(error.kind(), io::ErrorKind::Interrupted);
+                }
+            }
+        };
+        std::thread::Builder::new().spawn(run).unwrap();
+        Some(embedded)
+    }
+
+    fn new(host: Host, local: Multiaddr, io: Io) -> Self {
+        let state = Loop { host, events: Vec::new(), local, io, has_ended: false, task: None, waiters: Vec::new() };
+        Self(Arc::new(Mutex::new(state)))
+    }
+
+    /// Calls [`EventLoop::serve_discovery`].
+    #[cfg(feature = "gossip")]
+    pub(super) fn serve_discovery(&self) {
+        if let Io::Runtime(_, event_loop) = &mut self.0.lock().unwrap().io {
+            event_loop.serve_discovery();
+        }
     }
 
     /// The address that the host listens on.
@@ -87,7 +133,10 @@ impl Embedded {
 
     /// Calls [`EventLoop::map_ports`].
     pub fn map_ports(&self, nat: Running<Nat>) {
-        self.0.lock().unwrap().sockets.map_ports(nat);
+        match &mut self.0.lock().unwrap().io {
+            Io::Runtime(_, event_loop) => event_loop.map_ports(nat),
+            Io::Mio(sockets) => sockets.map_ports(nat),
+        }
         self.with(|_, _, _| ());
     }
 
@@ -112,10 +161,10 @@ impl Embedded {
         self.until(|_, _, events| take(events, &mut pick)).await
     }
 
-    /// Whether the host has shut down, and left no socket and no connection.
+    /// Whether the host has shut down, and left no connection.
     pub fn has_ended(&self) -> bool {
         let state = self.0.lock().unwrap();
-        state.sockets.is_empty() && state.host.is_idle()
+        state.has_ended && state.host.is_idle()
     }
 }
 
@@ -135,19 +184,41 @@ pub(super) fn take<E, T>(events: &mut Vec<E>, mut pick: impl FnMut(&E) -> Option
 impl Loop {
     fn lend<T>(&mut self, f: impl FnOnce(&mut Host, Instant, &mut Vec<Event>) -> T) -> T {
         self.task.take().into_iter().for_each(Waker::wake);
-        f(&mut self.host, self.runtime.now(), &mut self.events)
+        let now = match &self.io {
+            Io::Runtime(runtime, _) => runtime.now(),
+            Io::Mio(sockets) => sockets.now(),
+        };
+        f(&mut self.host, now, &mut self.events)
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.task = Some(cx.waker().clone());
-        loop {
-            let event = std::task::ready!(self.sockets.poll_next(cx, &mut self.host));
-            let has_ended = event == Event::ShutDown;
-            self.waiters.drain(..).for_each(Waker::wake);
-            self.events.push(event);
-            if has_ended {
-                return Poll::Ready(());
+        while !self.has_ended {
+            let Io::Runtime(_, event_loop) = &mut self.io else { unreachable!("a thread runs this host") };
+            let event = std::task::ready!(event_loop.poll_next(cx, &mut self.host));
+            self.record(event);
+        }
+        Poll::Ready(())
+    }
+
+    /// Runs a host on mio, and returns how long its thread can sleep. `None` once it has shut down.
+    fn pump(&mut self) -> Option<Option<Duration>> {
+        while !self.has_ended {
+            let Io::Mio(sockets) = &mut self.io else { unreachable!("a task runs this host") };
+            match sockets.pump(&mut self.host).unwrap() {
+                Some(event) => self.record(event),
+                None => {
+                    self.task = Some(sockets.waker());
+                    return Some(sockets.timeout(&self.host));
+                }
             }
         }
+        None
+    }
+
+    fn record(&mut self, event: Event) {
+        self.has_ended = event == Event::ShutDown;
+        self.waiters.drain(..).for_each(Waker::wake);
+        self.events.push(event);
     }
 }

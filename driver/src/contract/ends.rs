@@ -23,6 +23,8 @@ pub struct Ends {
     block_on: Box<BlockOn>,
     /// On which the cases of `nodes` listen.
     pub(super) transport: Transport,
+    /// Whether hosts run on mio, each on a thread, instead of on the runtimes.
+    pub(super) is_on_mio: bool,
 }
 
 impl Ends {
@@ -32,7 +34,7 @@ impl Ends {
         listener: Arc<dyn Runtime>,
         block_on: impl Fn(Pin<Box<dyn Future<Output = ()> + '_>>) + 'static,
     ) -> Self {
-        Self { dialer, listener, block_on: Box::new(block_on), transport: Transport::Tcp }
+        Self { dialer, listener, block_on: Box::new(block_on), transport: Transport::Tcp, is_on_mio: false }
     }
 
     /// Lets the nodes of the cases listen on QUIC instead of TCP.
@@ -45,6 +47,13 @@ impl Ends {
     #[must_use]
     pub fn over_websocket(self) -> Self {
         Self { transport: Transport::WebSocket, ..self }
+    }
+
+    /// Lets the hosts of the cases use [`Sockets`](crate::mio::Sockets). Async nodes stay on the runtimes.
+    #[cfg(unix)]
+    #[must_use]
+    pub fn on_mio(self) -> Self {
+        Self { is_on_mio: true, ..self }
     }
 
     /// Runs one case. Panics if it fails or hangs.

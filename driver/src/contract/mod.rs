@@ -43,7 +43,8 @@ pub use ends::Ends;
 /// Generates a test for each case of the [contract], in submodules of the caller.
 ///
 /// Each test evaluates the argument to create its [`Ends`](crate::contract::Ends), as in `contract!(crate::ends())`.
-/// With `quic` or `websocket` before the argument, it generates the cases of nodes over that transport.
+/// With `quic` or `websocket` before the argument, it generates the cases of nodes over that transport. With
+/// `nodes`, it generates only those over TCP.
 ///
 /// [contract]: mod@crate::contract
 #[macro_export]
@@ -51,6 +52,9 @@ pub use ends::Ends;
 macro_rules! contract {
     (quic $ends:expr) => {
         $crate::contract! { @any_transport $ends.over_quic(), quic, [] [a_relayed_connection_becomes_direct] }
+    };
+    (nodes $ends:expr) => {
+        $crate::contract! { @any_transport $ends, nodes, [the_dialer_chooses_the_security] [a_relayed_connection_becomes_direct] }
     };
     // WebSockets punch no holes.
     (websocket $ends:expr) => {
@@ -120,7 +124,7 @@ macro_rules! contract {
         }
     };
     ($ends:expr) => {
-        $crate::contract! { @any_transport $ends, nodes, [the_dialer_chooses_the_security] [a_relayed_connection_becomes_direct] }
+        $crate::contract!(nodes $ends);
         $crate::contract! { @cases $ends,
             runtime {
                 timers_fire_from_their_deadline_on

@@ -22,7 +22,7 @@ use crate::{
 #[macro_export]
 #[doc(hidden)]
 macro_rules! mesh_contract {
-    (@cases $ends:expr) => {
+    (@nodes $ends:expr) => {
         $crate::contract! { @nodes $ends, mesh_nodes,
             dht {
                 clients_find_each_other_by_id_and_by_key
@@ -35,6 +35,9 @@ macro_rules! mesh_contract {
                 a_shutdown_reports_a_message_without_a_subscriber
             }
         }
+    };
+    (@cases $ends:expr) => {
+        $crate::mesh_contract!(@nodes $ends);
         $crate::contract! { @cases $ends,
             content {
                 files_and_folders_are_saved_and_passed_on
@@ -61,15 +64,21 @@ macro_rules! mesh_contract {
         $crate::mesh_contract!(@cases $ends);
         $crate::contract! { @nodes $ends, mdns_nodes, topics { neighbours_find_each_other_by_multicast } }
     };
-    ($ends:expr) => {
-        $crate::mesh_contract!(@cases $ends);
-
+    (nodes $ends:expr) => {
+        $crate::mesh_contract!(@nodes $ends);
+        $crate::mesh_contract!(@multicast $ends);
+    };
+    (@multicast $ends:expr) => {
         #[test]
         #[ignore = "sends multicast: run it under interop/netns"]
         fn neighbours_find_each_other_by_multicast() {
             assert!(std::env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
             $crate::contract::nodes::topics::neighbours_find_each_other_by_multicast(&$ends);
         }
+    };
+    ($ends:expr) => {
+        $crate::mesh_contract!(@cases $ends);
+        $crate::mesh_contract!(@multicast $ends);
     };
 }
 

@@ -1,18 +1,19 @@
 //! Runs [discovery](septa_mesh::discovery) on a node: makes its TXT lookups, and keeps its multicast sockets.
 
-use std::{future::poll_fn, io, pin::pin};
+use std::{future::poll_fn, pin::pin};
 
+use septa_core::Multiaddr;
 use septa_mesh::{
-    bootstrap::{LOOKUP_TIMEOUT, LookupId},
+    bootstrap::LookupId,
     discovery::{self, Config, Event},
 };
 
-use super::multicast::Sockets;
 use crate::{
     machine::Running,
+    multicast::Multicast,
     node::{AcceptError, Node},
     runtime::{BoxFuture, Runtime},
-    time::{after, within},
+    txt_lookup,
 };
 
 type Machine = Running<discovery::Discovery>;
@@ -49,7 +50,7 @@ impl Drop for Discovery {
 }
 
 async fn run(node: Node, machine: Machine) {
-    let mut sockets = Sockets::new(node.runtime().clone());
+    let mut sockets = Multicast::default();
     let mut failed = Vec::new();
     // Not tasks of their own, because a shutdown would wait for those.
     let mut lookups: Vec<BoxFuture<'_, ()>> = Vec::new();
@@ -58,14 +59,20 @@ async fn run(node: Node, machine: Machine) {
         let mut next = pin!(machine.next());
         let event = poll_fn(|cx| {
             lookups.retain_mut(|lookup| lookup.as_mut().poll(cx).is_pending());
-            sockets.poll_recv(cx, &machine);
+            sockets.poll_recv(cx, |interface, received| {
+                machine.with(|machine, now| match received {
+                    Ok((from, packet)) => machine.handle_packet(now, interface, from, packet),
+                    Err(error) => machine.handle_socket_error(now, interface, error.to_string()),
+                });
+            });
             next.as_mut().poll(cx)
         });
         match event.await {
             Some(Event::Lookup { id, name }) => lookups.push(Box::pin(look_up(&**node.runtime(), &machine, id, name))),
-            Some(Event::Scan) => sockets.scan(&node, &machine).await,
+            Some(Event::Scan) => scan(&node, &machine, &mut sockets).await,
             Some(Event::Packet { interface, packet }) => {
-                if let Err(error) = sockets.send(interface, &packet).await {
+                let socket = sockets.take_or_open(&**node.runtime(), interface).await;
+                if let Err(error) = socket.and_then(|socket| sockets.send(interface, socket, &packet)) {
                     machine.with(|machine, now| machine.handle_socket_error(now, interface, error.to_string()));
                 }
             }
@@ -89,15 +96,22 @@ async fn run(node: Node, machine: Machine) {
     }
 }
 
-async fn look_up(runtime: &dyn Runtime, machine: &Machine, id: LookupId, name: String) {
-    // The machine notices a timeout by itself.
-    let Some(answer) = within(runtime, after(runtime, LOOKUP_TIMEOUT), runtime.resolve_txt(&name)).await else {
-        return;
-    };
-    let answer = answer.map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => format!("{name} has no TXT records (check the spelling)"),
-        io::ErrorKind::Unsupported => "this runtime cannot look up TXT records".to_owned(),
-        _ => error.to_string(),
+/// Passes the current interfaces to the machine, and closes the sockets that it no longer needs.
+async fn scan(node: &Node, machine: &Machine, sockets: &mut Multicast) {
+    let interfaces = sockets.set_interfaces(node.runtime().interfaces().await);
+    let listen_addrs = node.listen_addrs();
+    let listeners: Vec<_> = listen_addrs.iter().filter_map(Multiaddr::socket_addr).collect();
+
+    let needed: Vec<_> = machine.with(|machine, now| {
+        machine.set_quic_listeners(&listen_addrs);
+        machine.handle_interfaces(now, interfaces.as_deref().map_err(Clone::clone), &listeners);
+        machine.interfaces().collect()
     });
-    machine.with(|machine, now| machine.handle_txt(now, id, answer));
+    sockets.retain(&needed);
+}
+
+async fn look_up(runtime: &dyn Runtime, machine: &Machine, id: LookupId, name: String) {
+    if let Some(records) = txt_lookup::look_up(runtime, name).await {
+        machine.with(|machine, now| machine.handle_txt(now, id, records));
+    }
 }

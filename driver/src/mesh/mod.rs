@@ -26,8 +26,6 @@ mod error;
 mod handle;
 pub(crate) mod inbox;
 mod mailboxes;
-#[cfg(feature = "discovery")]
-mod multicast;
 mod options;
 mod topic;
 mod validation;

@@ -1,20 +1,32 @@
 //! A chat on `mio` that talks with `septa chat` through a relay: `mio_chat RELAY_ADDRESS PEER_ADDRESS`.
+#![allow(clippy::disallowed_methods, reason = "this program has a real clock and a thread")]
 
-#[path = "../../../core/examples/event_loop/mod.rs"]
-mod event_loop;
+use std::{
+    env, io,
+    sync::{
+        Arc,
+        mpsc::{self, Receiver, TryRecvError},
+    },
+    task::Waker,
+    thread,
+    time::UNIX_EPOCH,
+};
 
-use std::{env, sync::Arc, task::Poll};
-
-use event_loop::{EventLoop, input::Lines, system};
 use septa::{
     Event::Failing,
-    Identity, Instant, Multiaddr,
-    host::{Event, Host, Running},
+    Instant,
+    host::{Event, Host, Running, new_seed},
     nat::{Nat, NatConfig},
     topics::{HostEvent, HostMesh, PublishError, Refusal},
 };
 
 const TOPIC: &str = "septa-chat";
+
+struct Input {
+    lines: Receiver<io::Result<String>>,
+    /// A line that waits for a peer with room for it.
+    unsent: Option<String>,
+}
 
 fn main() -> septa::Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -22,16 +34,22 @@ fn main() -> septa::Result<()> {
         return Err("usage: mio_chat RELAY_ADDRESS PEER_ADDRESS".into());
     };
 
-    let mut sockets = EventLoop::new(system::Clock::start(), None)?;
-    let mut input = sockets.stdin()?;
-    let (mut host, mesh) = start(sockets.now(), relay.parse()?, peer.parse()?)?;
+    let identity = Arc::new(septa::new_identity()?);
+    let (mut host, mut sockets) = septa::mio::start(identity.clone())?;
+    let now = sockets.now();
+    let unix_time = UNIX_EPOCH.elapsed()?;
 
+    let config = NatConfig { relays: Some(vec![relay.parse()?]), ..NatConfig::default() };
+    Nat::new(config, host.peer_id(), new_seed()?, now, unix_time)?.run_on(&mut host, now)?;
+    let mesh = HostMesh::builder().bootstrap([peer.parse()?]).run_on(&mut host, now, unix_time, identity)?;
+    host[mesh].subscribe(now, TOPIC)?;
+
+    let mut input = Input { lines: read_lines(sockets.waker()), unsent: None };
     loop {
-        match sockets.next_event(&mut host) {
+        match sockets.wait(&mut host, None)? {
             Some(Event::ShutDown) => return Ok(()),
             Some(Event::Node(Failing { component, cause })) => eprintln!("{component} fails: {cause}"),
-            Some(_) => {}
-            None => sockets.wait(&mut host)?,
+            _ => {}
         }
 
         while let Some(event) = host.next_event(mesh) {
@@ -48,37 +66,53 @@ fn main() -> septa::Result<()> {
     }
 }
 
-/// Creates a host that is reachable through `relay`, and joins the topic through `peer`.
-fn start(now: Instant, relay: Multiaddr, peer: Multiaddr) -> septa::Result<(Host, Running<HostMesh>)> {
-    let unix_time = system::unix_time();
-    let identity = Arc::new(Identity::generate(system::seed()?));
-    let mut host = Host::builder(identity.clone(), system::seed()?).build(now)?;
-
-    let config = NatConfig { relays: Some(vec![relay]), ..NatConfig::default() };
-    let nat = Nat::new(config, identity.peer_id(), system::seed()?, now, unix_time)?;
-    nat.run_on(&mut host, now)?;
-
-    let mesh = HostMesh::builder().bootstrap([peer]).run_on(&mut host, now, unix_time, identity)?;
-    host[mesh].subscribe(now, TOPIC)?;
-    Ok((host, mesh))
+/// Reads standard input on a thread, because not every system can poll it. Wakes the loop after each line and at the end.
+fn read_lines(waker: Waker) -> Receiver<io::Result<String>> {
+    let (sender, lines) = mpsc::sync_channel(16);
+    thread::spawn(move || {
+        for line in io::stdin().lines() {
+            if sender.send(line).is_err() {
+                return;
+            }
+            waker.wake_by_ref();
+        }
+        drop(sender);
+        waker.wake();
+    });
+    lines
 }
 
-/// Publishes the lines that were typed. A line stays in `input` until there is a peer with room for it.
-fn publish_lines(host: &mut Host, mesh: Running<HostMesh>, now: Instant, input: &mut Lines) -> septa::Result<()> {
-    while let Poll::Ready(line) = input.peek()? {
-        let Some(line) = line else {
-            host[mesh].close(now);
-            break;
+/// Publishes the lines that were typed, and closes the mesh after the last.
+fn publish_lines(host: &mut Host, mesh: Running<HostMesh>, now: Instant, input: &mut Input) -> septa::Result<()> {
+    while !host[mesh].is_closed() {
+        let line = match input.unsent.take() {
+            Some(line) => line,
+            None => match input.lines.try_recv() {
+                Ok(line) => line?,
+                Err(TryRecvError::Empty) => break,
+                Err(TryRecvError::Disconnected) => {
+                    host[mesh].close(now);
+                    break;
+                }
+            },
         };
-        if !host[mesh].wait_for_peers(TOPIC, 1)? {
-            break;
-        }
 
-        match host[mesh].publish(now, TOPIC, line.as_bytes()) {
-            Ok(_) => input.consume(),
-            Err(PublishError::Refused(Refusal::QueuesFull)) => break,
-            Err(error) => return Err(error.into()),
+        if !try_publish(&mut host[mesh], now, &line)? {
+            input.unsent = Some(line);
+            break;
         }
     }
     Ok(())
+}
+
+/// Returns false if the line has to wait. An event of the mesh follows.
+fn try_publish(mesh: &mut HostMesh, now: Instant, line: &str) -> septa::Result<bool> {
+    if !mesh.wait_for_peers(TOPIC, 1)? {
+        return Ok(false);
+    }
+    match mesh.publish(now, TOPIC, line.as_bytes()) {
+        Ok(_) => Ok(true),
+        Err(PublishError::Refused(Refusal::QueuesFull)) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }

@@ -43,6 +43,9 @@ pub struct Mesh {
     /// The time of the latest message.
     pub(super) now: Instant,
     pub(super) events: VecDeque<Event>,
+    /// The requests of discovery, if the event loop takes them instead of the application.
+    #[cfg(feature = "std")]
+    pub(super) io: Option<VecDeque<Event>>,
     topics: BTreeMap<Arc<str>, Topic>,
     /// The topics that can have a message for their validator.
     unjudged: BTreeSet<Arc<str>>,
@@ -233,6 +236,8 @@ impl Mesh {
             listeners: Vec::new(),
             now: Instant::EPOCH,
             events: VecDeque::new(),
+            #[cfg(feature = "std")]
+            io: None,
             topics: BTreeMap::new(),
             unjudged: BTreeSet::new(),
             next_shed: Instant::NEVER,

@@ -1,6 +1,6 @@
 //! Starts a mesh on a host, and runs its discovery there.
 
-use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque, string::String, sync::Arc, vec::Vec};
 use core::{
     net::{IpAddr, SocketAddr},
     time::Duration,
@@ -136,10 +136,38 @@ impl Mesh {
         self.discover(|discovery, _| discovery.handle_socket_error(now, interface, cause));
     }
 
+    /// The queue for the requests of discovery.
+    fn requests(&mut self) -> &mut VecDeque<Event> {
+        #[cfg(feature = "std")]
+        if let Some(io) = &mut self.io {
+            return io;
+        }
+        &mut self.events
+    }
+
     fn discover(&mut self, command: impl FnOnce(&mut Discovery, &[SocketAddr])) {
         if let Some(carrier) = &mut self.discovery {
             command(carrier.machine_mut(), &self.listeners);
         }
+    }
+}
+
+#[cfg(feature = "std")]
+#[doc(hidden)]
+impl Mesh {
+    /// Keeps [`Event::Lookup`], [`Event::Scan`] and [`Event::Packet`] for [`next_io`](Self::next_io) from now on.
+    pub fn divert_io(&mut self) {
+        self.io.get_or_insert_default();
+    }
+
+    /// Whether [`next_io`](Self::next_io) has a request.
+    pub fn has_io(&self) -> bool {
+        self.io.as_ref().is_some_and(|io| !io.is_empty())
+    }
+
+    /// Returns the next request for the event loop.
+    pub fn next_io(&mut self) -> Option<Event> {
+        self.io.as_mut()?.pop_front()
     }
 }
 
@@ -153,19 +181,19 @@ impl OnHost {
     /// Passes the events of discovery to the application. Returns true if there were any.
     fn forward(mesh: &mut Mesh, host: &mut Host, max_events: usize) -> bool {
         let mut has_worked = false;
-        while mesh.events.len() < max_events
+        while mesh.requests().len() < max_events
             && let Some(event) = mesh.discovery.as_mut().and_then(|carrier| carrier.poll_event())
         {
             has_worked = true;
             match event {
-                discovery::Event::Lookup { id, name } => mesh.events.push_back(Event::Lookup { id, name }),
+                discovery::Event::Lookup { id, name } => mesh.requests().push_back(Event::Lookup { id, name }),
                 discovery::Event::Scan => {
                     mesh.listeners = host.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect();
                     mesh.discover(|discovery, _| discovery.set_quic_listeners(host.listen_addrs()));
-                    mesh.events.push_back(Event::Scan);
+                    mesh.requests().push_back(Event::Scan);
                 }
                 discovery::Event::Packet { interface, packet } => {
-                    mesh.events.push_back(Event::Packet { interface, packet })
+                    mesh.requests().push_back(Event::Packet { interface, packet })
                 }
                 discovery::Event::Failing { component, cause } => {
                     host.report(node::Event::Failing { component, cause })

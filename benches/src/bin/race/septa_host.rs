@@ -1,25 +1,15 @@
-//! Messages on a channel between two hosts, each on one thread with the event loop of the `mio` example.
+//! Messages on a channel between two hosts, each on one thread with the sockets of the feature `mio`.
 
-#[path = "../../../../core/examples/event_loop/mod.rs"]
-mod event_loop;
-
-use std::{iter::from_fn, net::TcpListener, sync::Arc};
+use std::sync::Arc;
 
 use septa_core::{
-    Host, Identity, Multiaddr, PeerId,
+    Host, PeerId,
     channel::{Channel, ChannelOptions, Received, TrySendError},
-    connection,
-    crypto::AwsLc,
     host::Running,
-    node::{self, Intent, Node},
-    noise::Credentials,
 };
+use septa_driver::{adapter::new_identity, mio::Sockets};
 use septa_race_scenarios::{Failure, Messages, Network, Server, local_ip};
 
-use self::event_loop::{
-    EventLoop,
-    system::{Clock, seed},
-};
 use crate::tcp::Tcp;
 
 /// It runs only the scenario `channel`, which uses neither connections nor streams.
@@ -35,10 +25,8 @@ impl Network for SeptaHost {
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = TcpListener::bind((local_ip(), 0))?;
-        let address = Multiaddr::from_socket_addr(listener.local_addr()?);
-        let end = End::new(Some(listener))?;
-        let address = address.with_peer(end.host.peer_id())?;
+        let mut end = End::new()?;
+        let address = end.sockets.bind(&mut end.host, format!("tcp://{}:0", local_ip()))?;
         std::thread::spawn(move || end.count().map_err(|error| server.failed(error)));
         Ok(address.to_string())
     }
@@ -52,9 +40,8 @@ impl Network for SeptaHost {
     }
 
     async fn messages(&self, address: &str) -> Result<Flow, Failure> {
-        let (address, mut end) = (address.parse::<Multiaddr>()?, End::new(None)?);
-        let peer = address.peer_id().ok_or("the address names no peer")?;
-        end.host.node_mut().add_peer(end.sockets.now(), peer, &[address], Intent::Persistent)?;
+        let mut end = End::new()?;
+        let peer = end.host.keep(end.sockets.now(), address)?;
         while end.host.connection_to(&peer).is_none() {
             end.turn()?;
         }
@@ -67,27 +54,22 @@ impl Network for SeptaHost {
 }
 
 struct End {
-    sockets: EventLoop,
+    sockets: Sockets,
     host: Host,
     channel: Running<Channel>,
 }
 
 impl End {
-    fn new(listener: Option<TcpListener>) -> Result<Self, Failure> {
-        let (sockets, identity) = (EventLoop::new(Clock::start(), listener)?, Identity::generate(seed()?));
-        let (now, credentials) = (sockets.now(), Credentials::new(&identity, Arc::new(AwsLc), seed()?));
-        let node = Node::new(node::Config::default(), identity.peer_id(), now, seed()?)?;
-        let mut host = Host::new(node, connection::Config::default(), credentials.into(), now, seed()?)?;
-        let channel = host.run(now, Channel::named(host.peer_id(), "race", ChannelOptions::default())?)?;
+    fn new() -> Result<Self, Failure> {
+        let (mut host, sockets) = septa_driver::mio::start(new_identity()?)?;
+        let channel = host.run(sockets.now(), Channel::named(host.peer_id(), "race", ChannelOptions::default())?)?;
         Ok(Self { sockets, host, channel })
     }
 
-    /// Sends what is queued, and waits for the sockets unless the channel has news.
+    /// Runs the host until its next event.
     fn turn(&mut self) -> Result<(), Failure> {
-        while self.sockets.next_event(&mut self.host).is_some() {}
-        if from_fn(|| self.host.next_event(self.channel)).count() == 0 {
-            self.sockets.wait(&mut self.host)?;
-        }
+        self.sockets.wait(&mut self.host, None)?;
+        while self.host.next_event(self.channel).is_some() {}
         Ok(())
     }
 

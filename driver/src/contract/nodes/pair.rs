@@ -16,8 +16,13 @@ pub(super) struct Pair<'a> {
 
 /// Runs a case for each pair of kinds.
 pub(super) fn each_pair(ends: &Ends, case: impl AsyncFn(&Pair<'_>)) {
-    for dialer in [Kind::Async, Kind::Host] {
-        for listener in [Kind::Async, Kind::Host] {
+    let host = if ends.is_on_mio { Kind::Mio } else { Kind::Host };
+    for dialer in [Kind::Async, host] {
+        for listener in [Kind::Async, host] {
+            // The suite of the runtime has this pair.
+            if ends.is_on_mio && (dialer, listener) == (Kind::Async, Kind::Async) {
+                continue;
+            }
             println!("{dialer:?} dials {listener:?}");
             ends.run(async |ends| Box::pin(case(&Pair { ends, dialer, listener })).await);
         }

@@ -1,8 +1,8 @@
 //! Topics, and the discovery of their peers.
 
-use std::{collections::BTreeSet, iter, pin::pin};
+use std::{collections::BTreeSet, iter};
 
-use futures_util::future::{join, select};
+use futures_util::future::join;
 
 use super::{
     pair::{each_pair, end},
@@ -121,12 +121,9 @@ pub fn neighbours_find_each_other_by_multicast(ends: &Ends) {
         let [alice, bob] =
             pair.apart(Setup { listen: "/ip4/0.0.0.0/tcp/0".parse().unwrap(), ..Setup::default() }).await;
         let (near, far) = (alice.subscribe_nearby(), bob.subscribe_nearby());
-        let talk = async {
-            join(near.wait_for_peers(1), far.wait_for_peers(1)).await;
-            assert_eq!(near.publish(b"found").await, 1);
-            assert_eq!(far.recv().await.from, alice.id);
-        };
-        select(pin!(talk), pin!(join(near.carry_multicast(&alice), far.carry_multicast(&bob)))).await;
+        join(near.wait_for_peers(1), far.wait_for_peers(1)).await;
+        assert_eq!(near.publish(b"found").await, 1);
+        assert_eq!(far.recv().await.from, alice.id);
         end([&alice, &bob]).await;
     });
 }

@@ -85,7 +85,7 @@ impl Checks {
     }
 
     /// Checks the node and the connections that were used, once the host has no more output. Poll it afterwards.
-    pub(super) fn check_settled(&self, host: &mut Host, state: &mut State, work: &mut Work) {
+    pub(super) fn check_settled(&self, host: &mut Host, state: &mut State, buffer: &mut [u8], work: &mut Work) {
         let now = state.now;
         if std::mem::take(&mut state.has_used_node) {
             let node = host.node_mut();
@@ -103,7 +103,7 @@ impl Checks {
             work.check(NOTHING_LEFT, || matches!(left, (None, None)), || format!("a connection still had {left:?}"));
             work.require(NOT_TOO_EARLY, || check_early_timeout(connection, now));
             if !is_full {
-                check_no_output(connection, now, work);
+                check_no_output(connection, now, buffer, work);
             }
             let streams = connection.stats().streams;
             let (held, bound) = (connection.memory_used(), self.memory.of(streams));
@@ -113,10 +113,10 @@ impl Checks {
     }
 }
 
-fn check_no_output(connection: &mut Connection, now: Instant, work: &mut Work) {
+fn check_no_output(connection: &mut Connection, now: Instant, buffer: &mut [u8], work: &mut Work) {
     work.check(SENDS, || !connection.wants_transmit(), || "wants to transmit, but returned no bytes".to_owned());
     for _ in 0..2 {
-        let count = connection.poll_transmit(now, &mut work.buffers.bytes).unwrap_or(0);
+        let count = connection.poll_transmit(now, buffer).unwrap_or(0);
         work.check(SENDS, || count == 0, || format!("returned {count} bytes without wanting to transmit"));
     }
 }

@@ -66,8 +66,6 @@ mod context;
 mod event_loop;
 mod ledger;
 mod memory;
-mod ready;
-mod sockets;
 mod work;
 
 use std::{fmt, sync::Arc};

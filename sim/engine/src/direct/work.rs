@@ -2,10 +2,9 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use septa_core::{Instant, connection::TRANSMIT_BUFFER};
-use septa_driver::runtime::Runtime;
+use septa_core::Instant;
+use septa_driver::{event_loop::Scratch, runtime::Runtime};
 
-use super::ready::Batch;
 use crate::invariant::gist;
 
 pub(super) const MAX_VIOLATIONS: usize = 16;
@@ -74,26 +73,12 @@ struct State {
     violations: Vec<Violation>,
     reporter: Option<Reporter>,
     has_quic: bool,
-    /// `None` while a node uses them.
-    buffers: Option<Box<Buffers>>,
+    /// No node needs it between the runs of its task. `None` while a node uses it.
+    scratch: Option<Box<Scratch>>,
 }
 
-/// Scratch memory. No node needs it between the runs of its task.
-pub(super) struct Buffers {
-    /// For both input and output.
-    pub(super) bytes: Vec<u8>,
-    pub(super) ready: Batch,
-}
-
-impl Default for Buffers {
-    fn default() -> Self {
-        Self { bytes: vec![0; TRANSMIT_BUFFER], ready: Batch::default() }
-    }
-}
-
-/// The buffers and results of one run of a node's task.
+/// The results of one run of a node's task.
 pub(super) struct Work {
-    pub(super) buffers: Box<Buffers>,
     pub(super) counts: Counts,
     pub(super) is_checked: bool,
     /// The first broken rule, with details.
@@ -136,16 +121,16 @@ impl Shared {
         self.is_checked
     }
 
-    pub(super) fn take_work(&self) -> Work {
-        let buffers = self.lock().buffers.take().unwrap_or_default();
-        Work { buffers, counts: Counts::default(), is_checked: self.is_checked, violation: None }
+    pub(super) fn take_work(&self) -> (Work, Box<Scratch>) {
+        let scratch = self.lock().scratch.take().unwrap_or_default();
+        (Work { counts: Counts::default(), is_checked: self.is_checked, violation: None }, scratch)
     }
 
-    pub(super) fn put_work(&self, host: &Arc<dyn Runtime>, work: Work) {
-        let Work { buffers, counts, violation, .. } = work;
+    pub(super) fn put_work(&self, host: &Arc<dyn Runtime>, work: Work, scratch: Box<Scratch>) {
+        let Work { counts, violation, .. } = work;
         {
             let mut state = self.lock();
-            state.buffers = Some(buffers);
+            state.scratch = Some(scratch);
             let all = &mut state.counts;
             for (sum, more) in [
                 (&mut all.deliveries, counts.deliveries),

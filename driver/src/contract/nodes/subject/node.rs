@@ -23,10 +23,13 @@ use crate::{
 };
 
 /// The scheduler of a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::contract::nodes) enum Kind {
     Async,
+    /// A host in an `EventLoop` on the runtime.
     Host,
+    /// A host on mio.
+    Mio,
 }
 
 /// The settings that both kinds have.
@@ -101,7 +104,7 @@ impl Subject {
     ) -> Option<Self> {
         let (inner, addr) = match kind {
             Kind::Async => start_async(&runtime, number, setup).await?,
-            Kind::Host => start_host(&runtime, number, setup).await?,
+            Kind::Host | Kind::Mio => start_host(kind, &runtime, number, setup).await?,
         };
         let id = identity(number).peer_id();
         Some(Self {
@@ -343,22 +346,37 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
     Some((Inner::Async { node, events, streams }, addr.without_peer().unwrap()))
 }
 
-async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<(Inner, Multiaddr)> {
+async fn start_host(kind: Kind, runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<(Inner, Multiaddr)> {
     let Setup { config, connections, nat, listen, serves, book, perf } = setup;
-    let (id, now) = (identity(number).peer_id(), runtime.now());
+    let id = identity(number).peer_id();
     let file = book.as_ref().and_then(|path| fs::read(path).ok());
     let snapshot = file.map_or_else(Snapshot::default, |file| Snapshot::from_json(&file).unwrap());
-    let (node, _) = node::Node::restored(config, id, now, runtime.seed(), snapshot, wall_time(&**runtime)).unwrap();
+    let wall = wall_time(&**runtime);
     let connections = connection::Config { protocols: [serves].into_iter().collect(), ..connections };
-    let embedded =
-        Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket()?).await.ok()?;
+    let embedded = if kind == Kind::Mio {
+        let build = |builder: host::HostBuilder, now| {
+            Ok(builder.config(config).connection_config(connections).restore(now, snapshot, wall)?.0)
+        };
+        Embedded::start_on_mio(identity(number), build, &listen)?
+    } else {
+        let (node, _) = node::Node::restored(config, id, runtime.now(), runtime.seed(), snapshot, wall).unwrap();
+        let embedded = Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket()?);
+        let embedded = embedded.await.ok()?;
+        #[cfg(feature = "gossip")]
+        embedded.serve_discovery();
+        if nat.is_some() {
+            embedded.with(|host, _, _| host.share_ports());
+        }
+        embedded
+    };
     if let Some(max_download) = perf {
         embedded.with(|host, now, _| host.serve_perf(now, max_download));
     }
     let nat = nat.map(|config| {
-        embedded.with(|host, _, _| host.share_ports());
-        let nat = Nat::new(config, id, runtime.seed(), now, runtime.unix_time()).unwrap();
-        embedded.with(|host, now, _| nat.run_on(host, now)).unwrap()
+        embedded.with(|host, now, _| {
+            let nat = Nat::new(config, id, runtime.seed(), now, runtime.unix_time()).unwrap();
+            nat.run_on(host, now).unwrap()
+        })
     });
     let addr = embedded.local_addr();
     Some((Inner::Host { embedded, nat, book }, addr))

@@ -1,19 +1,11 @@
 //! A topic of a node under test.
 
-use std::{
-    collections::BTreeMap,
-    future::{pending, poll_fn},
-    pin::pin,
-    sync::Arc,
-    task::Poll,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use septa_core::Multiaddr;
 use septa_mesh::{
     discovery, exchange,
     gossip::{self, Verdict},
-    mdns::{Interface, MAX_PACKET_LEN},
     topics::{Event, Mesh, Message, TopicOptions},
 };
 
@@ -21,10 +13,7 @@ use super::{
     hosted::Hosted,
     node::{Inner, Subject},
 };
-use crate::{
-    contract::world::{LONG, identity},
-    runtime::{Transmit, UdpBind, UdpSocket},
-};
+use crate::contract::world::{LONG, identity};
 
 const NAME: &str = "news";
 
@@ -72,7 +61,7 @@ impl Subject {
 }
 
 impl Subject {
-    /// Starts a mesh that finds its peers by mDNS, and subscribes. A host also needs [`Topic::carry_multicast`].
+    /// Starts a mesh that finds its peers by mDNS, and subscribes.
     pub(in crate::contract::nodes) fn subscribe_nearby(&self) -> Topic {
         match &self.inner {
             Inner::Async { node, .. } => {
@@ -91,47 +80,6 @@ impl Subject {
 }
 
 impl Topic {
-    /// Keeps the multicast sockets of a host. Never returns.
-    pub(in crate::contract::nodes) async fn carry_multicast(&self, node: &Subject) {
-        let Self::Host(hosted, _) = self else { return pending().await };
-        let mut addrs = node.runtime.interfaces().await.unwrap();
-        addrs.retain(|addr| !addr.is_point_to_point);
-        let interfaces =
-            addrs.iter().map(|addr| Interface { index: addr.index, ip: addr.ip, prefix_len: addr.prefix_len });
-        let interfaces = Vec::from_iter(interfaces);
-        let (mut sockets, mut buffer) = (BTreeMap::<Interface, Box<dyn UdpSocket>>::new(), vec![0; MAX_PACKET_LEN + 1]);
-        loop {
-            let mut next = pin!(hosted.event(|event| match event {
-                Event::Scan => Some(None),
-                Event::Packet { interface, packet } => Some(Some((*interface, packet.clone()))),
-                _ => None,
-            }));
-            let request = poll_fn(|cx| {
-                for (interface, socket) in &sockets {
-                    while let Poll::Ready(Ok(meta)) = socket.poll_recv(cx, &mut buffer) {
-                        hosted
-                            .with(|mesh, now| mesh.handle_packet(now, *interface, meta.from.ip(), &buffer[..meta.len]));
-                    }
-                }
-                next.as_mut().poll(cx)
-            });
-            let Some((interface, packet)) = request.await else {
-                hosted.with(|mesh, now| mesh.handle_interfaces(now, Ok(&interfaces)));
-                continue;
-            };
-            let addr = addrs[interfaces.iter().position(|other| *other == interface).unwrap()].clone();
-            let socket = match sockets.remove(&interface) {
-                Some(socket) => Ok(socket),
-                None => node.runtime.bind_udp(UdpBind::multicast(interface.group(), addr)).await,
-            };
-            match socket.and_then(|socket| socket.try_send(&Transmit::new(interface.group(), &packet)).map(|()| socket))
-            {
-                Ok(socket) => _ = sockets.insert(interface, socket),
-                Err(error) => hosted.with(|mesh, now| mesh.handle_socket_error(now, interface, error.to_string())),
-            }
-        }
-    }
-
     pub(in crate::contract::nodes) async fn wait_for_peers(&self, count: usize) {
         match self {
             Self::Async(topic) => topic.wait_for_peers(count).await.unwrap(),

@@ -1,25 +1,29 @@
-//! The queue of a node's sockets that are ready.
+//! The queue of a host's sockets that are ready.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Wake, Waker},
 };
 
-/// The woken sockets of one node, in order, so that a node with thousands does not scan them all.
+/// The woken sockets of one host, in order, so that a host with thousands does not scan them all.
 #[derive(Default)]
 pub(super) struct Ready(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     woken: Vec<u32>,
-    /// The task of the node.
+    /// The task of the host.
     task: Option<Waker>,
 }
 
-/// The sockets that have a turn in one run of a task.
+/// The sockets that were ready at one moment, and the progress of their turns.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub(super) indexes: Vec<u32>,
+    indexes: Vec<u32>,
+    /// Number of turns that have ended.
+    done: usize,
+    /// Number of reads in the current turn.
+    pub(super) reads: usize,
     /// Scratch space for removing duplicates. All false between calls.
     seen: Vec<bool>,
 }
@@ -36,19 +40,20 @@ impl Ready {
         Arc::new(SocketWaker { index, ready: self.clone() }).into()
     }
 
-    /// Moves the woken sockets to `batch`, each once. Later ones wake `task`. True if that may be a new task.
-    pub(super) fn take(&self, task: &Waker, batch: &mut Batch) -> bool {
+    /// Sets the task that a ready socket wakes.
+    pub(super) fn set_task(&self, task: &Waker) {
+        self.lock().task = Some(task.clone());
+    }
+
+    /// Moves the woken sockets to `batch`, each once.
+    pub(super) fn take(&self, batch: &mut Batch) {
         let mut state = self.lock();
         batch.indexes.clear();
+        batch.done = 0;
         if !state.woken.is_empty() {
             std::mem::swap(&mut state.woken, &mut batch.indexes);
             batch.remove_duplicates();
         }
-        let is_known = state.task.as_ref().is_some_and(|known| known.will_wake(task));
-        if !is_known {
-            state.task = Some(task.clone());
-        }
-        !is_known
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -57,8 +62,20 @@ impl Ready {
 }
 
 impl Batch {
+    /// Returns the socket whose turn it is, or the one that is `ahead` turns later.
+    #[inline]
+    pub(super) fn peek(&self, ahead: usize) -> Option<usize> {
+        self.indexes.get(self.done + ahead).map(|index| *index as usize)
+    }
+
+    #[inline]
+    pub(super) fn end_turn(&mut self) {
+        self.done += 1;
+        self.reads = 0;
+    }
+
     fn remove_duplicates(&mut self) {
-        let Self { indexes, seen } = self;
+        let Self { indexes, seen, .. } = self;
         if indexes.len() > 1 {
             seen.resize(indexes.iter().fold(seen.len(), |len, index| len.max(*index as usize + 1)), false);
             indexes.retain(|index| !std::mem::replace(&mut seen[*index as usize], true));

@@ -1,0 +1,133 @@
+//! Listens on all sockets that an address stands for, and announces them. Core's [`Binder`] chooses them.
+
+use std::{
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use septa_core::{
+    Host, Multiaddr, Seed,
+    multiaddr::{
+        Transport,
+        binding::{Binder, Binding, Failure, dialable_address},
+    },
+    node::{Component, Event},
+};
+use septa_tls::Tls;
+
+use crate::{EventLoop, ListenError, adapter, interface_watch::ips_of};
+
+pub(super) struct Listeners {
+    bound: Vec<Multiaddr>,
+    #[cfg(feature = "quic")]
+    quic: septa_quic::Quic,
+}
+
+impl Listeners {
+    #[cfg(not(feature = "quic"))]
+    pub(super) fn new(_: &mut EventLoop, _: &mut Host, _: Arc<Tls>, _: Seed) -> Self {
+        Self { bound: Vec::new() }
+    }
+
+    /// Binds a UDP socket of each family, from which QUIC dials while no listener reaches the peer.
+    #[cfg(feature = "quic")]
+    pub(super) fn new(event_loop: &mut EventLoop, host: &mut Host, tls: Arc<Tls>, seed: Seed) -> Self {
+        let mut quic = septa_quic::Quic::new(tls, seed);
+        for any in [SocketAddr::from(([0_u8; 4], 0)), SocketAddr::from(([0_u16; 8], 0))] {
+            // Many machines have no IPv6. A dial then fails as unreachable.
+            if let Ok(local) = at_once(event_loop.bind_udp(any)) {
+                quic.may_fragment(event_loop.may_fragment(local)).dial_from(host, local);
+            }
+        }
+        Self { bound: Vec::new(), quic }
+    }
+
+    /// Starts the listeners of `binding`, and returns an address that peers can dial.
+    pub(super) fn bind(
+        &mut self,
+        event_loop: &mut EventLoop,
+        host: &mut Host,
+        binding: Binding,
+    ) -> Result<Multiaddr, ListenError> {
+        if host.is_shutting_down() {
+            return Err(ListenError::ShutDown);
+        }
+
+        let mut binder = Binder::new(&[binding], cfg!(feature = "quic"));
+        while let Some(address) = binder.next_address() {
+            match self.listen(event_loop, host, &address) {
+                Ok(listener) => binder.handle_bound(listener),
+                Err(error) => match binder.handle_failed() {
+                    Failure::Fatal => return Err(error),
+                    Failure::Skipped => {
+                        let component = Component::Listener(with_peer(host, address));
+                        host.report(Event::Failing { component, cause: error.to_string() });
+                    }
+                    Failure::Retried => {}
+                },
+            }
+        }
+
+        let listeners = binder.finish();
+        self.bound.extend_from_slice(&listeners);
+        host.node_mut().set_listeners(&self.bound);
+        host.announce_also(&listeners);
+
+        let ips = ips_of(&adapter::list_interfaces().unwrap_or_default());
+        let address = dialable_address(&listeners, &ips).unwrap_or_else(|| listeners[0].clone());
+        Ok(with_peer(host, address))
+    }
+
+    /// Starts one listener, and returns its address with the actual port.
+    fn listen(
+        &mut self,
+        event_loop: &mut EventLoop,
+        host: &mut Host,
+        address: &Multiaddr,
+    ) -> Result<Multiaddr, ListenError> {
+        let unsupported = || ListenError::Unsupported { addr: address.clone() };
+        let (transport, socket) = address.socket().ok_or_else(unsupported)?;
+
+        let bound = match transport {
+            #[cfg(feature = "quic")]
+            Transport::Quic => self.listen_on_udp(event_loop, host, socket),
+            #[cfg(not(feature = "quic"))]
+            Transport::Quic => return Err(unsupported()),
+            Transport::SecureWebSocket => {
+                let cause = "these sockets have no certificate; listen on /ws behind a proxy that has one".to_owned();
+                return Err(ListenError::Certificate { addr: address.clone(), cause });
+            }
+            _ if host.node().transports().contains(transport) => at_once(event_loop.listen(socket)),
+            _ => return Err(unsupported()),
+        };
+        let bound: SocketAddr = bound.map_err(|error| ListenError::of_system(socket, &error))?;
+        Ok(transport.at(bound))
+    }
+
+    #[cfg(feature = "quic")]
+    fn listen_on_udp(
+        &mut self,
+        event_loop: &mut EventLoop,
+        host: &mut Host,
+        addr: SocketAddr,
+    ) -> io::Result<SocketAddr> {
+        let local = at_once(event_loop.bind_udp(addr))?;
+        self.quic.may_fragment(event_loop.may_fragment(local)).listen(host, local);
+        Ok(local)
+    }
+}
+
+fn with_peer(host: &Host, address: Multiaddr) -> Multiaddr {
+    address.clone().with_peer(host.peer_id()).unwrap_or(address)
+}
+
+/// Returns the outcome of listening or binding, which never wait on mio.
+fn at_once<T>(future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(outcome) => outcome,
+        Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+    }
+}

@@ -1,0 +1,213 @@
+//! What the suite of nodes leaves out: binding, the three ways to run, and waking.
+#![allow(clippy::disallowed_methods, reason = "other threads are the subject")]
+
+use std::{
+    io::{self, Write},
+    net::{TcpStream, UdpSocket},
+    thread,
+    time::Duration,
+};
+
+use septa_core::{
+    Host, Identity, Instant, Multiaddr, ProtocolId,
+    host::Event,
+    node::{self, Component},
+    protocol::identify::Info,
+};
+
+use super::{Sockets, start, start_with};
+use crate::ListenError;
+
+const PROTOCOL: ProtocolId = ProtocolId::from_static("/test/1");
+/// Only a failing test waits this long.
+const HANGS: Duration = Duration::from_secs(60);
+
+fn identity(number: u8) -> Identity {
+    Identity::from_ed25519_seed([number; 32])
+}
+
+/// Waits for an event for which `pick` returns something.
+fn wait_for<T>(host: &mut Host, sockets: &mut Sockets, mut pick: impl FnMut(&mut Host, Event) -> Option<T>) -> T {
+    loop {
+        let event = sockets.wait(host, Some(HANGS)).unwrap().expect("the event does not come");
+        if let Some(picked) = pick(host, event) {
+            return picked;
+        }
+    }
+}
+
+/// Pumps until there is no event.
+fn frame(host: &mut Host, sockets: &mut Sockets) -> Vec<Event> {
+    std::iter::from_fn(|| sockets.pump(host).unwrap()).collect()
+}
+
+#[test]
+fn binding_announces_tcp_and_quic_and_a_name_reaches_both() {
+    let (mut server, mut sockets) = start(identity(1)).unwrap();
+    server.announce(Info { agent_version: Some("kept".to_owned()), ..Info::default() }).unwrap();
+    sockets.bind(&mut server, "127.0.0.1:0").unwrap();
+    let listeners = server.listen_addrs().to_vec();
+    assert_eq!(listeners.len(), 2, "{listeners:?}");
+
+    let peer = server.peer_id();
+    let waker = sockets.waker();
+    let serving = thread::spawn(move || while sockets.wait(&mut server, None).unwrap().is_some() {});
+
+    for (listener, number) in listeners.iter().zip(2..) {
+        let (mut client, mut sockets) = start(identity(number)).unwrap();
+        let named = format!("{listener}/p2p/{peer}").replace("ip4/127.0.0.1", "dns4/localhost");
+        client.keep(sockets.now(), named).unwrap();
+
+        let connection = wait_for(&mut client, &mut sockets, |_, event| match event {
+            Event::Identified { connection, .. } => Some(connection),
+            _ => None,
+        });
+        assert_eq!(client.node().endpoints(connection).unwrap().remote.socket(), listener.socket());
+        let told = client.remote_info(connection).unwrap().info();
+        assert_eq!((&told.listen_addrs, told.agent_version.as_deref()), (&listeners, Some("kept")));
+        assert!(client.remote_info(connection).unwrap().peer_record().is_some());
+    }
+
+    waker.wake();
+    serving.join().unwrap();
+}
+
+#[test]
+fn a_taken_port_is_an_error_unless_only_quic_lacks_it() {
+    let (mut host, mut sockets) = start(identity(1)).unwrap();
+    let (taken, address) = loop {
+        let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
+        if let Ok(address) = sockets.bind(&mut host, taken.local_addr().unwrap()) {
+            break (taken, address);
+        }
+    };
+    assert_eq!(host.listen_addrs(), [address.without_peer().unwrap()]);
+    let is_reported = |event: &Event| matches!(event, Event::Node(node::Event::Failing { component: Component::Listener(_), cause }) if cause.contains("in use"));
+    assert!(frame(&mut host, &mut sockets).iter().any(is_reported));
+
+    let again = sockets.bind(&mut host, taken.local_addr().unwrap());
+    assert!(matches!(again, Err(ListenError::Io { kind: io::ErrorKind::AddrInUse, .. })), "{again:?}");
+}
+
+#[test]
+fn a_wait_ends_at_its_timeout_at_an_earlier_wake_and_after_the_shutdown() {
+    let (mut host, mut sockets) = start(identity(1)).unwrap();
+    let timeout = Duration::from_millis(5);
+    let before = sockets.now();
+    assert_eq!(sockets.wait(&mut host, Some(timeout)).unwrap(), None);
+    assert!(sockets.now() >= before.saturating_add(timeout));
+
+    sockets.waker().wake();
+    assert_eq!(sockets.wait(&mut host, None).unwrap(), None);
+
+    let address = sockets.bind(&mut host, "127.0.0.1:0").unwrap().without_peer().unwrap();
+    host.shutdown(sockets.now());
+    wait_for(&mut host, &mut sockets, |_, event| (event == Event::ShutDown).then_some(()));
+    assert!(sockets.wait(&mut host, None).is_err());
+    assert_eq!(sockets.bind(&mut host, &address), Err(ListenError::ShutDown));
+}
+
+#[test]
+fn a_wake_that_a_pump_has_used_up_still_keeps_the_loop_awake() {
+    let (mut host, mut sockets) = start(identity(1)).unwrap();
+    while sockets.timeout(&host) == Some(Duration::ZERO) {
+        frame(&mut host, &mut sockets);
+    }
+
+    sockets.waker().wake();
+    frame(&mut host, &mut sockets);
+    assert_eq!(sockets.timeout(&host), Some(Duration::ZERO));
+    frame(&mut host, &mut sockets);
+    assert_ne!(sockets.timeout(&host), Some(Duration::ZERO));
+}
+
+#[test]
+fn frames_alone_carry_a_stream() {
+    let (mut server, mut near) = start_with(identity(1), |builder, now| builder.serve(PROTOCOL).build(now)).unwrap();
+    let (mut client, mut far) = start(identity(2)).unwrap();
+    let address: Multiaddr = near.bind(&mut server, "ws://127.0.0.1:0").unwrap();
+    client.keep(far.now(), address).unwrap();
+
+    let mut received = Vec::new();
+    while received != b"hello" {
+        assert!(far.now().saturating_duration_since(Instant::EPOCH) < HANGS);
+        for event in frame(&mut client, &mut far) {
+            if let Event::Node(node::Event::Opened { peer, .. }) = event {
+                let stream = client.open(far.now(), &peer, &[PROTOCOL]).unwrap();
+                client.write(stream, b"hello").unwrap();
+            }
+        }
+        for event in frame(&mut server, &mut near) {
+            if let Event::Accepted { stream, .. } | Event::Readable { stream, .. } = event {
+                server.read_available(stream, &mut received).unwrap();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_frame_reads_a_bounded_amount_and_the_rest_follows() {
+    /// More than the reads of one frame.
+    const PEERS: usize = 100;
+
+    let mut rates = node::RateLimits::inbound_connects();
+    rates.prefix.burst = 1000;
+    rates.overall.burst = 1000;
+    let mut config = node::Config { connect_rates: rates, handshake_rates: rates, ..node::Config::default() };
+    config.max_per_prefix = 1000;
+    config.max_pending_per_prefix = PEERS;
+    let (mut host, mut sockets) = start_with(identity(1), |builder, now| builder.config(config).build(now)).unwrap();
+    let address = sockets.bind(&mut host, "tcp://127.0.0.1:0").unwrap().socket_addr().unwrap();
+
+    let mut peers = Vec::new();
+    while peers.len() < PEERS {
+        peers.push(TcpStream::connect(address).unwrap());
+        while host.held() < peers.len() {
+            sockets.wait(&mut host, Some(Duration::ZERO)).unwrap();
+        }
+    }
+
+    // One read of this ends a connection.
+    for peer in &mut peers {
+        peer.write_all(b"\x05none\n").unwrap();
+    }
+    let is_closed = |event: &&Event| matches!(event, Event::Node(node::Event::Closed { .. }));
+    let mut closed = 0;
+    while closed < PEERS {
+        assert!(sockets.now().saturating_duration_since(Instant::EPOCH) < HANGS);
+        let in_frame = frame(&mut host, &mut sockets).iter().filter(is_closed).count();
+        assert!(in_frame <= 64, "{in_frame}");
+        assert!(in_frame < 64 || sockets.timeout(&host) == Some(Duration::ZERO));
+        closed += in_frame;
+    }
+}
+
+#[test]
+#[ignore = "changes an interface: run it under interop/netns"]
+fn in_netns_peers_are_told_of_a_new_address_and_of_its_loss() {
+    assert!(std::env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
+    let (mut server, mut sockets) = start(identity(1)).unwrap();
+    let port = sockets.bind(&mut server, "tcp://0.0.0.0:0").unwrap().socket_addr().unwrap().port();
+    let address = format!("10.1.0.1:{port}/p2p/{}", server.peer_id());
+    let waker = sockets.waker();
+    let serving = thread::spawn(move || while sockets.wait(&mut server, None).unwrap().is_some() {});
+
+    let (mut client, mut sockets) = start(identity(2)).unwrap();
+    client.keep(sockets.now(), address).unwrap();
+    let connection = wait_for(&mut client, &mut sockets, |_, event| match event {
+        Event::Identified { connection, .. } => Some(connection),
+        _ => None,
+    });
+
+    let spare: Multiaddr = format!("/ip4/10.3.0.1/tcp/{port}").parse().unwrap();
+    for (change, is_told) in [("add", true), ("del", false)] {
+        let ip = std::process::Command::new("ip").args(["address", change, "10.3.0.1/24", "dev", "left"]).status();
+        assert!(ip.unwrap().success());
+        wait_for(&mut client, &mut sockets, |client, _| {
+            (client.remote_info(connection).unwrap().addrs().contains(&spare) == is_told).then_some(())
+        });
+    }
+
+    waker.wake();
+    serving.join().unwrap();
+}
