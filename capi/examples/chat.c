@@ -1,19 +1,19 @@
 /* Talks with `septa chat` through a relay: publishes the lines of standard input, and prints those of others. */
-#include "loop.h"
+#include "common.h"
 
-#include <string.h>
+#include <poll.h>
+#include <unistd.h>
 
 static uint64_t topic;
 static uint8_t input[4096];
 static uint8_t data[65536];
 static size_t filled;
 static bool ended;
-
-static void read_input(void);
+static bool wants_input = true;
 
 /* Reads on only when the lines so far have left. A line waits for a peer and for room. */
 static void publish_lines(void) {
-    on_input = NULL;
+    wants_input = false;
     while (true) {
         uint8_t *end = memchr(input, '\n', filled);
         if (!end) break;
@@ -27,7 +27,7 @@ static void publish_lines(void) {
 
     if (filled == sizeof input) errx(1, "a line is too long");
     if (ended) check(septa_shutdown(host, now()));
-    else on_input = read_input;
+    else wants_input = true;
 }
 
 static void read_input(void) {
@@ -60,13 +60,18 @@ int main(int argc, char **argv) {
     if (argc != 3) errx(2, "usage: chat RELAY_ADDRESS PEER_ADDRESS");
     setlinebuf(stdout);
 
-    create_host();
+    check(septa_new(NULL, 0, NULL, &host));
     check(septa_relays(host, argv[1]));
     check(septa_start(host, now()));
+    int descriptor = (int)check(septa_open_sockets(host));
     check(septa_keep(host, now(), argv[2]));
     check(septa_subscribe(host, now(), "septa-chat", &topic));
 
-    on_input = read_input;
-    run_host(handle);
+    while (pump(handle)) {
+        struct pollfd watched[] = {{.fd = descriptor, .events = POLLIN}, {.fd = STDIN_FILENO, .events = POLLIN}};
+        poll(watched, wants_input ? 2 : 1, septa_timeout_ms(host, now()));
+        if (watched[1].revents) read_input();
+    }
+    septa_free(host);
     return 0;
 }

@@ -1,11 +1,14 @@
-/* A libp2p node in an epoll loop, for IPv4. `echo listen` echoes streams on 127.0.0.1 until SIGTERM. `echo dial` pings
+/* A libp2p node in a loop around poll(). `echo listen` echoes streams on 127.0.0.1 until SIGTERM. `echo dial` pings
  * and identifies a peer, and sends COUNT messages of BYTES, each after the previous one has come back unchanged. */
-#include "loop.h"
+#include "common.h"
 
-#include <string.h>
+#include <poll.h>
+#include <signal.h>
 #include <sys/param.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
 
-#define USAGE "usage: echo listen [PORT [PROTOCOL]] | echo dial /ip4/... [PROTOCOL [BYTES [COUNT]]]"
+#define USAGE "usage: echo listen [PORT [PROTOCOL]] | echo dial ADDRESS [PROTOCOL [BYTES [COUNT]]]"
 /* PERIOD is a prime, so that a lost or repeated chunk changes the data. */
 enum { CHUNK = 65536, PERIOD = 251, IDENTIFY_SECONDS = 10 };
 
@@ -19,7 +22,14 @@ static const char *protocol;
 static bool dialing, identified, echoed;
 static size_t message, total, sent, received;
 static uint64_t client, started;
+static uint8_t buffer[CHUNK];
 static uint8_t pattern[CHUNK + PERIOD];
+
+static void accept_stream(uint64_t stream) {
+    struct backlog *backlog = calloc(1, sizeof *backlog);
+    if (!backlog) err(1, "calloc");
+    check(septa_set_user(host, stream, backlog));
+}
 
 /* Reads only when the backlog is empty, so a peer that never reads has to stop writing. */
 static void run_server(uint64_t stream, struct backlog *backlog) {
@@ -81,7 +91,7 @@ static void handle(const septa_event *event) {
         printf("agent %s\n", event->text);
         identified = true;
         break;
-    case SEPTA_ACCEPTED: check(septa_set_user(host, event->stream, allocate(sizeof(struct backlog)))); break;
+    case SEPTA_ACCEPTED: accept_stream(event->stream); break;
     case SEPTA_READABLE:
     case SEPTA_WRITABLE:
         if (dialing) run_client();
@@ -101,31 +111,54 @@ static size_t number(const char *text, size_t min, size_t max) {
     errx(2, "'%s' is not a number from %zu to %zu", text, min, max);
 }
 
+/* Returns a descriptor that becomes readable at SIGTERM or SIGALRM. */
+static int catch_signals(void) {
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGTERM);
+    sigaddset(&set, SIGALRM);
+    sigprocmask(SIG_BLOCK, &set, NULL);
+    return signalfd(-1, &set, 0);
+}
+
+static void listen_on(size_t port) {
+    char local[SEPTA_TEXT_SIZE], address[SEPTA_TEXT_SIZE];
+    snprintf(local, sizeof local, "127.0.0.1:%zu", port);
+    check(septa_listen(host, local, address, sizeof address));
+    printf("listening on %s\n", address);
+
+    /* That has also started QUIC, on the same port if it was free. A call of its own returns a port for certain. */
+    check(septa_listen(host, "quic://127.0.0.1:0", address, sizeof address));
+    printf("and on %s\n", address);
+}
+
 int main(int argc, char **argv) {
-    dialing = argc >= 3 && argc <= 6 && strcmp(argv[1], "dial") == 0 && strncmp(argv[2], "/ip4/", 5) == 0;
+    dialing = argc >= 3 && argc <= 6 && strcmp(argv[1], "dial") == 0;
     if (!dialing && (argc < 2 || argc > 4 || strcmp(argv[1], "listen") != 0)) errx(2, USAGE);
     protocol = argc > 3 ? argv[3] : "/echo/1";
     setlinebuf(stdout);
 
-    create_host();
+    int signals = catch_signals();
+    check(septa_new(NULL, 0, NULL, &host));
     check(septa_start(host, now()));
+    int descriptor = (int)check(septa_open_sockets(host));
     if (dialing) {
         for (size_t i = 0; i < sizeof pattern; i++) pattern[i] = (uint8_t)(i % PERIOD);
         message = argc > 4 ? number(argv[4], 1, PTRDIFF_MAX) : 100;
         total = message * (argc > 5 ? number(argv[5], 1, PTRDIFF_MAX / message) : 1);
-        if (strstr(argv[2], "/quic-v1")) open_udp(0);
         check(septa_connect(host, now(), argv[2]));
     } else {
         check(septa_serve(host, protocol));
-        uint16_t port = listen_on(argc > 2 ? (uint16_t)number(argv[2], 0, UINT16_MAX) : 0);
-        open_udp(port);
-
-        char peer[SEPTA_PEER_SIZE];
-        check(septa_peer_id(host, peer, sizeof peer));
-        printf("listening on /ip4/127.0.0.1/tcp/%d/p2p/%s\n", port, peer);
-        printf("and on /ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s\n", port, peer);
+        listen_on(argc > 2 ? number(argv[2], 0, UINT16_MAX) : 0);
     }
 
-    run_host(handle);
+    struct pollfd watched[] = {{.fd = descriptor, .events = POLLIN}, {.fd = signals, .events = POLLIN}};
+    while (pump(handle)) {
+        if (poll(watched, 2, septa_timeout_ms(host, now())) > 0 && watched[1].revents) {
+            watched[1].fd = -1;
+            check(septa_shutdown(host, now()));
+        }
+    }
+    septa_free(host);
     return dialing && !echoed;
 }

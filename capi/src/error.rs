@@ -49,7 +49,7 @@ pub enum ErrorKind {
     Forked = -13,
     /// A limit of this node is reached.
     Limit = -14,
-    /// The operating system provides no randomness or no fork handler.
+    /// The operating system has refused, such as randomness or a port.
     System = -15,
 }
 
@@ -90,7 +90,7 @@ impl ErrorKind {
             Self::State => c"the call is out of order",
             Self::Forked => c"the host was created before fork(); create a new one in the child",
             Self::Limit => c"a limit of this node is reached",
-            Self::System => c"the operating system provides no randomness or no fork handler",
+            Self::System => c"the operating system has refused",
         }
     }
 

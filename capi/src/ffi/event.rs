@@ -63,7 +63,7 @@ pub unsafe extern "C" fn septa_timeout_ms(host: *mut septa_host, now: u64) -> c_
 
 /// The content of a [`septa_event`] without its large arrays, which frequent events do not use.
 #[derive(Default)]
-struct Fields {
+pub(super) struct Fields {
     kind: c_int,
     error: c_int,
     socket: u64,
@@ -101,7 +101,7 @@ impl Fields {
     }
 
     #[inline]
-    fn store(self, event: &mut MaybeUninit<septa_event>) -> Result<c_int> {
+    pub(super) fn store(self, event: &mut MaybeUninit<septa_event>) -> Result<c_int> {
         let event = event.as_mut_ptr();
         // SAFETY: `event` comes from an exclusive reference. Its fields have no destructors and are only written, and each
         // array is passed with its own length.

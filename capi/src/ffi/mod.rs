@@ -24,6 +24,8 @@ mod event;
 mod host;
 mod messages;
 mod peers;
+#[cfg(unix)]
+mod pump;
 mod sockets;
 mod streams;
 
@@ -34,5 +36,7 @@ pub use event::*;
 pub use host::*;
 pub use messages::*;
 pub use peers::*;
+#[cfg(unix)]
+pub use pump::*;
 pub use sockets::*;
 pub use streams::*;

@@ -9,6 +9,8 @@ mod messages;
 mod page;
 mod peers;
 mod polling;
+#[cfg(all(unix, feature = "capi"))]
+mod pump;
 mod relays;
 mod requests;
 #[cfg(not(target_os = "unknown"))]
@@ -92,6 +94,8 @@ struct Running {
     flushable: VecDeque<u64>,
     #[cfg(not(target_os = "unknown"))]
     udp: udp::Udp,
+    #[cfg(all(unix, feature = "capi"))]
+    own_sockets: pump::OwnSockets,
     #[cfg(not(target_os = "unknown"))]
     lookups: BTreeMap<u64, (septa_core::node::AttemptId, Multiaddr)>,
     /// By handle, which is also the stream's tag in the core.
@@ -243,6 +247,8 @@ impl Host {
             phase: machines::Phase::Running,
             #[cfg(not(target_os = "unknown"))]
             udp,
+            #[cfg(all(unix, feature = "capi"))]
+            own_sockets: pump::OwnSockets::default(),
         };
         if running.nat.relays.is_some() || running.nat.serve_relay.is_some() {
             running.start_nat()?;

@@ -34,6 +34,8 @@ impl Host {
             return Err(ErrorKind::Invalid.because(format_args!("the buffer needs at least {MIN_BUFFER} bytes")));
         }
         let (running, now) = self.at(now)?;
+        #[cfg(all(unix, feature = "capi"))]
+        running.own_sockets.check_unused()?;
         // Before the timers, so that a socket that has room again does not count as stalled.
         #[cfg(not(target_os = "unknown"))]
         while let Some(socket) = running.flushable.pop_front() {
@@ -72,6 +74,10 @@ impl Host {
     #[inline]
     pub fn timeout(&mut self, now: u64) -> Result<Option<Duration>> {
         let (running, now) = self.at(now)?;
+        #[cfg(all(unix, feature = "capi"))]
+        if running.own_sockets.is_open() {
+            return running.pump_timeout();
+        }
         #[cfg(not(target_os = "unknown"))]
         if !running.flushable.is_empty() || running.udp.has_output() {
             return Ok(Some(Duration::ZERO));
@@ -80,7 +86,7 @@ impl Host {
     }
 
     /// Returns `None` for an event that programs do not get.
-    fn translate(&mut self, event: host::Event) -> Option<Event> {
+    pub(super) fn translate(&mut self, event: host::Event) -> Option<Event> {
         let running = self.running.as_mut()?;
         let user = |tag| running.streams.get(&tag).map(|held| held.user);
         Some(match event {

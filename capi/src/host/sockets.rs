@@ -61,8 +61,14 @@ impl Host {
             Prefix::parse_or_ip(text.as_ref().trim()).map_err(invalid)
         });
         let config = websocket::Config::default().trusted_proxies(proxies.collect::<Result<Vec<_>>>()?);
-        let node = self.running()?.core.node_mut();
+        let running = self.running()?;
+        let node = running.core.node_mut();
         node.enable_websocket(if origins.is_empty() { config } else { config.allowed_origins(origins) });
+        #[cfg(all(unix, feature = "capi"))]
+        if running.own_sockets.is_open() {
+            // The library knows its listeners.
+            return Ok(());
+        }
         node.set_listeners(&listeners);
         Ok(())
     }
@@ -75,6 +81,8 @@ impl Host {
     /// Works like [`accepted`](Self::accepted), and reports the address of this end.
     pub fn accepted_at(&mut self, now: u64, remote: SocketAddr, local: SocketAddr) -> Result<u64> {
         let (running, now) = self.at(now)?;
+        #[cfg(all(unix, feature = "capi"))]
+        running.own_sockets.check_unused()?;
         let id = running
             .core
             .handle_accepted(now, endpoints(local, remote))

@@ -6,7 +6,6 @@ use std::{
 };
 
 use septa_core::{Seed, host::HostBuilder};
-use septa_quic::Quic;
 use septa_tls::Tls;
 use zeroize::Zeroizing;
 
@@ -40,7 +39,7 @@ impl Host {
         // The library follows no clock, so the dates of certificates are not checked.
         let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
         let tls = Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()));
-        (builder.tls(tls.clone()), Udp::new(Quic::new(tls, self.seed.child("quic"))))
+        (builder.tls(tls.clone()), Udp::new(tls, self.seed.child("quic")))
     }
 }
 

@@ -3,10 +3,12 @@
 use std::{
     collections::VecDeque,
     net::{IpAddr, SocketAddr},
+    sync::Arc,
 };
 
-use septa_core::{Multiaddr, host::Datagrams, multiaddr::Transport, quic::MAX_DATAGRAM_LEN};
+use septa_core::{Multiaddr, Seed, host::Datagrams, multiaddr::Transport, quic::MAX_DATAGRAM_LEN};
 use septa_quic::Quic;
+use septa_tls::Tls;
 
 use super::{Host, Running};
 use crate::{ErrorKind, Output, Result};
@@ -15,6 +17,9 @@ use crate::{ErrorKind, Output, Result};
 const MAX_SOCKETS: usize = 16;
 
 pub(super) struct Udp {
+    /// For the sockets that the library keeps.
+    #[cfg(all(unix, feature = "capi"))]
+    pub(super) tls: Arc<Tls>,
     quic: Quic,
     /// The handle and the address of each.
     sockets: Vec<(u64, SocketAddr)>,
@@ -29,6 +34,8 @@ impl Host {
     /// accepts connections.
     pub fn udp_socket(&mut self, address: SocketAddr, listens: bool) -> Result<u64> {
         let running = self.running()?;
+        #[cfg(all(unix, feature = "capi"))]
+        running.own_sockets.check_unused()?;
         if address.port() == 0 || running.udp.sockets.iter().any(|(_, other)| *other == address) {
             return Err(ErrorKind::Invalid.because("pass the port that getsockname() reports, once for each socket"));
         }
@@ -82,8 +89,20 @@ impl Host {
 }
 
 impl Udp {
-    pub(super) fn new(quic: Quic) -> Self {
-        Self { quic, sockets: Vec::new(), unsent: VecDeque::new(), source: None }
+    pub(super) fn new(tls: Arc<Tls>, seed: Seed) -> Self {
+        Self {
+            #[cfg(all(unix, feature = "capi"))]
+            tls: tls.clone(),
+            quic: Quic::new(tls, seed),
+            sockets: Vec::new(),
+            unsent: VecDeque::new(),
+            source: None,
+        }
+    }
+
+    #[cfg(all(unix, feature = "capi"))]
+    pub(super) fn has_sockets(&self) -> bool {
+        !self.sockets.is_empty()
     }
 
     /// Keeps the batch at the front of `buffer` for [`poll`](Self::poll).
@@ -112,7 +131,7 @@ impl Udp {
 
 impl Running {
     pub(super) fn check_transport(&self, address: &Multiaddr) -> Result<()> {
-        if address.transport() != Some(Transport::Quic) || !self.udp.sockets.is_empty() {
+        if address.transport() != Some(Transport::Quic) || self.core.node().transports().contains(Transport::Quic) {
             return Ok(());
         }
         Err(ErrorKind::Invalid

@@ -2,6 +2,7 @@
  *
  *     misuse RUNS [FILE...]    random calls from RUNS fixed seeds, inputs of the fuzzer, threads, a panic and a fork
  */
+#include <poll.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
@@ -16,7 +17,7 @@
 /* Panics inside a call. Only in a library with the feature `test-panic`. */
 int septa_test_panic(septa_host *host);
 
-enum { INPUT_SIZE = 4096, WRITES_PER_THREAD = 1000 };
+enum { INPUT_SIZE = 4096, WRITES_PER_THREAD = 1000, HANGS_MS = 60000 };
 
 /* Knuth's linear congruential generator, so that a seed means the same with any C library. */
 static void fill_randomly(uint8_t input[INPUT_SIZE], uint64_t state) {
@@ -230,6 +231,94 @@ static void wrong_datagrams(void) {
     world_free(&world);
 }
 
+static septa_host *started_host(void) {
+    septa_host *host;
+    CHECK(septa_new(NULL, 0, NULL, &host) == SEPTA_OK && septa_start(host, 0) == SEPTA_OK);
+    return host;
+}
+
+/* The calls for the library's sockets, out of order, with wrong arguments, and mixed with those for one's own. */
+static void library_sockets_misused(void) {
+    septa_host *host;
+    septa_event event;
+    uint64_t socket;
+    char address[SEPTA_TEXT_SIZE], *cut = allocate(5);
+    CHECK(septa_open_sockets(NULL) == SEPTA_INVALID);
+    CHECK(septa_listen(NULL, "127.0.0.1:0", NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_pump(NULL, 0, &event) == SEPTA_INVALID);
+
+    CHECK(septa_new(NULL, 0, NULL, &host) == SEPTA_OK);
+    CHECK(septa_open_sockets(host) == SEPTA_STATE);
+    CHECK(septa_start(host, 0) == SEPTA_OK);
+    CHECK(septa_pump(host, 0, &event) == SEPTA_STATE);
+    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 0) == SEPTA_STATE);
+    CHECK(septa_accepted(host, 0, "192.0.2.1", 1, &socket) == SEPTA_OK);
+    CHECK(septa_open_sockets(host) == SEPTA_STATE);
+    septa_free(host);
+
+    host = started_host();
+    int descriptor = septa_open_sockets(host);
+    CHECK(descriptor >= 0 && septa_open_sockets(host) == descriptor);
+    CHECK(septa_poll(host, 0, (uint8_t *)address, sizeof address, &event) == SEPTA_STATE);
+    CHECK(septa_accepted(host, 0, "192.0.2.1", 1, &socket) == SEPTA_STATE);
+    CHECK(septa_udp_socket(host, "192.0.2.1", 1, 1, &socket) == SEPTA_STATE);
+    CHECK(septa_recv(host, 0, 1, NULL, 0) == SEPTA_UNKNOWN);
+    CHECK(septa_pump(host, 0, NULL) == SEPTA_INVALID);
+    CHECK(septa_pump(host, UINT64_MAX, &event) == SEPTA_INVALID);
+
+    CHECK(septa_listen(host, NULL, NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "no address", NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 1) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "/ip4/127.0.0.1/tcp/0/tls/ws", NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "tcp://127.0.0.1:0", cut, 5) > 5 && strcmp(cut, "/ip4") == 0);
+    CHECK(septa_listen(host, "tcp://127.0.0.1:0", address, sizeof address) > 0);
+    *strstr(address, "/p2p/") = 0;
+    CHECK(septa_listen(host, address, NULL, 0) == SEPTA_SYSTEM);
+    for (int listeners = 2; listeners <= 28; listeners++) CHECK(septa_listen(host, "tcp://127.0.0.1:0", NULL, 0) > 0);
+    CHECK(septa_listen(host, "tcp://127.0.0.1:0", NULL, 0) == SEPTA_LIMIT);
+
+    CHECK(septa_announce(host, "") == SEPTA_OK && septa_shutdown(host, INT64_MAX) == SEPTA_OK);
+    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 0) == SEPTA_DENIED);
+    CHECK(septa_timeout_ms(host, 0) == 0 && septa_pump(host, 0, &event) == SEPTA_STOPPED);
+    CHECK(septa_pump(host, 0, &event) == 0);
+    CHECK(septa_test_panic(host) == SEPTA_BROKEN && septa_pump(host, 0, &event) == SEPTA_BROKEN);
+    septa_free(host);
+    free(cut);
+}
+
+/* A child shares the descriptors of its parent, whose sockets must still work after the child has freed its copy. */
+static void library_sockets_after_fork(void) {
+    septa_host *hosts[] = {started_host(), started_host()};
+    struct pollfd watched[2];
+    septa_event event;
+    char address[SEPTA_TEXT_SIZE];
+    for (int i = 0; i < 2; i++) watched[i] = (struct pollfd){.fd = septa_open_sockets(hosts[i]), .events = POLLIN};
+    CHECK(septa_listen(hosts[0], "127.0.0.1:0", address, sizeof address) > 0);
+    CHECK(septa_pump(hosts[0], 0, &event) == 0);
+
+    CHECK(fflush(stdout) == 0);
+    pid_t child = fork();
+    CHECK(child >= 0);
+    if (child == 0) {
+        CHECK(septa_open_sockets(hosts[0]) == SEPTA_FORKED && septa_pump(hosts[0], 0, &event) == SEPTA_FORKED);
+        CHECK(septa_listen(hosts[0], "127.0.0.1:0", NULL, 0) == SEPTA_FORKED);
+        for (int i = 0; i < 2; i++) septa_free(hosts[i]);
+        exit(EXIT_SUCCESS);
+    }
+    int status;
+    CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == 0);
+
+    /* The time stands still, so only the descriptors can end a wait. */
+    CHECK(septa_connect(hosts[1], 0, address) == 0);
+    for (int opened = 0; opened < 2;) {
+        bool has_work = septa_timeout_ms(hosts[0], 0) == 0 || septa_timeout_ms(hosts[1], 0) == 0;
+        CHECK(has_work || poll(watched, 2, HANGS_MS) > 0);
+        for (int i = 0; i < 2; i++)
+            while (septa_pump(hosts[i], 0, &event) > 0) opened += event.kind == SEPTA_OPENED;
+    }
+    for (int i = 0; i < 2; i++) septa_free(hosts[i]);
+}
+
 int main(int argc, char **argv) {
     uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 0;
     if (runs == 0) {
@@ -240,6 +329,8 @@ int main(int argc, char **argv) {
     forced_panic();
     two_threads();
     wrong_datagrams();
+    library_sockets_misused();
+    library_sockets_after_fork();
     struct coverage coverage = {0};
     late_peer(&coverage);
     for (uint64_t seed = 0; seed < runs; seed++) run_seed(seed, &coverage);

@@ -1,7 +1,15 @@
 /* Septa: a libp2p node for your own event loop, with streams, channels, topics, requests and relays. C99 and C++.
  * SPDX-License-Identifier: MIT OR Apache-2.0
  *
- * The library opens no socket, keeps no time, starts no thread and has no callbacks. Your loop does this:
+ * The library keeps no time and has no callbacks. On Unix it can keep the sockets, and your loop watches one descriptor:
+ *
+ *     struct pollfd watched = {.fd = septa_open_sockets(host), .events = POLLIN};
+ *     while (!stopped) {
+ *         poll(&watched, 1, septa_timeout_ms(host, now()));
+ *         while (septa_pump(host, now(), &event) > 0) handle(&event);
+ *     }
+ *
+ * Without septa_open_sockets it opens no socket and starts no thread, and your loop does this:
  *
  *     for (;;) {
  *         while (septa_poll(host, now(), buffer, sizeof buffer, &event) > 0) handle(&event);
@@ -67,7 +75,7 @@ enum {
     SEPTA_STATE = -12,        /* the call is out of order, such as septa_poll before septa_start */
     SEPTA_FORKED = -13,       /* the host was created before fork(), and the child would repeat its nonces; free it */
     SEPTA_LIMIT = -14,        /* a limit of this node is reached */
-    SEPTA_SYSTEM = -15        /* the operating system provides no randomness or no fork handler */
+    SEPTA_SYSTEM = -15        /* the operating system has refused, such as randomness or a port */
 };
 
 /* Kinds of events. Ignore those that you do not know. */
@@ -159,7 +167,7 @@ enum {
     SEPTA_INFO_PROTOCOL = 5          /* a list: what it serves */
 };
 
-/* Values of the setting "congestion". For TCP, set TCP_CONGESTION on each socket once it is connected. */
+/* Values of the setting "congestion". On TCP sockets of your own, set TCP_CONGESTION once they are connected. */
 enum {
     SEPTA_CUBIC = 1, /* "cubic": shares a line fairly; the default of QUIC */
     SEPTA_BBR = 2    /* "bbr": fills a line that loses packets, but can crowd out other traffic */
@@ -292,7 +300,27 @@ int septa_shutdown(septa_host *host, uint64_t now);
  * septa_shutdown. Of several calls, the earliest deadline counts. */
 int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
 
-/* ---- Sockets. Make them non-blocking, and set TCP_NODELAY. ---- */
+/* ---- Sockets that the library keeps. Only on Unix. ---- */
+
+/* Lets the library keep the host's sockets: TCP, QUIC, name lookups, mDNS, hole punching and changes of the machine's
+ * addresses. Call it after septa_start and before you dial. Returns a descriptor, the same at each call. Wait until it is
+ * readable, at most septa_timeout_ms, and then call septa_pump. Do not read or close it; septa_free does the latter.
+ * Lookups run on threads of the library. septa_mdns needs no interfaces, so pass "". septa_websocket only sets the origins
+ * and proxies. septa_poll, septa_accepted and septa_udp_socket get SEPTA_STATE from now on, as does this call if the host
+ * has sockets of yours. */
+int septa_open_sockets(septa_host *host);
+
+/* Listens, adds the listeners to the announced addresses, and writes an address that peers can dial as text.
+ * "4001" is TCP and QUIC on every address, "127.0.0.1:4001" both on one, and a multiaddr or "ws://127.0.0.1:4001" only
+ * that transport. Port 0 selects a free port. If only QUIC or IPv6 cannot be added, SEPTA_FAILING reports that.
+ * SEPTA_SYSTEM: the port is in use, or the IP is not of this machine. SEPTA_LIMIT: over 28 addresses are announced. */
+int septa_listen(septa_host *host, const char *address, char *out, size_t len);
+
+/* Works like septa_poll, and carries out the requests to your loop itself. It never blocks. Call it until it returns 0;
+ * up to then it reads at most 4 MiB. A game can call it once a frame, and ignore the descriptor. */
+int septa_pump(septa_host *host, uint64_t now, septa_event *event);
+
+/* ---- Sockets of your own. Make them non-blocking, and set TCP_NODELAY. ---- */
 
 /* Reports a socket that was accepted from `ip` ("192.0.2.1" or "2001:db8::1") and `port`, and stores its number. On any
  * error, such as SEPTA_DENIED, close the socket yourself: no SEPTA_CLOSE follows. */
