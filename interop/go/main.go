@@ -158,6 +158,8 @@ func command(node host.Host, words []string) (string, error) {
 		return "", interruptAll(ctx, node, id, words[2])
 	case words[0] == "send-and-close" && len(words) == 3:
 		return "", sendAndClose(ctx, node, id, words[2])
+	case words[0] == "upload" && len(words) == 5:
+		return uploadAll(ctx, node, id, words[2], words[3], words[4])
 	case words[0] == "exchange" && len(words) == 6:
 		return exchangeAll(ctx, node, id, words[2], words[3:])
 	}
