@@ -1,4 +1,4 @@
-/* A libp2p node on libuv. `uv_ping listen` answers pings until SIGTERM. `uv_ping ADDRESS` pings that peer three times. */
+/* A libp2p node on libuv. `uv_ping listen` answers pings until SIGTERM. `uv_ping ADDRESS` pings that peer. */
 #include "common.h"
 
 #include <uv.h>

@@ -6,8 +6,10 @@ use septa_core::{ConnectionId, Host, Instant, connection::TRANSMIT_BUFFER, host:
 pub trait Hooks {
     /// Maximum length of one read.
     const READ_LEN: usize = TRANSMIT_BUFFER;
-    /// Maximum number of reads in one pass. Stops busy peers from holding up other tasks, or the frame of a game.
-    const MAX_READS: usize = 64;
+    /// A read counts as at least this many bytes, so that budgets also limit the number of small reads.
+    const MIN_READ_COST: usize = 1024;
+    /// Bytes after which a pass reads no more. Stops busy peers from holding up other tasks, or the frame of a game.
+    const PASS_BUDGET: usize = 4 * 1024 * 1024;
 
     /// Called before the sockets have their turns. True if each ready socket should read once before any output.
     fn begin_pass(&mut self, _host: &mut Host, _now: Instant) -> bool {

@@ -28,8 +28,8 @@ use crate::{
     system_error,
 };
 
-/// Maximum number of reads in one turn of a socket, so that it cannot hold up the others.
-const READS: usize = 16;
+/// Bytes after which the turn of a socket ends, so that it cannot hold up the others.
+const TURN_BUDGET: usize = 1024 * 1024;
 /// Maximum number of sockets that a listener accepts in one turn, so that a flood of dials cannot hold up the others.
 const ACCEPTS: usize = 128;
 /// How long nothing is accepted after an error such as "too many open files".
@@ -43,8 +43,8 @@ pub struct Pump {
     runtime: Arc<dyn Runtime>,
     sockets: Sockets,
     stage: Stage,
-    /// Number of reads in this pass.
-    reads: usize,
+    /// The cost of the reads in this pass.
+    spent: usize,
     task: Waker,
     timer: Box<dyn Timer>,
     /// The deadline of `timer`.
@@ -66,7 +66,7 @@ enum Stage {
     Ending,
 }
 
-/// The memory of a pass. Pumps can share it between their passes, unless [`Hooks::MAX_READS`] cuts those short.
+/// The memory of a pass. Pumps can share it between their passes, unless [`Hooks::PASS_BUDGET`] cuts those short.
 pub struct Scratch {
     /// For both input and output.
     bytes: Vec<u8>,
@@ -87,7 +87,7 @@ impl Pump {
             runtime,
             sockets: Sockets::default(),
             stage: Stage::Idle,
-            reads: 0,
+            spent: 0,
             task: Waker::noop().clone(),
             armed: None,
             has_moved: false,
@@ -140,7 +140,7 @@ impl Pump {
             if self.stage == Stage::Ending {
                 break;
             }
-            if self.reads >= H::MAX_READS || !self.step(host, now, scratch, hooks) {
+            if self.spent >= H::PASS_BUDGET || !self.step(host, now, scratch, hooks) {
                 self.stage = Stage::Ending;
                 hooks.end_pass(host, now, &mut scratch.bytes);
             }
@@ -167,7 +167,7 @@ impl Pump {
 
     fn begin_pass<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) {
         self.stage = Stage::Turns;
-        self.reads = 0;
+        self.spent = 0;
         if scratch.batch.peek(0).is_none() {
             self.sockets.ready.take(&mut scratch.batch);
         } else {
@@ -271,22 +271,33 @@ impl Pump {
     }
 
     /// Takes one step of the current turn, which reads at most once. False if no turn is left.
-    fn step(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut impl Hooks) -> bool {
+    fn step<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) -> bool {
         let Scratch { bytes, batch } = scratch;
         let Some(index) = batch.peek(0) else { return false };
-        if batch.reads == 0 {
+        if batch.spent == 0 {
             self.begin_turn(index, host, now, hooks);
         }
-
-        if batch.reads == READS {
+        if batch.spent >= TURN_BUDGET {
             self.sockets.get(index).0.wake_by_ref();
             batch.end_turn();
-        } else if self.read(index, host, now, bytes, hooks) || self.receive(index, host, now, bytes, hooks) {
-            batch.reads += 1;
-            self.reads += 1;
-        } else {
-            self.end_turn(index, host, now, hooks);
-            batch.end_turn();
+            return true;
+        }
+
+        let read = match self.sockets.get(index).1 {
+            Slot::Open(_) => self.read(index, host, now, bytes, hooks),
+            Slot::Udp(_) => self.receive(index, host, now, bytes, hooks),
+            _ => {
+                self.take_arrivals(index, host, now, hooks);
+                None
+            }
+        };
+        match read {
+            Some(len) => {
+                let cost = len.max(H::MIN_READ_COST);
+                batch.spent += cost;
+                self.spent = self.spent.saturating_add(cost);
+            }
+            None => batch.end_turn(),
         }
         true
     }
@@ -303,7 +314,7 @@ impl Pump {
         }
     }
 
-    /// Reads from the socket of a connection. True if it had data.
+    /// Reads from the socket of a connection. Returns the length, if it had data.
     fn read<H: Hooks>(
         &mut self,
         index: usize,
@@ -311,15 +322,15 @@ impl Pump {
         now: Instant,
         buffer: &mut [u8],
         hooks: &mut H,
-    ) -> bool {
-        let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return false };
+    ) -> Option<usize> {
+        let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return None };
         let id = transport.id;
         match transport.read(waker, &mut buffer[..H::READ_LEN]) {
             Poll::Ready(Ok(0)) => host.handle_recv_eof(now, id),
             Poll::Ready(Ok(len)) => {
                 hooks.received(len, false);
                 host.handle_recv(now, id, &mut buffer[..len]);
-                return true;
+                return Some(len);
             }
             Poll::Ready(Err(error)) => match error.kind() {
                 io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => host.handle_reset(now, id),
@@ -327,10 +338,10 @@ impl Pump {
             },
             Poll::Pending => {}
         }
-        false
+        None
     }
 
-    /// Reads from a UDP socket. True if it should be read again.
+    /// Reads from a UDP socket. Returns the length, unless it is empty.
     fn receive(
         &mut self,
         index: usize,
@@ -338,21 +349,20 @@ impl Pump {
         now: Instant,
         buffer: &mut [u8],
         hooks: &mut impl Hooks,
-    ) -> bool {
-        let (waker, Slot::Udp(udp)) = self.sockets.get(index) else { return false };
+    ) -> Option<usize> {
+        let (waker, Slot::Udp(udp)) = self.sockets.get(index) else { return None };
         let (local, socket) = &**udp;
-        let Poll::Ready(received) = socket.poll_recv(&mut Context::from_waker(waker), buffer) else { return false };
+        let Poll::Ready(received) = socket.poll_recv(&mut Context::from_waker(waker), buffer) else { return None };
 
         // An error is about an earlier datagram, and the socket stays usable.
-        if let Ok(meta) = received {
-            hooks.received(meta.len, true);
-            host.handle_datagrams(now, &meta.at(*local), buffer);
-        }
-        true
+        let Ok(meta) = received else { return Some(0) };
+        hooks.received(meta.len, true);
+        host.handle_datagrams(now, &meta.at(*local), buffer);
+        Some(meta.len)
     }
 
     /// Gives the host the new sockets or the addresses of a slot that is not read from.
-    fn end_turn(&mut self, index: usize, host: &mut Host, now: Instant, hooks: &mut impl Hooks) {
+    fn take_arrivals(&mut self, index: usize, host: &mut Host, now: Instant, hooks: &mut impl Hooks) {
         let (waker, slot) = self.sockets.get(index);
         let cx = &mut Context::from_waker(waker);
         match slot {

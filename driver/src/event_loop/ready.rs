@@ -22,8 +22,8 @@ pub(super) struct Batch {
     indexes: Vec<u32>,
     /// Number of turns that have ended.
     done: usize,
-    /// Number of reads in the current turn.
-    pub(super) reads: usize,
+    /// The cost of the reads in the current turn.
+    pub(super) spent: usize,
     /// Scratch space for removing duplicates. All false between calls.
     seen: Vec<bool>,
 }
@@ -71,7 +71,7 @@ impl Batch {
     #[inline]
     pub(super) fn end_turn(&mut self) {
         self.done += 1;
-        self.reads = 0;
+        self.spent = 0;
     }
 
     fn remove_duplicates(&mut self) {

@@ -144,7 +144,7 @@ impl Sockets {
 
     /// Runs the host without blocking, and returns its next event. Call it until it returns `None`.
     ///
-    /// All calls up to that `None` read at most 64 times, or 4 MiB, however much the peers send. If more is left,
+    /// All calls up to that `None` stop reading after 4 MiB or 4,096 reads, however much the peers send. If more is left,
     /// [`timeout`](Self::timeout) is zero.
     ///
     /// # Errors

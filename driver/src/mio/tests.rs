@@ -2,8 +2,13 @@
 #![allow(clippy::disallowed_methods, reason = "other threads are the subject")]
 
 use std::{
-    io::{self, Write},
-    net::{TcpStream, UdpSocket},
+    io,
+    net::{SocketAddr, UdpSocket},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    task::{Context, Poll, Waker},
     thread,
     time::Duration,
 };
@@ -15,8 +20,12 @@ use septa_core::{
     protocol::identify::Info,
 };
 
-use super::{Sockets, start, start_with};
-use crate::ListenError;
+use super::{Sockets, reactor::Reactor, runtime::MioRuntime, start, start_with};
+use crate::{
+    ListenError,
+    event_loop::{Hooks, Pump, Scratch},
+    runtime::{self, RecvMeta, Transmit},
+};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/test/1");
 /// Only a failing test waits this long.
@@ -146,39 +155,65 @@ fn frames_alone_carry_a_stream() {
 }
 
 #[test]
-fn a_frame_reads_a_bounded_amount_and_the_rest_follows() {
-    /// More than the reads of one frame.
-    const PEERS: usize = 100;
+fn one_frame_takes_the_datagrams_of_many_peers() {
+    let (mut host, mut sockets) = start(identity(1)).unwrap();
+    let (_, address) = sockets.bind(&mut host, "quic://127.0.0.1:0").unwrap().socket().unwrap();
+    while sockets.timeout(&host) == Some(Duration::ZERO) {
+        frame(&mut host, &mut sockets);
+    }
 
-    let mut rates = node::RateLimits::inbound_connects();
-    rates.prefix.burst = 1000;
-    rates.overall.burst = 1000;
-    let mut config = node::Config { connect_rates: rates, handshake_rates: rates, ..node::Config::default() };
-    config.max_per_prefix = 1000;
-    config.max_pending_per_prefix = PEERS;
-    let (mut host, mut sockets) = start_with(identity(1), |builder, now| builder.config(config).build(now)).unwrap();
-    let address = sockets.bind(&mut host, "tcp://127.0.0.1:0").unwrap().socket_addr().unwrap();
+    let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for _ in 0..100 {
+        peer.send_to(b"?", address).unwrap();
+    }
+    frame(&mut host, &mut sockets);
+    assert_ne!(sockets.timeout(&host), Some(Duration::ZERO));
+}
 
-    let mut peers = Vec::new();
-    while peers.len() < PEERS {
-        peers.push(TcpStream::connect(address).unwrap());
-        while host.held() < peers.len() {
-            sockets.wait(&mut host, Some(Duration::ZERO)).unwrap();
+/// A socket that always has a datagram of this length, and counts its reads.
+struct Flood(usize, Arc<AtomicUsize>);
+
+impl runtime::UdpSocket for Flood {
+    fn poll_recv(&self, _: &mut Context<'_>, _: &mut [u8]) -> Poll<io::Result<RecvMeta>> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        Poll::Ready(Ok(RecvMeta::new(self.local_addr()?, self.0)))
+    }
+
+    fn poll_send(&self, _: &mut Context<'_>, transmit: &Transmit<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(self.try_send(transmit))
+    }
+
+    fn try_send(&self, _: &Transmit<'_>) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(([127, 0, 0, 1], 1).into())
+    }
+}
+
+struct DefaultHooks;
+
+impl Hooks for DefaultHooks {}
+
+#[test]
+fn a_pass_ends_at_its_budget_and_the_next_begins_with_the_sockets_that_had_no_turn() {
+    for (len, reads_of_turn) in [(1, 1024), (64 * 1024, 16)] {
+        let reactor = Reactor::new(mio::Poll::new().unwrap().registry().try_clone().unwrap());
+        let mut pump = Pump::new(Arc::new(MioRuntime::new(Arc::new(reactor)).unwrap()));
+        let reads: [Arc<AtomicUsize>; 5] = Default::default();
+        for count in &reads {
+            pump.add_udp(([127, 0, 0, 1], 1).into(), Box::new(Flood(len, count.clone())));
         }
-    }
 
-    // One read of this ends a connection.
-    for peer in &mut peers {
-        peer.write_all(b"\x05none\n").unwrap();
-    }
-    let is_closed = |event: &&Event| matches!(event, Event::Node(node::Event::Closed { .. }));
-    let mut closed = 0;
-    while closed < PEERS {
-        assert!(sockets.now().saturating_duration_since(Instant::EPOCH) < HANGS);
-        let in_frame = frame(&mut host, &mut sockets).iter().filter(is_closed).count();
-        assert!(in_frame <= 64, "{in_frame}");
-        assert!(in_frame < 64 || sockets.timeout(&host) == Some(Duration::ZERO));
-        closed += in_frame;
+        let (mut host, _sockets) = start(identity(1)).unwrap();
+        let mut scratch = Scratch::default();
+        let cx = &mut Context::from_waker(Waker::noop());
+        for turns in [[1, 1, 1, 1, 0], [1, 1, 1, 1, 1], [2, 2, 2, 2, 1]] {
+            assert!(pump.poll_next(cx, &mut host, Instant::EPOCH, &mut scratch, &mut DefaultHooks).is_pending());
+            let counts = reads.each_ref().map(|count| count.load(Ordering::Relaxed));
+            assert_eq!(counts, turns.map(|turns| turns * reads_of_turn));
+        }
     }
 }
 
@@ -199,9 +234,10 @@ fn in_netns_peers_are_told_of_a_new_address_and_of_its_loss() {
         _ => None,
     });
 
-    let spare: Multiaddr = format!("/ip4/10.3.0.1/tcp/{port}").parse().unwrap();
+    // Peers are told an address that no connection uses only if it is public.
+    let spare: Multiaddr = format!("/ip4/11.0.0.9/tcp/{port}").parse().unwrap();
     for (change, is_told) in [("add", true), ("del", false)] {
-        let ip = std::process::Command::new("ip").args(["address", change, "10.3.0.1/24", "dev", "left"]).status();
+        let ip = std::process::Command::new("ip").args(["address", change, "11.0.0.9/32", "dev", "left"]).status();
         assert!(ip.unwrap().success());
         wait_for(&mut client, &mut sockets, |client, _| {
             (client.remote_info(connection).unwrap().addrs().contains(&spare) == is_told).then_some(())

@@ -1,7 +1,7 @@
 /* Septa: a libp2p node for your own event loop, with streams, channels, topics, requests and relays. C99 and C++.
  * SPDX-License-Identifier: MIT OR Apache-2.0
  *
- * The library keeps no time and has no callbacks. On Unix it can keep the sockets, and your loop watches one descriptor:
+ * The library keeps no time and has no callbacks. On Unix it can keep the sockets behind one descriptor:
  *
  *     struct pollfd watched = {.fd = septa_open_sockets(host), .events = POLLIN};
  *     while (!stopped) {
@@ -303,11 +303,11 @@ int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
 /* ---- Sockets that the library keeps. Only on Unix. ---- */
 
 /* Lets the library keep the host's sockets: TCP, QUIC, name lookups, mDNS, hole punching and changes of the machine's
- * addresses. Call it after septa_start and before you dial. Returns a descriptor, the same at each call. Wait until it is
- * readable, at most septa_timeout_ms, and then call septa_pump. Do not read or close it; septa_free does the latter.
- * Lookups run on threads of the library. septa_mdns needs no interfaces, so pass "". septa_websocket only sets the origins
- * and proxies. septa_poll, septa_accepted and septa_udp_socket get SEPTA_STATE from now on, as does this call if the host
- * has sockets of yours. */
+ * addresses. Call it after septa_start and before you dial. Returns a descriptor, the same at each call. Wait until it
+ * is readable, at most septa_timeout_ms, and then call septa_pump. Do not read it. septa_free closes it.
+ * Lookups run on threads of the library. septa_mdns needs no interfaces, so pass "". septa_websocket only sets the
+ * origins and proxies. septa_poll, septa_accepted and septa_udp_socket get SEPTA_STATE from now on.
+ * SEPTA_STATE: the host has sockets of yours. */
 int septa_open_sockets(septa_host *host);
 
 /* Listens, adds the listeners to the announced addresses, and writes an address that peers can dial as text.
@@ -317,7 +317,7 @@ int septa_open_sockets(septa_host *host);
 int septa_listen(septa_host *host, const char *address, char *out, size_t len);
 
 /* Works like septa_poll, and carries out the requests to your loop itself. It never blocks. Call it until it returns 0;
- * up to then it reads at most 4 MiB. A game can call it once a frame, and ignore the descriptor. */
+ * it stops reading after 4 MiB. A game can call it once a frame, and ignore the descriptor. */
 int septa_pump(septa_host *host, uint64_t now, septa_event *event);
 
 /* ---- Sockets of your own. Make them non-blocking, and set TCP_NODELAY. ---- */

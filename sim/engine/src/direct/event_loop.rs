@@ -176,8 +176,10 @@ impl Pass<'_> {
 
 impl Hooks for Pass<'_> {
     const READ_LEN: usize = 64 * 1024;
+    /// Each turn has 16 reads.
+    const MIN_READ_COST: usize = Self::READ_LEN;
     /// A pass takes no virtual time, and the nodes share one [`Scratch`].
-    const MAX_READS: usize = usize::MAX;
+    const PASS_BUDGET: usize = usize::MAX;
 
     fn begin_pass(&mut self, host: &mut Host, now: Instant) -> bool {
         if self.is_first {
