@@ -15,6 +15,7 @@ use septa_core::testing::fuzz::Heap;
 thread_local! {
     static LIVE_BYTES: Cell<isize> = const { Cell::new(0) };
     static PEAK_BYTES: Cell<isize> = const { Cell::new(0) };
+    static COPYING_PEAK_BYTES: Cell<isize> = const { Cell::new(0) };
     static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
 }
 
@@ -42,10 +43,13 @@ impl CountingAllocator {
         PEAK_BYTES.get()
     }
 
-    fn count(allocations: usize, bytes: isize) {
+    /// Counts a call that takes a block of `taken` bytes and frees one of `freed`.
+    fn count(allocations: usize, taken: usize, freed: usize) {
         // An exiting thread may allocate after its counters are destroyed. No measurement includes that.
         let _ = LIVE_BYTES.try_with(|live| {
-            live.set(live.get() + bytes);
+            let both = live.get() + signed(taken);
+            let _ = COPYING_PEAK_BYTES.try_with(|peak| peak.set(peak.get().max(both)));
+            live.set(both - signed(freed));
             let _ = PEAK_BYTES.try_with(|peak| peak.set(peak.get().max(live.get())));
         });
         let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + allocations));
@@ -64,6 +68,14 @@ impl Heap for CountingAllocator {
     fn peak(&self) -> isize {
         Self::peak_bytes()
     }
+
+    fn restart_copying_peak(&self) {
+        COPYING_PEAK_BYTES.set(LIVE_BYTES.get());
+    }
+
+    fn copying_peak(&self) -> isize {
+        COPYING_PEAK_BYTES.get()
+    }
 }
 
 fn signed(bytes: usize) -> isize {
@@ -74,19 +86,19 @@ fn signed(bytes: usize) -> isize {
 // counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        Self::count(1, signed(layout.size()));
+        Self::count(1, layout.size(), 0);
         // SAFETY: the caller's contract is passed on.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        Self::count(0, -signed(layout.size()));
+        Self::count(0, 0, layout.size());
         // SAFETY: the caller's contract is passed on.
         unsafe { System.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        Self::count(1, signed(new_size) - signed(layout.size()));
+        Self::count(1, new_size, layout.size());
         // SAFETY: the caller's contract is passed on.
         unsafe { System.realloc(block, layout, new_size) }
     }

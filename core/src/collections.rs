@@ -16,6 +16,10 @@ use compact as chosen;
 
 pub(crate) use chosen::{Entry, OrdMap, OrdSet, sort_by_key};
 
+/// Whether this is a small target.
+pub(crate) const ARE_ARRAYS: bool =
+    cfg!(all(target_pointer_width = "32", any(target_os = "none", target_os = "unknown")));
+
 #[cfg(not(all(target_pointer_width = "32", any(target_os = "none", target_os = "unknown"))))]
 mod standard {
     pub(crate) use alloc::collections::{BTreeMap as OrdMap, BTreeSet as OrdSet, btree_map::Entry};

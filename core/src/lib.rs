@@ -115,6 +115,7 @@ pub mod crypto;
 mod error_codes;
 mod format;
 pub mod group;
+mod heap;
 pub mod hints;
 pub mod host;
 pub mod identity;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 /// Largest block that a queue allocates, in bytes.
 pub(crate) const BLOCK_LEN: usize = 16 * 1024;
 /// Smallest block that a queue allocates, in bytes, unless the window has less room.
-pub(super) const MIN_BLOCK_LEN: usize = 256;
+pub(crate) const MIN_BLOCK_LEN: usize = 256;
 
 /// A contiguous part of a queue.
 #[derive(Debug)]
@@ -48,23 +48,34 @@ impl Block {
 pub struct SpareBlocks {
     blocks: Vec<Vec<u8>>,
     /// Maximum number of full-size blocks.
-    max: usize,
+    max: u32,
+    /// Whether queues use only blocks of the minimum size, as on a host with a bounded heap.
+    is_small: bool,
     smallest: Option<Vec<u8>>,
 }
 
 impl SpareBlocks {
     /// Creates a pool that keeps at most `max` full-size blocks.
     pub fn new(max: usize) -> Self {
-        Self { blocks: Vec::new(), max, smallest: None }
+        Self { blocks: Vec::new(), max: u32::try_from(max).unwrap_or(u32::MAX), is_small: false, smallest: None }
+    }
+
+    /// With `is_small`, the queues that draw from this pool use only blocks of the minimum size.
+    pub(crate) fn small_if(self, is_small: bool) -> Self {
+        Self { is_small, ..self }
+    }
+
+    pub(crate) fn is_small(&self) -> bool {
+        self.is_small
     }
 
     /// Moves as many full-size blocks as fit from `other` into this pool.
     pub(crate) fn take_from(&mut self, other: &mut Self) {
-        if self.blocks.is_empty() && other.blocks.len() <= self.max {
+        if self.blocks.is_empty() && other.blocks.len() <= self.max as usize {
             core::mem::swap(&mut self.blocks, &mut other.blocks);
             return;
         }
-        while self.blocks.len() < self.max
+        while self.blocks.len() < self.max as usize
             && let Some(block) = other.blocks.pop()
         {
             self.blocks.push(block);
@@ -76,7 +87,7 @@ impl SpareBlocks {
         data.clear();
         match data.capacity() {
             MIN_BLOCK_LEN if self.smallest.is_none() => self.smallest = Some(data),
-            BLOCK_LEN if self.blocks.len() < self.max => self.blocks.push(data),
+            BLOCK_LEN if self.blocks.len() < self.max as usize => self.blocks.push(data),
             _ => {}
         }
     }

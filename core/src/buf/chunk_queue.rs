@@ -5,7 +5,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 use bytes::{Buf, Bytes};
 
 use super::block::{BLOCK_LEN, Block, MIN_BLOCK_LEN, SpareBlocks};
-use crate::room;
+use crate::room::{self, GiveBack};
 
 /// Outgoing bytes for which no full block is allocated. They are usually a protocol's name and one short message.
 const MAX_SHORT_LEN: usize = 1024;
@@ -39,6 +39,18 @@ impl ChunkQueue {
     /// Bytes of memory that the blocks occupy.
     pub(crate) fn capacity(&self) -> usize {
         self.capacity
+    }
+
+    /// Bytes of memory that the list of blocks occupies.
+    pub(crate) fn list_size(&self) -> usize {
+        self.blocks.capacity().saturating_mul(size_of::<Block>())
+    }
+
+    /// The most that one more small block allocates. A list that grows is held twice for a moment.
+    pub(crate) fn small_block_cost(&self) -> usize {
+        let is_full = self.blocks.len() == self.blocks.capacity();
+        let list = if is_full { self.list_size().saturating_mul(2).max(size_of::<Block>()) } else { 0 };
+        list.saturating_add(MIN_BLOCK_LEN)
     }
 
     /// Appends received bytes. `limit` is the number of bytes that the remote can still send, including `data`.
@@ -178,6 +190,7 @@ impl ChunkQueue {
     }
 
     fn push_block(&mut self, size: usize, spares: &mut SpareBlocks) {
+        let size = if spares.is_small() { size.min(MIN_BLOCK_LEN) } else { size };
         let block = Block::Filling(spares.take(size).unwrap_or_else(|| Vec::with_capacity(size)));
         self.capacity = self.capacity.saturating_add(block.capacity());
         room::push_back(&mut self.blocks, block);
@@ -222,6 +235,9 @@ impl ChunkQueue {
             self.released = self.released.saturating_add(core::mem::take(&mut self.front_read));
             if let Block::Filling(data) = block {
                 spares.put(data);
+            }
+            if spares.is_small() {
+                self.blocks.give_back_if_empty();
             }
         }
     }

@@ -18,6 +18,9 @@ pub const MESSAGE_OVERHEAD: usize = 288;
 /// finishes one full stream after another from filling memory.
 pub const MAX_STREAMS_PER_PEER: usize = 4;
 
+/// Replaces [`MAX_STREAMS_PER_PEER`] on a host with a bounded heap.
+pub(super) const MAX_BOUNDED_STREAMS_PER_PEER: usize = 2;
+
 /// The parts into which a stream is divided for [`MAX_STREAMS_PER_PEER`].
 pub(super) const STREAM_PARTS: usize = 256;
 
@@ -86,6 +89,7 @@ pub(super) fn cost(messages: usize, bytes: usize) -> usize {
 #[derive(Debug)]
 pub(super) struct Capacity {
     limits: TotalLimits,
+    pub(super) max_streams_per_peer: usize,
     /// The [`cost`] of all untaken messages.
     used: usize,
     /// A reader waits for `used` to fall.
@@ -106,12 +110,19 @@ pub(super) enum Resume {
 
 impl Capacity {
     pub(super) fn new(limits: TotalLimits) -> Self {
-        Self { limits, used: 0, is_stalled: false, exempt: None, is_blocking_stalled: false }
+        Self {
+            limits,
+            max_streams_per_peer: MAX_STREAMS_PER_PEER,
+            used: 0,
+            is_stalled: false,
+            exempt: None,
+            is_blocking_stalled: false,
+        }
     }
 
     /// Whether a peer that has `streams` streams can add one, while `peers` peers have any.
     pub(super) fn admits_stream(&self, peers: usize, streams: usize) -> bool {
-        if streams == 0 { self.limits.admits_peer(peers) } else { streams < MAX_STREAMS_PER_PEER }
+        if streams == 0 { self.limits.admits_peer(peers) } else { streams < self.max_streams_per_peer }
     }
 
     /// Records a change in the cost of one stream.

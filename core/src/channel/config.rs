@@ -1,6 +1,6 @@
 //! The limits of a channel.
 
-use crate::{validation::Checker, yamux::Priority};
+use crate::{heap::replace_default, validation::Checker, yamux::Priority};
 
 /// Upper bound of `max_message_len`, in bytes. Both ends hold a whole message in memory, so send longer data on a
 /// stream of its own.
@@ -34,6 +34,17 @@ impl Default for Watermarks {
 }
 
 impl Watermarks {
+    /// Replaces the high marks that are at their defaults, for a bounded heap.
+    pub(crate) fn replace_defaults(&mut self, bytes: usize) {
+        let default = Self::default();
+        replace_default(&mut self.high_bytes, default.high_bytes, bytes);
+        replace_default(&mut self.high_messages, default.high_messages, self.high_bytes.div_ceil(64));
+        replace_default(&mut self.low_bytes, default.low_bytes, self.high_bytes / 2);
+        replace_default(&mut self.low_messages, default.low_messages, self.high_messages / 2);
+        self.low_bytes = self.low_bytes.min(self.high_bytes.saturating_sub(1));
+        self.low_messages = self.low_messages.min(self.high_messages.saturating_sub(1));
+    }
+
     fn check(self, check: &mut Checker<ConfigError>) {
         let pairs = [
             ("watermarks.low_messages", self.low_messages, "watermarks.high_messages", self.high_messages),

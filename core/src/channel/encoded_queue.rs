@@ -6,8 +6,8 @@ use core::mem;
 use bytes::Bytes;
 
 use crate::{
-    buf::{SendQueue, SpareBlocks},
-    varint,
+    buf::{MIN_BLOCK_LEN, SendQueue, SpareBlocks},
+    heap, varint,
 };
 
 /// Shorter messages are copied into shared blocks, because a message stored on its own costs some hundred bytes more.
@@ -120,6 +120,28 @@ impl EncodedQueue {
         }
     }
 
+    /// Creates a queue that uses only small blocks if `is_small`.
+    pub(super) fn small_if(is_small: bool) -> Self {
+        Self { spares: SpareBlocks::new(0).small_if(is_small), ..Self::new() }
+    }
+
+    pub(super) fn is_small(&self) -> bool {
+        self.spares.is_small()
+    }
+
+    /// Uses only small blocks from now on.
+    pub(super) fn make_small(&mut self) {
+        self.spares = SpareBlocks::new(0).small_if(true);
+        self.keeps_spares = false;
+    }
+
+    /// The most heap that a small queue of this many bytes and messages takes, with a copy of those that were sent.
+    pub(super) fn small_cost(bytes: usize, messages: usize) -> usize {
+        let gathered = if bytes > GATHER_LEN { GATHER_LEN } else { 0 };
+        // Half as much again covers the lists of blocks. Each end of each queue can waste a block.
+        heap::sum(&[(3, bytes / 2), (4, MIN_BLOCK_LEN), (1, gathered), (messages, 4 * size_of::<usize>())])
+    }
+
     /// Messages in the queue and their bytes. A message that was begun counts in full.
     #[inline]
     pub(super) fn level(&self) -> Amount {
@@ -210,7 +232,7 @@ impl EncodedQueue {
     ///
     /// A queue that is filled and drained over and over would make the allocator return its pages each time.
     pub(super) fn keep_spares(&mut self) {
-        if !mem::replace(&mut self.keeps_spares, true) {
+        if !self.is_small() && !mem::replace(&mut self.keeps_spares, true) {
             self.spares = SpareBlocks::new(MAX_SPARE_BLOCKS);
         }
     }
@@ -284,7 +306,7 @@ impl EncodedQueue {
     /// Drops everything and returns its amount.
     pub(super) fn clear(&mut self) -> Amount {
         let dropped = self.level();
-        *self = Self::new();
+        *self = Self::small_if(self.is_small());
         dropped
     }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use self::resending::Unacknowledged;
 use super::{
     Config, DropCounts, DropReason, Epoch, Payload, Ticket, WhenFull,
-    encoded_queue::EncodedQueue,
+    encoded_queue::{Amount, EncodedQueue},
     gate::{Admission, Gate, WaitQueue},
     message::TooLong,
 };
@@ -356,6 +356,11 @@ impl Outbox {
                 while self.admit(ticket) == Admission::Evict && self.queue.drop_oldest() {
                     self.counts.dropped.add(DropReason::BufferFull, 1);
                 }
+                // Messages that were sent cannot make way.
+                if self.queue.is_small() && self.admit(ticket) == Admission::Evict {
+                    self.counts.dropped.add(DropReason::BufferFull, 1);
+                    return Ok(Pushed::Dropped);
+                }
             }
         }
 
@@ -373,13 +378,27 @@ impl Outbox {
 
     #[inline]
     fn admit(&self, ticket: Option<Ticket>) -> Admission {
-        self.gate.admit(self.when_full, self.queue.level(), self.waiting.is_first(ticket))
+        self.gate.admit(self.when_full, self.level(), self.waiting.is_first(ticket))
     }
 
     #[inline]
     fn update_gate(&mut self) {
-        let level = self.queue.level();
+        let level = self.level();
         self.gate.update(level.messages, level.bytes);
+    }
+
+    /// The messages that count for the watermarks.
+    #[inline]
+    fn level(&self) -> Amount {
+        if self.queue.is_small() { self.level_with_kept() } else { self.queue.level() }
+    }
+
+    /// Applies the limits of a bounded heap, under which messages count for the watermarks until they are acknowledged.
+    pub(super) fn bound(&mut self, config: &Config) {
+        self.queue.make_small();
+        self.max_message_len = config.max_message_len;
+        self.gate = Gate::new(config.watermarks);
+        self.update_gate();
     }
 }
 

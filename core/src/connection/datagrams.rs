@@ -195,6 +195,7 @@ impl Connection {
             channel_binding,
             security: Security::Quic(suite),
             takes_early_end,
+            window: crate::yamux::INITIAL_WINDOW,
             is_twin: peer == self.credentials.peer_id() && !has_own_certificate,
         };
         self.await_admission(secured, Muxer::Quic(session));

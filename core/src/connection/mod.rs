@@ -14,6 +14,7 @@ mod error;
 mod event;
 mod failure;
 mod handshake;
+mod intake;
 mod mux;
 mod negotiation;
 mod open_retry;
@@ -47,6 +48,7 @@ pub use error::{
     RefuseReason, TransmitError, WriteError,
 };
 pub use event::Event;
+pub(crate) use intake::{Allowance, End, Intake};
 pub use negotiation::YAMUX;
 pub use open_retry::open_retry_delay;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};

@@ -105,7 +105,7 @@ impl Connection {
 
     /// Tells keep-alive of input before it is decrypted.
     #[inline]
-    fn heard(&mut self, len: usize) {
+    pub(super) fn heard(&mut self, len: usize) {
         if let Phase::Open(streams) = &mut self.phase
             && let Some(session) = streams.session.yamux_mut().filter(|_| len > 0)
         {
@@ -241,7 +241,7 @@ impl Connection {
     }
 
     #[cold]
-    fn records_ended(&mut self, end: &End) {
+    pub(super) fn records_ended(&mut self, end: &End) {
         // A GoAway in the last records counts first.
         self.after_input();
         match end {
@@ -255,7 +255,7 @@ impl Connection {
         }
     }
 
-    fn recv_plaintext(&mut self, plaintext: &[u8]) {
+    pub(super) fn recv_plaintext(&mut self, plaintext: &[u8]) {
         match &mut self.phase {
             Phase::Secured(upgrade) if matches!(upgrade.muxer, Muxer::Negotiating(_)) => {
                 self.recv_muxer_negotiation(plaintext);
@@ -317,7 +317,11 @@ impl Connection {
         let takes_early_end = self.secured.as_ref().is_some_and(|secured| secured.takes_early_end);
         let session = match mem::replace(&mut upgrade.muxer, Muxer::Agreed) {
             Muxer::Quic(session) => Mux::Quic(session),
-            _ => Mux::Yamux(Session::new(self.role, self.config.yamux.clone(), self.now)),
+            _ => {
+                let mut session = Session::new(self.role, self.config.yamux.clone(), self.now);
+                session.initial_credit = self.peer_window();
+                Mux::Yamux(session)
+            }
         };
 
         self.phase = Phase::Open(Box::new(Streams::new(session, self.now, takes_early_end)));

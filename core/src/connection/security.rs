@@ -11,9 +11,11 @@ use super::{
 };
 use crate::{
     ExpectedPeer, PeerId, ProtocolId, PublicKey, Role, Seed,
+    heap::{MIN_WINDOW, Scale},
     noise::{self, Credentials},
     sync::Arc,
     tls::{self, CipherSuite},
+    yamux::INITIAL_WINDOW,
 };
 
 /// Yamux, between ends that can handle a stream that ends before its protocol is agreed. Noise has an extension for
@@ -70,6 +72,8 @@ pub(super) struct Secured {
     pub(super) takes_early_end: bool,
     /// Whether the peer is another node with this end's identity.
     pub(super) is_twin: bool,
+    /// The credit with which a Yamux stream starts, and the most plaintext in a record to the peer, in bytes.
+    pub(super) window: u32,
 }
 
 /// The result of either handshake.
@@ -128,7 +132,9 @@ impl Prepared {
                     Role::Dialer => noise::Handshake::initiator,
                     Role::Listener => noise::Handshake::responder,
                 };
-                Securing::Noise(Some(start(local.credentials.clone(), expected, &[YAMUX], seed).taking_early_end()))
+                let handshake = start(local.credentials.clone(), expected, &[YAMUX], seed).taking_early_end();
+                let window = local.config.yamux.memory.scale().map(Scale::window);
+                Securing::Noise(Some(handshake.asking_for_window(window)))
             }
         });
         securing.drain_into(out);
@@ -195,12 +201,31 @@ fn drain_noise(handshake: &mut noise::Handshake, out: &mut Vec<u8>) {
 
 impl Established {
     fn by_noise(finished: noise::Finished) -> Self {
-        let noise::Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin } =
-            finished;
+        let noise::Finished {
+            peer,
+            public_key,
+            handshake_hash,
+            muxer,
+            takes_early_end,
+            sealer,
+            opener,
+            is_twin,
+            window,
+        } = finished;
         let public_key = unless_inlined(peer, public_key);
         let channel_binding = handshake_hash;
+        let window = window.and_then(|window| u32::try_from(window).ok());
+        let window = window.map_or(INITIAL_WINDOW, |window| window.clamp(MIN_WINDOW, INITIAL_WINDOW));
         Self {
-            secured: Secured { peer, public_key, channel_binding, security: Security::Noise, takes_early_end, is_twin },
+            secured: Secured {
+                peer,
+                public_key,
+                channel_binding,
+                security: Security::Noise,
+                takes_early_end,
+                is_twin,
+                window,
+            },
             records: Records::of_noise(sealer, opener),
             has_muxer: muxer.is_some(),
         }
@@ -220,6 +245,7 @@ impl Established {
                 channel_binding,
                 security: Security::Tls(suite),
                 takes_early_end,
+                window: INITIAL_WINDOW,
                 is_twin: peer == local.credentials.peer_id() && !has_own_certificate,
             },
             records: Records::of_tls(

@@ -263,8 +263,14 @@ impl Connection {
         len
     }
 
+    /// The credit with which a Yamux stream starts, and the most plaintext that the peer wants in a record.
+    #[inline]
+    pub(super) fn peer_window(&self) -> u32 {
+        self.secured.as_ref().map_or(yamux::INITIAL_WINDOW, |secured| secured.window)
+    }
+
     fn frame_noise(&mut self, out: &mut [u8], fill: impl FnOnce(&mut Self, &mut [u8]) -> usize) -> usize {
-        let room = out.len().saturating_sub(RECORD_OVERHEAD).min(MAX_RECORD_BODY);
+        let room = out.len().saturating_sub(RECORD_OVERHEAD).min(MAX_RECORD_BODY).min(self.peer_window() as usize);
         let Some((header, rest)) = out.split_first_chunk_mut::<RECORD_HEADER_LEN>() else { return 0 };
         let Some(body) = rest.get_mut(..room) else { return 0 };
 

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 use core::fmt;
 
-use super::Host;
+use super::{Heap, Host};
 #[cfg(feature = "aws-lc-rs")]
 use crate::crypto::AwsLc as DefaultProvider;
 #[cfg(not(feature = "aws-lc-rs"))]
@@ -30,6 +30,8 @@ pub struct HostBuilder {
     provider: Arc<dyn Provider>,
     tls: Option<Arc<dyn Handshaker>>,
     congestion: Option<Congestion>,
+    /// The error is the heap that would do.
+    heap: Option<Result<Heap, usize>>,
 }
 
 /// The host was not created.
@@ -42,6 +44,18 @@ pub enum BuildError {
     /// The settings of the connections are invalid.
     #[error(transparent)]
     ConnectionConfig(#[from] ConfigErrors),
+    /// [`max_heap`](HostBuilder::max_heap) has no room for one connection.
+    #[error("max_heap is too small for a connection; raise it to {needed} bytes, and further for each machine")]
+    HeapTooSmall {
+        /// The least that works, in bytes.
+        needed: usize,
+    },
+    /// [`max_heap`](HostBuilder::max_heap) is combined with a setting that would let peers exceed it.
+    #[error("max_heap cannot bound the memory of {setting}; leave one of the two out")]
+    UnboundedSetting {
+        /// The setting.
+        setting: &'static str,
+    },
 }
 
 impl Host {
@@ -58,6 +72,7 @@ impl Host {
             provider: Arc::from(Box::new(DefaultProvider) as Box<dyn Provider>),
             tls: None,
             congestion: None,
+            heap: None,
         }
     }
 }
@@ -103,12 +118,43 @@ impl HostBuilder {
         self
     }
 
+    /// Bounds the heap of the host, whatever peers send. Default: no bound.
+    ///
+    /// The event loop should read no more than [`Host::recv_room`]. At the bound, the host stops reading, and refuses
+    /// further streams and connections. A connection that cannot go on closes with
+    /// [`HeapLimit`](connection::CloseReason::HeapLimit).
+    ///
+    /// The bound covers the host and its node, connections with Noise over a byte stream, and the channels and requests
+    /// that it [runs](Host::run). Those get lower limits: on a small host, messages of 512 bytes, one peer, and a queue of
+    /// 1 KiB that includes unacknowledged messages. If you have set `max_message_len`, `max_peers`, `max_answering` or
+    /// `watermarks`, the host reserves room for that instead. Other limits that are too high are lowered.
+    ///
+    /// The host answers identify, but does not ask for it. So it has no [`remote_info`](Host::remote_info), and learns
+    /// no addresses from peers.
+    ///
+    /// The bound does not cover:
+    ///
+    /// * the allocator's overhead and fragmentation;
+    /// * the application's own data: messages and events that it has taken, requests that wait to be sent, the part of a
+    ///   [`Host::write`] beyond the send quota, each kept peer after the first, identify information beyond 1 KiB, and
+    ///   the results of queries such as metrics;
+    /// * other machines, and the state of zstd;
+    /// * QUIC, WebSocket and relays, none of which a peer can turn on.
+    ///
+    /// [`build`](Self::build) fails if `bytes` is too small, and with [`tls`](Self::tls) or an
+    /// [application handshake](connection::HandshakeMode::Application).
+    #[doc(alias("memory", "max_memory", "RAM"))]
+    pub fn max_heap(mut self, bytes: usize) -> Self {
+        self.heap = Some(Heap::new(bytes));
+        self
+    }
+
     /// Creates the host, with an empty address book.
     ///
     /// # Errors
     /// The settings are invalid.
     pub fn build(mut self, now: Instant) -> Result<Host, BuildError> {
-        let node = Node::new(self.config.clone(), self.identity.peer_id(), now, self.seed.child("node"))?;
+        let node = Node::new(self.node_config(), self.identity.peer_id(), now, self.seed.child("node"))?;
         self.assemble(now, node)
     }
 
@@ -118,11 +164,27 @@ impl HostBuilder {
     /// The settings are invalid.
     pub fn restore(mut self, now: Instant, snapshot: Snapshot, wall: WallTime) -> Result<(Host, Restored), BuildError> {
         let seed = self.seed.child("node");
-        let (node, restored) = Node::restored(self.config.clone(), self.identity.peer_id(), now, seed, snapshot, wall)?;
+        let (node, restored) = Node::restored(self.node_config(), self.identity.peer_id(), now, seed, snapshot, wall)?;
         Ok((self.assemble(now, node)?, restored))
     }
 
+    fn node_config(&self) -> node::Config {
+        let mut config = self.config.clone();
+        if let Some(Ok(heap)) = &self.heap {
+            heap.limit_node(&mut config);
+        }
+        config
+    }
+
     fn assemble(mut self, now: Instant, node: Node) -> Result<Host, BuildError> {
+        let heap = self.heap.transpose().map_err(|needed| BuildError::HeapTooSmall { needed })?;
+        if heap.is_some() && self.tls.is_some() {
+            return Err(BuildError::UnboundedSetting { setting: "tls" });
+        }
+        if heap.is_some() && self.connection_config.handshake != connection::HandshakeMode::Automatic {
+            return Err(BuildError::UnboundedSetting { setting: "an application handshake" });
+        }
+
         let mut credentials = Credentials::new(&self.identity, self.provider, self.seed.child("noise"));
         if let Some(tls) = self.tls {
             credentials = credentials.with_tls(tls);
@@ -132,6 +194,9 @@ impl HostBuilder {
         config.protocols = config.protocols.iter().chain(&self.served).cloned().collect();
         let mut host = Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))?;
         host.congestion = self.congestion;
+        if let Some(heap) = heap {
+            host.bound_heap(heap);
+        }
         Ok(host)
     }
 }

@@ -46,6 +46,9 @@ impl Host {
             let Some(entry) = self.slots.at(index) else { continue };
             entry.armed = None;
             entry.enqueue(&mut self.queue);
+            if let Some(intake) = &entry.intake {
+                intake.excuse_silence(&mut entry.connection, now);
+            }
             if entry.connection.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 entry.connection.handle_timeout(now);
                 fired(entry.id, &entry.connection);

@@ -5,7 +5,11 @@ use alloc::{boxed::Box, collections::VecDeque};
 use bytes::Bytes;
 
 use super::slots::index_of;
-use crate::{Connection, ConnectionId, Instant, connection::Event, services::Services};
+use crate::{
+    Connection, ConnectionId, Instant,
+    connection::{Event, Intake},
+    services::Services,
+};
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -21,6 +25,8 @@ pub(super) struct Entry {
     /// The deadline in the host's table.
     pub(super) armed: Option<Instant>,
     pub(super) services: Option<Box<Services>>,
+    /// Set if the connection counts towards a bounded heap.
+    pub(super) intake: Option<Box<Intake>>,
     /// Whether it is in the queue of connections to poll.
     pub(super) is_queued: bool,
     /// Whether streams may be waiting to be accepted.
@@ -62,6 +68,7 @@ impl Entry {
             unsent: None,
             armed: None,
             services: None,
+            intake: None,
             is_queued: false,
             may_accept: false,
             is_kept: false,

@@ -49,6 +49,8 @@ struct Slot {
     is_due: bool,
     /// Whether the application has been told of events and of streams, and has not taken them all since.
     is_reported: [bool; 2],
+    /// Its part of a bounded heap, in bytes.
+    reserved: usize,
 }
 
 /// A machine on its carrier.
@@ -147,11 +149,15 @@ impl Host {
             return Err(AcceptError::Taken { protocol: taken.clone() });
         }
 
+        let mut carrier = Carrier::new(machine);
+        let reserved = self.heap.as_ref().map_or(0, |heap| carrier.bound_heap(heap.scale()));
+        self.reserve_heap(reserved).map_err(|needed| AcceptError::HeapTooSmall { needed })?;
+
         let machines = self.machines.get_or_insert_default();
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
-        let carrier = Box::new(Carried { carrier: Carrier::new(machine), companion });
-        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: [false; 2] });
+        let carrier = Box::new(Carried { carrier, companion });
+        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: [false; 2], reserved });
 
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
@@ -176,6 +182,9 @@ impl Host {
         let place = self.place_of(running.id);
         let (machines, place) = known(self.machines.as_mut().zip(place));
         let slot = machines.slots.remove(place);
+        if let Some(heap) = &mut self.heap {
+            heap.release(slot.reserved);
+        }
         let carried = (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok();
         let Carried { mut carrier, companion } = *known(carried);
 

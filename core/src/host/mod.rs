@@ -16,6 +16,7 @@ mod circuits;
 mod closing;
 mod deadlines;
 mod entry;
+mod heap;
 mod machines;
 mod metrics;
 mod output;
@@ -50,13 +51,17 @@ use crate::{
     connection::{self, ConfigErrors, Congestion},
     node::{AttemptId, KeepError, Node},
     noise::Credentials,
-    protocol::{identify::Info, perf},
+    protocol::{
+        identify::{self, Info},
+        perf,
+    },
     services,
     sync::Arc,
 };
 use builtins::Builtins;
 use circuits::Circuits;
 use entry::Entry;
+use heap::Heap;
 use machines::Machines;
 use shutdown::Shutdown;
 use slots::Slots;
@@ -132,6 +137,8 @@ pub struct Host {
     traversing: Option<Box<Traversing>>,
     /// `None` without QUIC.
     udp: Option<Box<Udp>>,
+    /// `None` without a limit on the heap. With one, `machines` is never `None`.
+    heap: Option<Box<Heap>>,
     shares_ports: bool,
     congestion: Option<Congestion>,
     shutdown: Shutdown,
@@ -191,6 +198,7 @@ impl Host {
             circuits: None,
             traversing: None,
             udp: None,
+            heap: None,
             shares_ports: false,
             congestion: None,
             shutdown: Shutdown::Running,
@@ -230,7 +238,10 @@ impl Host {
         self.advance(now);
         let perf = self.max_perf_download().map(|_| perf::PROTOCOL);
         let protocols: ProtocolSet = protocols.iter().chain(self.machine_protocols()).chain(&perf).cloned().collect();
-        let all = if self.builtins.is_some() { with_services(&protocols) } else { protocols };
+        let mut all = if self.builtins.is_some() { with_services(&protocols) } else { protocols };
+        if self.heap.is_some() {
+            all = all.iter().filter(|protocol| **protocol != identify::PUSH_PROTOCOL).cloned().collect();
+        }
         self.node_mut().serve(now, &all);
         Arc::make_mut(&mut self.config).protocols = all;
         if let Some(builtins) = &self.builtins {

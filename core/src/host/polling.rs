@@ -28,7 +28,10 @@ impl Host {
     pub fn poll(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         self.advance(now);
         if self.machines.is_some() {
-            return self.poll_with_machines(now, out);
+            return match &self.heap {
+                Some(heap) => (heap.poll)(self, now, out),
+                None => self.poll_with_machines(now, out),
+            };
         }
         self.poll_parts(now, out).or_else(|| self.poll_idle())
     }

@@ -155,6 +155,10 @@ impl Slots {
         all.into_iter().map(|(id, _)| id).collect()
     }
 
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.slots.iter().filter_map(|slot| if let Slot::Live(entry) = slot { Some(&**entry) } else { None })
+    }
+
     /// Entries in use.
     pub(super) fn len(&self) -> usize {
         self.slots.len().saturating_sub(self.free.len())

@@ -35,6 +35,9 @@ impl Host {
     /// Returns the reason why it is not admitted: drop it. Nothing is kept for it.
     pub fn handle_accepted(&mut self, now: Instant, endpoints: Endpoints) -> Result<ConnectionId, DenyReason> {
         self.advance(now);
+        if !self.has_heap_to_accept() {
+            return Err(DenyReason::Limit);
+        }
         let id = self.slots.reserve(None).ok_or(DenyReason::Limit)?;
         match self.node_mut().handle_incoming_as(now, endpoints, |_| id) {
             Ok(link) => {
@@ -56,6 +59,9 @@ impl Host {
             return self.begin_guest(id, peer, tag);
         }
 
+        if self.slots.reserved(id).is_some() && !self.has_heap_to_dial() {
+            return self.handle_dial_failed(now, id, DialFailure::Denied(DenyReason::Limit));
+        }
         let Some(attempt) = self.end_attempt(id) else { return };
         match self.node_mut().handle_dialed_as(now, attempt, endpoints, |_| id) {
             Some(link) => self.begin(id, link),
@@ -84,11 +90,15 @@ impl Host {
     }
 
     /// Handles received data, which is decrypted in place: the content of `data` is unspecified afterwards. Any length
-    /// is accepted.
+    /// is accepted, except that a host with a bounded heap can close a connection that gets more than its
+    /// [`recv_room`](Self::recv_room).
     #[inline]
     #[doc(alias = "handle_input")]
     pub fn handle_recv(&mut self, now: Instant, id: ConnectionId, data: &mut [u8]) {
         self.advance(now);
+        if let Some(heap) = &self.heap {
+            return (heap.recv)(self, id, data);
+        }
         let Some(connection) = self.connection(id) else { return };
         if connection.handle_recv(now, data).is_err() {
             self.recv_in_pieces(now, id, data);
@@ -98,7 +108,7 @@ impl Host {
     /// Handles input that is longer than a connection takes at once, or for which there is room only after the node
     /// has admitted the peer.
     #[cold]
-    fn recv_in_pieces(&mut self, now: Instant, id: ConnectionId, mut data: &mut [u8]) {
+    pub(super) fn recv_in_pieces(&mut self, now: Instant, id: ConnectionId, mut data: &mut [u8]) {
         while !data.is_empty() {
             let Some(connection) = self.after_admission(id) else { return };
             let room = connection.recv_room().min(data.len());
@@ -110,12 +120,16 @@ impl Host {
 
     /// Handles the end of a socket's input.
     pub fn handle_recv_eof(&mut self, now: Instant, id: ConnectionId) {
-        self.end_input(now, id, |connection| connection.handle_recv_eof(now));
+        if !self.defer_end(id, Connection::handle_recv_eof) {
+            self.end_input(now, id, |connection| connection.handle_recv_eof(now));
+        }
     }
 
     /// Handles a connection that the other end has reset (`ECONNRESET`).
     pub fn handle_reset(&mut self, now: Instant, id: ConnectionId) {
-        self.end_input(now, id, |connection| connection.handle_reset(now));
+        if !self.defer_end(id, Connection::handle_reset) {
+            self.end_input(now, id, |connection| connection.handle_reset(now));
+        }
     }
 
     /// Handles a socket that has failed. `cause` is the error of the operating system.
@@ -154,7 +168,9 @@ impl Host {
         let tag = self.slots.reserved(id).map_or(0, |reserved| reserved.tag);
         let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
         let serial = self.slots.next_serial();
-        self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
+        let mut entry = Box::new(Entry::new(id, serial, connection, tag));
+        self.bound_entry(&mut entry);
+        self.slots.fill(entry);
         self.touch(id);
     }
 

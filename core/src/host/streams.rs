@@ -38,6 +38,9 @@ impl Host {
         protocols: &[ProtocolId],
     ) -> Result<StreamId, OpenError> {
         self.advance(now);
+        if self.heap.is_some() {
+            self.allow_stream(connection);
+        }
         let stream = self.connection(connection).ok_or(OpenError::NotOpen)?.open(now, protocols)?;
         Ok(StreamId { connection, stream })
     }
@@ -128,6 +131,8 @@ impl Host {
                 entry.may_accept = true;
                 return None;
             }
+            // A response can have 80 KiB, and several times that once it is parsed.
+            connection::Event::Open if self.heap.is_some() => return None,
             connection::Event::Open => {
                 self.with_services(index, |services, connection| services.identify(connection, now));
                 return None;

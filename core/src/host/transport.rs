@@ -66,7 +66,7 @@ impl Transport for Host {
     }
 
     fn has_identify_failed(&mut self, connection: ConnectionId) -> bool {
-        self.services(connection).is_some_and(Services::has_identify_failed)
+        self.heap.is_some() || self.services(connection).is_some_and(Services::has_identify_failed)
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {

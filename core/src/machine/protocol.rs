@@ -226,4 +226,10 @@ pub enum AcceptError {
     /// The text is not the name of a protocol.
     #[error(transparent)]
     InvalidProtocol(InvalidProtocolId),
+    /// The host's [`max_heap`](crate::host::HostBuilder::max_heap) has no room for the machine beside a connection.
+    #[error("the machine does not fit into max_heap; raise that to {needed} bytes, or lower the machine's limits")]
+    HeapTooSmall {
+        /// The heap that would do with the present limits, in bytes.
+        needed: usize,
+    },
 }

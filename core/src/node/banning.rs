@@ -25,13 +25,20 @@ pub(super) struct Scores {
 
 impl Scores {
     /// Adds a penalty. Returns true if the peer must be banned, in which case its score is cleared.
-    fn penalise(&mut self, config: &ScoreConfig, now: Instant, peer: PeerId, misbehaviour: Misbehaviour) -> bool {
+    fn penalise(
+        &mut self,
+        config: &ScoreConfig,
+        now: Instant,
+        peer: PeerId,
+        misbehaviour: Misbehaviour,
+        max: usize,
+    ) -> bool {
         let mut score = self.forget(&peer).unwrap_or_default();
         if score.penalise(config, now, misbehaviour) == Some(Threshold::Ban) {
             return true;
         }
 
-        if self.scores.len() >= MAX_SCORES
+        if self.scores.len() >= MAX_SCORES.min(max)
             && let Some((_, oldest)) = self.by_age.first().copied()
         {
             self.forget(&oldest);
@@ -140,7 +147,7 @@ impl Node {
         self.offences.count(misbehaviour.label());
         crate::log!(DEBUG, "peer reported", peer = peer, reason = misbehaviour);
 
-        let must_ban = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
+        let must_ban = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour, self.max_remembered);
         if !must_ban {
             return None;
         }

@@ -49,7 +49,7 @@ impl Kind {
                 Self::TimedOut
             }
             CloseReason::WriteStall | CloseReason::DrainTimeout => Self::Stalled,
-            CloseReason::Denied(_) => Self::Denied,
+            CloseReason::Denied(_) | CloseReason::HeapLimit { .. } => Self::Denied,
             CloseReason::DeniedByRemote => Self::DeniedByPeer,
             CloseReason::HandshakeRejected { .. } | CloseReason::HandshakeRefused(_) => Self::Rejected,
             CloseReason::NothingInCommon(_) => Self::Unsupported,

@@ -300,7 +300,7 @@ impl Node {
         let Some(mut entry) = self.connections.remove(&id) else { return };
         entry.handshake.end(Err(reason.code()));
         let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
-        self.traffic.get_or_insert_default().handle_closed(self.now, &entry, &reported);
+        self.traffic.get_or_insert_default().handle_closed(self.now, &entry, &reported, self.max_remembered);
         // A connection refuses its own identity without asking the node.
         if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {
             self.counters.refused.count(DenyReason::SelfDial);

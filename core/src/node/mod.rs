@@ -111,6 +111,7 @@ pub use wall::WallTime;
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream,
     collections::{OrdMap, OrdSet},
+    heap::Scale,
     metrics::{Histogram, Tally},
     sync::Arc,
 };
@@ -230,6 +231,8 @@ pub struct Node {
     bans: Bans,
     ban_age: BanAge,
     scores: Scores,
+    /// Lowers the limits on scores and on the totals of peers that have left, for a bounded heap.
+    max_remembered: usize,
     connects: RateLimiter,
     handshakes: RateLimiter,
     actions: VecDeque<Action>,
@@ -281,6 +284,7 @@ impl Node {
             bans: Bans::new(config.bans),
             ban_age: BanAge::new(now),
             scores: Scores::default(),
+            max_remembered: usize::MAX,
             prefixes: PrefixCounts::default(),
             config: Arc::new(config),
             peers: OrdMap::new(),
@@ -323,6 +327,20 @@ impl Node {
     /// The known peers, with their addresses and the application's metadata.
     pub fn book(&self) -> &Book {
         &self.book
+    }
+
+    /// Shortens the tables that strangers can fill, for a bounded heap. The smallest node tells no networks apart.
+    pub(crate) fn limit_tables(&mut self, scale: Scale) {
+        let networks = scale.times(1).saturating_sub(1);
+        let config = Arc::make_mut(&mut self.config);
+        for max in
+            [&mut config.max_prefixes, &mut config.connect_rates.max_prefixes, &mut config.handshake_rates.max_prefixes]
+        {
+            *max = networks.min(*max);
+        }
+        self.connects = RateLimiter::new(config.connect_rates);
+        self.handshakes = RateLimiter::new(config.handshake_rates);
+        self.max_remembered = scale.times(4);
     }
 
     fn advance(&mut self, now: Instant) {

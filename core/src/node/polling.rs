@@ -58,6 +58,11 @@ impl Node {
         self.cooling.give_back_if_empty();
     }
 
+    /// Number of events that wait for [`poll_event`](Self::poll_event), without changes of state.
+    pub(crate) fn queued_events(&self) -> usize {
+        self.events.len()
+    }
+
     /// Number of events that were dropped because [`MAX_EVENTS`] were queued.
     pub fn lost_events(&self) -> u64 {
         self.counters.lost_events

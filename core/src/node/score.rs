@@ -88,6 +88,7 @@ impl Misbehaviour {
             | CloseReason::Failed { .. }
             | CloseReason::KeepAliveTimeout
             | CloseReason::WriteStall
+            | CloseReason::HeapLimit { .. }
             | CloseReason::NothingInCommon(_)
             | CloseReason::Denied(_)
             | CloseReason::DeniedByRemote

@@ -127,13 +127,13 @@ impl Traffic {
     }
 
     /// Counts the end of a connection, and keeps its totals for its peer.
-    pub(super) fn handle_closed(&mut self, now: Instant, entry: &Entry, reason: &CloseReason) {
+    pub(super) fn handle_closed(&mut self, now: Instant, entry: &Entry, reason: &CloseReason, max_peers: usize) {
         self.closes.count(reason, entry.since().is_some());
 
         let Some(peer) = entry.peer.filter(|_| entry.since().is_some()) else { return };
         let (_, mut totals) = self.past.remove(&peer).unwrap_or((now, PeerTotals::default()));
         totals.add(entry);
-        if self.past.len() >= MAX_PAST_PEERS
+        if self.past.len() >= MAX_PAST_PEERS.min(max_peers)
             && let Some((&oldest, _)) = self.past.iter().min_by_key(|(_, (closed, _))| *closed)
         {
             self.past.remove(&oldest);

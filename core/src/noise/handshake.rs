@@ -38,6 +38,7 @@ pub struct Handshake {
     muxers: Vec<ProtocolId>,
     /// Whether to announce the early-end extension to the peer.
     takes_early_end: bool,
+    window: Option<usize>,
     state: State,
     /// The partly received message, including its length prefix.
     incoming: Vec<u8>,
@@ -67,6 +68,8 @@ pub struct Finished {
     pub opener: Opener,
     /// Whether the peer has this end's identity but another static key, and is therefore another node.
     pub(crate) is_twin: bool,
+    /// The short records and windows that the peer has asked for, in bytes.
+    pub(crate) window: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -87,6 +90,7 @@ struct Verified {
     muxer: Option<ProtocolId>,
     takes_early_end: bool,
     is_twin: bool,
+    window: Option<u64>,
 }
 
 impl Handshake {
@@ -113,6 +117,11 @@ impl Handshake {
     pub fn taking_early_end(mut self) -> Self {
         self.takes_early_end = true;
         self
+    }
+
+    /// Asks the peer for records and Yamux windows of at most `window` bytes. Other implementations ignore it.
+    pub(crate) fn asking_for_window(self, window: Option<usize>) -> Self {
+        Self { window, ..self }
     }
 
     /// Processes received bytes, which can be split anywhere, and returns the number consumed.
@@ -215,6 +224,7 @@ impl Handshake {
             expected,
             muxers,
             takes_early_end: false,
+            window: None,
             state,
             incoming: Vec::new(),
             outgoing,
@@ -295,7 +305,7 @@ impl Handshake {
         if !payload.is_empty() {
             return Err(Error::UnexpectedPayload);
         }
-        let ours = self.credentials.payload_with(&self.muxers, self.takes_early_end);
+        let ours = self.own_payload(&self.muxers);
         let static_key = self.credentials.key_pair();
         write_framed(&mut self.outgoing, |out| answering.write_message_2(static_key, &ours, out))
             .map(State::AwaitMessage3)
@@ -306,14 +316,19 @@ impl Handshake {
     /// The message reveals this node's identity, which an impostor must not learn.
     fn write_message_3(&mut self, verifying: InitiatorVerifying, peer: Verified) -> Result<State, Error> {
         // List only the agreed muxer, so that the responder cannot pick a different one.
-        let ours = match &peer.muxer {
-            Some(agreed) => self.credentials.payload_with([agreed], self.takes_early_end),
-            None => self.credentials.payload_with(&self.muxers, self.takes_early_end),
-        };
+        let ours = self.own_payload(peer.muxer.as_ref().map_or(&self.muxers, core::slice::from_ref));
         let static_key = self.credentials.key_pair();
         let keys = write_framed(&mut self.outgoing, |out| verifying.write_message_3(static_key, &ours, out))?;
         let [from_initiator, from_responder] = self.ciphers(&keys);
         Ok(peer.finished(keys.handshake_hash, Sealer::new(from_initiator), Opener::new(from_responder)))
+    }
+
+    fn own_payload(&self, muxers: &[ProtocolId]) -> Vec<u8> {
+        let mut payload = self.credentials.payload_with(muxers, self.takes_early_end);
+        if let Some(window) = self.window {
+            super::payload::append_window(&mut payload, window);
+        }
+        payload
     }
 
     /// Creates the initiator's and the responder's cipher, and passes the keys to the key log if there is one.
@@ -343,7 +358,8 @@ impl Handshake {
         }
         let muxer = choose(&payload.muxers, &self.muxers)?;
         let is_twin = peer == self.credentials.peer_id() && remote.static_key != *self.credentials.key_pair().public();
-        Ok(Verified { peer, public_key, muxer, takes_early_end: payload.muxers.takes_early_end(), is_twin })
+        let window = payload.muxers.window;
+        Ok(Verified { peer, public_key, muxer, takes_early_end: payload.muxers.takes_early_end(), is_twin, window })
     }
 
     fn fail(&mut self, error: Error) {
@@ -356,8 +372,9 @@ impl Handshake {
 
 impl Verified {
     fn finished(self, handshake_hash: [u8; 32], sealer: Sealer, opener: Opener) -> State {
-        let Self { peer, public_key, muxer, takes_early_end, is_twin } = self;
-        let finished = Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin };
+        let Self { peer, public_key, muxer, takes_early_end, is_twin, window } = self;
+        let finished =
+            Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin, window };
         State::Finished(Box::new(finished))
     }
 }

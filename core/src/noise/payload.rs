@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::Error;
 use crate::{
     ProtocolId,
-    protobuf::{Reader, Writer},
+    protobuf::{Reader, Value, Writer},
 };
 
 /// Largest handshake payload accepted, in bytes.
@@ -37,6 +37,8 @@ pub(super) struct MuxerList<'a> {
     too_long: bool,
     /// See [`EARLY_END`].
     takes_early_end: bool,
+    /// See [`WINDOW`].
+    pub(super) window: Option<u64>,
 }
 
 impl<'a> Payload<'a> {
@@ -77,6 +79,7 @@ impl<'a> MuxerList<'a> {
                     }
                 }
                 (EARLY_END, _) => self.takes_early_end = true,
+                (WINDOW, Value::Varint(window)) => self.window = Some(window),
                 _ => {}
             }
         }
@@ -142,6 +145,13 @@ pub(super) fn encode<'m>(
     out
 }
 
+/// Appends the extension [`WINDOW`] to an encoded payload. Repeated sub-messages merge.
+pub(super) fn append_window(payload: &mut Vec<u8>, window: usize) {
+    let mut extensions = Vec::new();
+    Writer::new(&mut extensions).uint64(WINDOW, window as u64);
+    Writer::new(payload).bytes(EXTENSIONS, &extensions);
+}
+
 /// Room for Yamux and [`EARLY_END`], in bytes.
 const USUAL_EXTENSIONS_LEN: usize = 24;
 /// Room for the tags and lengths of the three fields, in bytes.
@@ -157,3 +167,6 @@ const STREAM_MUXERS: u32 = 2;
 /// in that case, so without this flag a dialer waits for the answer, which costs a round trip per short request. Field
 /// numbers above 1024 are free for such use (noise-libp2p, noise extensions).
 const EARLY_END: u32 = 1057;
+/// A Septa extension: the sender has little memory. It asks for no more than this many bytes of plaintext in a record,
+/// and that each Yamux stream to it starts with this much credit. It still accepts a peer that ignores this.
+const WINDOW: u32 = 1058;

@@ -4,6 +4,7 @@
 //! [`Requests::exchanges`], the mode of other libp2p protocols, each request has a stream of its own. The parts of both
 //! are in [`channel::rpc`](crate::channel::rpc).
 
+mod bounded;
 mod breaker;
 mod calls;
 mod client;
@@ -34,6 +35,7 @@ use crate::{
         rpc::{ClientStats, ServerStats, answering::Mode},
     },
     connection::Priority,
+    heap::Scale,
     machine::{AsUnmanaged, Carrier, InboundLimits, Io, Protocol, Runnable, Unmanaged},
     metrics::Metrics,
     stream_id::StreamId,
@@ -295,6 +297,10 @@ impl Unmanaged for Requests {
 
     fn close(&mut self) {
         self.close();
+    }
+
+    fn bound_heap(&mut self, scale: Scale) -> usize {
+        self.lower_limits(scale)
     }
 
     fn backlog(&self) -> usize {

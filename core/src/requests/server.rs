@@ -2,7 +2,7 @@
 
 mod streams;
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::mem;
 
 use super::{
@@ -34,7 +34,7 @@ pub const DROPPED: &str = "the request was dropped";
 /// Every table is bounded by the limits of the scheduler.
 pub(super) struct Server {
     scheduler: Scheduler<StreamId, StreamId>,
-    streams: OrdMap<StreamId, Inbound>,
+    streams: OrdMap<StreamId, Box<Inbound>>,
     /// Streams that wait unread for a slot.
     parked: OrdSet<StreamId>,
     /// The requests that the application holds.
@@ -275,7 +275,7 @@ impl Server {
         stream: StreamId,
         change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
     ) -> Option<T> {
-        let Inbound { requests, awaited, .. } = self.streams.get_mut(&stream)?;
+        let Inbound { requests, awaited, .. } = &mut **self.streams.get_mut(&stream)?;
         requests.set_checked(self.limits.is_some() && self.mode == Mode::Multiplexed);
         let wake = &mut |wake| match wake {
             Wake::Stream => self.due.push(stream),

@@ -15,6 +15,8 @@ pub(super) struct Setup {
     pub(super) options: RequestOptions,
     /// Longest response in bytes. Only unprefixed exchanges can have another limit than that of requests.
     pub(super) max_response_len: usize,
+    /// Number of inbound streams at which further peers are refused. Set only on a host with a bounded heap.
+    pub(super) max_inbound_streams: usize,
     /// The tracer, with the protocol and its version that carries trace contexts.
     pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
 }
@@ -22,7 +24,16 @@ pub(super) struct Setup {
 impl Setup {
     pub(super) fn new(local: PeerId, protocol: ProtocolId, mode: Mode, options: RequestOptions) -> Self {
         let max_response_len = options.config.max_message_len;
-        Self { local, protocol, mode, has_length_prefix: true, options, max_response_len, tracing: None }
+        Self {
+            local,
+            protocol,
+            mode,
+            has_length_prefix: true,
+            options,
+            max_response_len,
+            max_inbound_streams: usize::MAX,
+            tracing: None,
+        }
     }
 
     pub(super) fn propagator(&self) -> Option<Propagator> {

@@ -3,19 +3,17 @@
 use core::time::Duration;
 
 use super::{INITIAL_WINDOW, Violation};
-use crate::Instant;
+use crate::{Instant, heap::MIN_WINDOW};
 
 /// The credit that the remote has granted.
 #[derive(Debug)]
 pub(super) struct SendWindow(u32);
 
-impl Default for SendWindow {
-    fn default() -> Self {
-        Self(INITIAL_WINDOW)
-    }
-}
-
 impl SendWindow {
+    pub(super) fn new(credit: u32) -> Self {
+        Self(credit)
+    }
+
     pub(super) fn credit(&self) -> u32 {
         self.0
     }
@@ -45,6 +43,8 @@ pub(super) struct ReceiveWindow {
     target: u32,
     credit: u32,
     consumed: u32,
+    /// Whether the remote may have started with a small window, and so needs its credit back early.
+    is_small: bool,
     pace: Pace,
 }
 
@@ -56,9 +56,9 @@ struct Pace {
 }
 
 impl ReceiveWindow {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant, is_small: bool) -> Self {
         let pace = Pace { since: now, consumed: 0 };
-        Self { target: INITIAL_WINDOW, credit: INITIAL_WINDOW, consumed: 0, pace }
+        Self { target: INITIAL_WINDOW, credit: INITIAL_WINDOW, consumed: 0, is_small, pace }
     }
 
     pub(super) fn credit(&self) -> u32 {
@@ -103,7 +103,7 @@ impl ReceiveWindow {
     /// A lower threshold would waste frames. A higher one would stall the sender for part of each round trip, because
     /// the window must cover both the data in flight and the credit withheld here.
     pub(super) fn update_due(&self) -> bool {
-        self.consumed >= (self.target / 8).max(INITIAL_WINDOW / 2)
+        self.consumed >= if self.is_small { MIN_WINDOW / 2 } else { (self.target / 8).max(INITIAL_WINDOW / 2) }
     }
 
     /// Grants what was consumed and returns the delta.

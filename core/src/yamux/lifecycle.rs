@@ -4,6 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 
 use super::{
     OpenError, Priority, Purpose, Session, StreamId,
+    flow::{ReceiveWindow, SendWindow},
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
@@ -26,7 +27,7 @@ impl Session {
             }
         };
         self.next_id = id.get().checked_add(2).and_then(StreamId::new);
-        self.streams.insert(id, Box::new(Stream::new(Opening::Unsent, self.now)));
+        self.streams.insert(id, self.new_stream(Opening::Unsent));
         self.unacknowledged = self.unacknowledged.saturating_add(1);
         self.stats.streams_opened = self.stats.streams_opened.saturating_add(1);
         Ok(id)
@@ -216,6 +217,11 @@ impl Session {
         held(&mut self.streams, id)
     }
 
+    pub(super) fn new_stream(&self, opening: Opening) -> Box<Stream> {
+        let recv_window = ReceiveWindow::new(self.now, self.spares.is_small());
+        Box::new(Stream::new(opening, SendWindow::new(self.initial_credit), recv_window))
+    }
+
     fn can_open(&self) -> Result<StreamId, OpenError> {
         if self.failed.is_some() || self.own_go_away != OwnGoAway::None {
             return Err(OpenError::Closing);
@@ -224,8 +230,7 @@ impl Session {
             return Err(OpenError::GoneAway);
         }
         let id = self.next_id.ok_or(OpenError::IdsExhausted)?;
-        let full =
-            self.streams.len() >= self.config.max_streams || self.unacknowledged as usize >= self.config.ack_backlog;
+        let full = self.has_max_streams() || self.unacknowledged as usize >= self.config.ack_backlog;
         if full { Err(OpenError::Blocked) } else { Ok(id) }
     }
 

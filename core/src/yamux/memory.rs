@@ -4,6 +4,7 @@ use core::{fmt, sync::atomic::Ordering::Relaxed};
 
 use crate::{
     buf::BLOCK_LEN,
+    heap::Scale,
     sync::{Arc, AtomicUsize},
 };
 
@@ -44,6 +45,8 @@ pub struct MemoryPool(Arc<Pool>);
 
 struct Pool {
     limits: MemoryLimits,
+    /// Set on a host with a bounded heap.
+    scale: Option<Scale>,
     lent: AtomicUsize,
     used: AtomicUsize,
     sessions: AtomicUsize,
@@ -52,8 +55,22 @@ struct Pool {
 impl MemoryPool {
     /// Creates an empty pool.
     pub fn new(limits: MemoryLimits) -> Self {
+        Self::with_scale(limits, None)
+    }
+
+    /// Creates the pool of a host with a bounded heap. It lends nothing, and its sessions use small blocks and windows.
+    pub(crate) fn of_bounded_host(scale: Scale) -> Self {
+        Self::with_scale(MemoryLimits { window_loans: 0, ..MemoryLimits::default() }, Some(scale))
+    }
+
+    fn with_scale(limits: MemoryLimits, scale: Option<Scale>) -> Self {
         let zero = AtomicUsize::default;
-        Self(Arc::new(Pool { limits, lent: zero(), used: zero(), sessions: zero() }))
+        Self(Arc::new(Pool { limits, scale, lent: zero(), used: zero(), sessions: zero() }))
+    }
+
+    /// The scale of the host's limits, if its heap is bounded.
+    pub(crate) fn scale(&self) -> Option<Scale> {
+        self.0.scale
     }
 
     /// Returns the limits of the pool.

@@ -18,6 +18,7 @@ mod lingering;
 mod memory;
 mod outstanding;
 mod owed;
+mod pacing;
 #[doc(hidden)]
 pub mod raw;
 mod receive;
@@ -45,6 +46,7 @@ pub(crate) use lingering::MAX_PAUSED_CHECKS;
 pub(crate) use memory::Account;
 pub use memory::{MemoryLimits, MemoryPool};
 pub(crate) use outstanding::{Outstanding, Purpose};
+pub(crate) use pacing::Piece;
 pub use scheduler::Priority;
 pub use session::{Event, Session, SessionStats};
 pub use stream::{StreamId, StreamStats};

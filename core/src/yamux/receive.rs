@@ -1,7 +1,5 @@
 //! Input: frames from a byte stream that can be cut anywhere.
 
-use alloc::boxed::Box;
-
 use super::{
     INITIAL_WINDOW, Purpose, Session, StreamId, Violation,
     header::{Flags, HEADER_LEN, Header, Kind},
@@ -267,7 +265,8 @@ impl Session {
             return Ok(false);
         }
 
-        let stream = self.streams.entry(id).or_insert_with(|| Box::new(Stream::new(Opening::Unaccepted, self.now)));
+        let stream = self.new_stream(Opening::Unaccepted);
+        let stream = self.streams.entry(id).or_insert(stream);
         self.accept_queue.insert(id, stream);
         self.stats.streams_received = self.stats.streams_received.saturating_add(1);
         if core::mem::take(&mut self.incoming_armed) {
@@ -280,7 +279,7 @@ impl Session {
         if self.own_go_away != OwnGoAway::None {
             return Some(self.refusing.unwrap_or(RESET_SHUTDOWN));
         }
-        let full = self.streams.len() >= self.config.max_streams
+        let full = self.has_max_streams()
             || self.accept_queue.len() >= self.config.accept_backlog
             || !self.account.has_room(usize::try_from(body).unwrap_or(usize::MAX));
         self.refusing.or(full.then_some(RESET_RESOURCE_LIMIT))

@@ -43,6 +43,10 @@ pub struct Session {
     pub(super) next_id: Option<StreamId>,
     /// Streams that we opened and the remote has not acknowledged.
     pub(super) unacknowledged: u32,
+    /// The number of streams for which a host with a bounded heap has room.
+    pub(super) allowed_streams: Option<u16>,
+    /// The credit with which each stream starts. Less than usual if the remote has asked for that.
+    pub(crate) initial_credit: u32,
     pub(super) accept_queue: Ring,
     pub(super) events: Ring,
     pub(super) control: Ring,
@@ -161,7 +165,7 @@ impl Session {
         let config = config.into();
         Self {
             pinger: Pinger::new(config.keep_alive, now),
-            spares: SpareBlocks::new(config.spare_blocks),
+            spares: SpareBlocks::new(config.spare_blocks).small_if(config.memory.scale().is_some()),
             account: Account::new(config.memory.clone()),
             config,
             role,
@@ -174,6 +178,8 @@ impl Session {
                 Role::Listener => 2,
             }),
             unacknowledged: 0,
+            allowed_streams: None,
+            initial_credit: super::INITIAL_WINDOW,
             accept_queue: Ring::new(RingName::Accept),
             events: Ring::new(RingName::Events),
             control: Ring::new(RingName::Control),

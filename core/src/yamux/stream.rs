@@ -7,10 +7,7 @@ use super::{
     flow::{ReceiveWindow, SendWindow},
     keep_alive::PingId,
 };
-use crate::{
-    Instant,
-    buf::{ChunkQueue, SendQueue, SpareBlocks},
-};
+use crate::buf::{ChunkQueue, SendQueue, SpareBlocks};
 
 /// Identifies a stream within its session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -170,15 +167,15 @@ impl RingFlags {
 }
 
 impl Stream {
-    pub(super) fn new(opening: Opening, now: Instant) -> Self {
+    pub(super) fn new(opening: Opening, send_window: SendWindow, recv_window: ReceiveWindow) -> Self {
         Self {
             opening,
             send_half: SendHalf::Open,
             recv_half: RecvHalf::Open,
             send: SendQueue::default(),
             recv: ChunkQueue::default(),
-            send_window: SendWindow::default(),
-            recv_window: ReceiveWindow::new(now),
+            send_window,
+            recv_window,
             stopped: false,
             released: false,
             reset_after_fin: None,

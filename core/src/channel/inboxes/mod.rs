@@ -48,7 +48,7 @@ pub use interface::{AddError, Delivery, Ended, InboxKey, Opener, ReadStep, Reade
 use self::peer::{Entry, Next, Peer, Watch};
 use super::{
     Config, Epoch, Inbox, InboxStats, Message, TotalLimits,
-    capacity::{Capacity, Resume, StreamCapacity},
+    capacity::{Capacity, MAX_BOUNDED_STREAMS_PER_PEER, Resume, StreamCapacity},
     message,
 };
 use crate::{
@@ -81,6 +81,7 @@ pub struct Inboxes<S> {
     /// Peers with a message to take, each once, in the order in which they are served.
     ready: VecDeque<PeerId>,
     lost: VecDeque<(PeerId, Epoch)>,
+    max_lost: usize,
     /// Peers that may be owed an acknowledgement.
     taken: OrdSet<PeerId>,
     is_closed: bool,
@@ -98,10 +99,19 @@ impl<S> Inboxes<S> {
             last_number: 0,
             ready: VecDeque::new(),
             lost: VecDeque::new(),
+            max_lost: MAX_LOST,
             taken: OrdSet::new(),
             is_closed: false,
             past: InboxStats::default(),
         }
+    }
+
+    /// Applies the limits of a bounded heap, before the first stream.
+    pub(super) fn bound(&mut self, config: &Config, limits: TotalLimits) {
+        self.config = config.clone();
+        self.capacity = Capacity::new(limits);
+        self.capacity.max_streams_per_peer = MAX_BOUNDED_STREAMS_PER_PEER;
+        self.max_lost = limits.max_peers.saturating_mul(4);
     }
 
     /// Adds a stream to be read. Its handle is kept until [`end`](Self::end).
@@ -290,7 +300,7 @@ impl<S> Inboxes<S> {
 
     /// Queues a [`Delivery::Lost`], unless [`MAX_LOST`] are queued or the channel is closed.
     pub fn report_lost(&mut self, peer: PeerId, epoch: Epoch, readers: &mut impl Readers<S>) {
-        if self.lost.len() < MAX_LOST && !self.is_closed {
+        if self.lost.len() < self.max_lost && !self.is_closed {
             self.lost.push_back((peer, epoch));
             readers.wake_receivers();
         }

@@ -1,5 +1,6 @@
 //! A whole channel as one machine: its queues, its streams and the rules between them.
 
+mod bounded;
 mod codec;
 #[cfg(feature = "zstd")]
 mod compression;
@@ -130,6 +131,7 @@ impl Channel {
             wire: codec.wire_config(&options.config),
             options,
             is_at_least_once: false,
+            is_bounded: false,
         };
         Ok(Self {
             streams: Streams::new(&setup),

@@ -36,6 +36,9 @@ pub(super) struct Reports {
     /// The peers in `losses`, by the serial number of their loss.
     loss_order: OrdMap<u64, PeerId>,
     last_serial: u64,
+    /// These replace [`MAX_RETURNED_BYTES`] and [`MAX_LOSSES`] on a host with a bounded heap.
+    pub(super) max_returned_bytes: Option<usize>,
+    pub(super) max_losses: Option<usize>,
 }
 
 /// The losses of one peer since a flush last returned one.
@@ -61,7 +64,7 @@ impl Reports {
                 report.is_in_doubt |= earlier.report.is_in_doubt;
             }
         }
-        if self.losses.len() >= MAX_LOSSES
+        if self.losses.len() >= self.max_losses.unwrap_or(MAX_LOSSES)
             && let Some((_, oldest)) = self.loss_order.pop_first()
         {
             self.losses.remove(&oldest);
@@ -97,7 +100,8 @@ impl Reports {
                 self.returned.push_back(message);
             }
         }
-        while self.returned_bytes > MAX_RETURNED_BYTES && self.returned.len() > count {
+        while self.returned_bytes > self.max_returned_bytes.unwrap_or(MAX_RETURNED_BYTES) && self.returned.len() > count
+        {
             self.take_returned();
         }
     }

@@ -6,6 +6,7 @@ use super::{Channel, Event, Rejection, sender::Turn, streams::report_too_long};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     channel::Epoch,
+    heap::Scale,
     machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
     metrics::Metrics,
     stream_id::StreamId,
@@ -116,6 +117,10 @@ impl Unmanaged for Channel {
 
     fn close(&mut self) {
         self.close();
+    }
+
+    fn bound_heap(&mut self, scale: Scale) -> usize {
+        self.lower_limits(scale)
     }
 
     fn backlog(&self) -> usize {

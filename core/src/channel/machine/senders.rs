@@ -1,5 +1,6 @@
 //! The queues of a channel, one for each peer: admits messages, and schedules the queues.
 
+use alloc::boxed::Box;
 use core::{mem, task::Poll};
 
 use super::{
@@ -22,7 +23,8 @@ use crate::{
 /// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
 #[derive(Default)]
 pub(super) struct Senders {
-    of: OrdMap<PeerId, Sender>,
+    /// Boxed, because a leaf of the tree has room for eleven.
+    of: OrdMap<PeerId, Box<Sender>>,
     last_number: u64,
     /// Counts of the peers that were removed.
     past: OutboxStats,
@@ -96,7 +98,11 @@ impl Senders {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 self.last_number = self.last_number.saturating_add(1);
-                entry.insert(Sender::new(peer, self.last_number, &setup.wire))
+                let mut sender = Box::new(Sender::new(peer, self.last_number, &setup.wire));
+                if setup.is_bounded {
+                    sender.outbox.bound(&setup.wire);
+                }
+                entry.insert(sender)
             }
         };
 
@@ -126,6 +132,13 @@ impl Senders {
             PushError::TooManyWaiting => SendError::TooManyWaiting { peer, channel: channel() }.into(),
             PushError::Closed => SendError::Closed { channel: channel() }.into(),
         })
+    }
+
+    /// Applies the limits of a bounded heap to the queues that exist.
+    pub(super) fn bound(&mut self, setup: &Setup) {
+        for sender in self.of.values_mut() {
+            sender.outbox.bound(&setup.wire);
+        }
     }
 
     pub(super) fn leave(&mut self, peer: PeerId, place: Place) {
@@ -257,7 +270,7 @@ impl Senders {
 
     /// Counts the messages that are queued or unacknowledged, and the queues, each of which has a stream to end.
     pub(super) fn backlog(&self) -> usize {
-        let messages = self.of.values().map(Sender::backlog).fold(0, u64::saturating_add);
+        let messages = self.of.values().map(|sender| sender.backlog()).fold(0, u64::saturating_add);
         usize::try_from(messages).unwrap_or(usize::MAX).saturating_add(self.of.len())
     }
 

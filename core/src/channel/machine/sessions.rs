@@ -24,6 +24,8 @@ pub(super) struct Sessions {
     /// The sessions without a stream, in the order in which they lost it.
     idle: OrdMap<u64, SessionKey>,
     last_rank: u64,
+    /// Replaces [`MAX_IDLE_SESSIONS`] on a host with a bounded heap.
+    pub(super) max_idle: Option<usize>,
 }
 
 struct Session {
@@ -86,7 +88,7 @@ impl Sessions {
         let oldest = if self.idle_ranks(key.0).count() > MAX_IDLE_SESSIONS_PER_PEER {
             self.idle_ranks(key.0).min().and_then(|rank| self.idle.get(&rank))
         } else {
-            self.idle.values().next().filter(|_| self.idle.len() > MAX_IDLE_SESSIONS)
+            self.idle.values().next().filter(|_| self.idle.len() > self.max_idle.unwrap_or(MAX_IDLE_SESSIONS))
         };
         if let Some(oldest) = oldest.copied() {
             self.forget(&oldest);

@@ -31,6 +31,8 @@ pub(super) struct Setup {
     pub(super) wire: Config,
     /// Messages in doubt are sent again instead of being handed back.
     pub(super) is_at_least_once: bool,
+    /// The channel runs on a host with a bounded heap.
+    pub(super) is_bounded: bool,
 }
 
 impl Setup {

@@ -125,6 +125,12 @@ impl Streams {
         }
     }
 
+    /// Applies the limits of a bounded heap, before the first stream.
+    pub(super) fn bound(&mut self, setup: &Setup) {
+        self.inboxes.bound(&setup.wire, setup.options.limits());
+        self.sessions.max_idle = Some(setup.options.max_peers.saturating_mul(2));
+    }
+
     /// Whether a stream needs a turn now.
     #[inline]
     pub(super) fn is_due(&self) -> bool {
@@ -272,7 +278,8 @@ impl Streams {
             Ok(false) => return None,
             Err(end) => return self.end_reading(io, setup, stream, end),
         }
-        if self.inboxes.is_closed() {
+        // A bounded channel has no room for that. Its last receipt tells the sender what has arrived.
+        if self.inboxes.is_closed() && !setup.is_bounded {
             self.absorb(io, &key, stream);
         }
 

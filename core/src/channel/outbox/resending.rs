@@ -37,11 +37,11 @@ pub(super) struct Unacknowledged {
 }
 
 impl Unacknowledged {
-    fn starting_at(first: u64) -> Self {
+    fn starting_at(first: u64, is_small: bool) -> Self {
         Self {
             bytes: SendQueue::default(),
             writes: VecDeque::new(),
-            spares: SpareBlocks::new(MAX_SPARE_BLOCKS),
+            spares: SpareBlocks::new(MAX_SPARE_BLOCKS).small_if(is_small),
             first,
             taken: first,
             end: first,
@@ -102,7 +102,7 @@ impl Outbox {
     /// Begins a session on a stream of the connection `epoch`. An earlier session must have ended.
     pub(in crate::channel) fn begin_session(&mut self, epoch: Epoch) {
         self.stream = Some(epoch);
-        self.kept = Some(Box::new(Unacknowledged::starting_at(0)));
+        self.kept = Some(Box::new(Unacknowledged::starting_at(0, self.queue.is_small())));
     }
 
     /// The number of messages that were completely sent in this session.
@@ -118,13 +118,26 @@ impl Outbox {
         self.kept.as_ref().map_or(0, |kept| kept.bytes.len())
     }
 
+    /// The queued messages, and the sent ones that are still kept.
+    #[cold]
+    pub(super) fn level_with_kept(&self) -> Amount {
+        let kept = self.kept.as_ref().map_or(0, |kept| kept.end.saturating_sub(kept.first));
+        Amount {
+            messages: self.queue.level().messages.saturating_add(usize::try_from(kept).unwrap_or(usize::MAX)),
+            bytes: self.queue.unsent_bytes().saturating_add(self.kept_bytes()),
+        }
+    }
+
     /// Frees the messages before number `taken`, which must not decrease or exceed the number of sent messages.
     pub(in crate::channel) fn acknowledge(&mut self, taken: u64) {
         let Some(kept) = &mut self.kept else { return };
         self.counts.acknowledged = self.counts.acknowledged.saturating_add(taken.saturating_sub(kept.taken));
         kept.acknowledge(taken);
         if kept.bytes.is_empty() && self.queue.is_empty() && self.waiting.len() == 0 {
-            **kept = Unacknowledged::starting_at(taken);
+            **kept = Unacknowledged::starting_at(taken, self.queue.is_small());
+        }
+        if self.queue.is_small() {
+            self.update_gate();
         }
     }
 
@@ -133,12 +146,12 @@ impl Outbox {
         let Some(kept) = self.kept.as_deref_mut().filter(|kept| from < kept.end || self.queue.is_begun()) else {
             return;
         };
-        let old = mem::replace(kept, Unacknowledged::starting_at(kept.taken));
+        let old = mem::replace(kept, Unacknowledged::starting_at(kept.taken, self.queue.is_small()));
         let before = self.queue.level();
         let mut staying = old.into_messages(&mut self.queue);
         let requeued = split_off(&mut staying, from.saturating_sub(kept.taken));
-        kept.take_all(&mut queue_of(&staying));
-        self.queue = queue_of(&requeued);
+        kept.take_all(&mut queue_of(&staying, self.queue.is_small()));
+        self.queue = queue_of(&requeued, self.queue.is_small());
 
         let messages = as_u64(self.queue.level().messages.saturating_sub(before.messages));
         let bytes = as_u64(self.queue.level().bytes.saturating_sub(before.bytes));
@@ -156,6 +169,7 @@ impl Outbox {
         self.stream = None;
         let in_doubt = kept.into_messages(&mut EncodedQueue::new());
         self.count_in_doubt(as_u64(in_doubt.len()));
+        self.update_gate();
         in_doubt
     }
 
@@ -166,8 +180,8 @@ impl Outbox {
     /// Removes and returns the first `count` queued messages, outside a session. One that was begun is only counted.
     pub(in crate::channel) fn take_queued(&mut self, count: u64, reason: DropReason) -> Vec<Bytes> {
         let was_begun = self.queue.drop_begun();
-        let mut taken = Unacknowledged::starting_at(0).into_messages(&mut self.queue);
-        self.queue = queue_of(&split_off(&mut taken, count));
+        let mut taken = Unacknowledged::starting_at(0, self.queue.is_small()).into_messages(&mut self.queue);
+        self.queue = queue_of(&split_off(&mut taken, count), self.queue.is_small());
 
         self.counts.dropped.add(reason, as_u64(taken.len()).saturating_add(u64::from(was_begun)));
         self.update_gate();
@@ -175,8 +189,8 @@ impl Outbox {
     }
 }
 
-fn queue_of(messages: &[Bytes]) -> EncodedQueue {
-    let mut queue = EncodedQueue::new();
+fn queue_of(messages: &[Bytes], is_small: bool) -> EncodedQueue {
+    let mut queue = EncodedQueue::small_if(is_small);
     for message in messages {
         queue.push(&[], Payload::Shared(message));
     }

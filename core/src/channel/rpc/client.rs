@@ -136,7 +136,7 @@ impl Client {
         Self {
             state: State::Open,
             max_message_len: config.max_message_len,
-            queue: EncodedQueue::new(),
+            queue: config.queue(),
             gate: Gate::new(config.watermarks),
             waiting: WaitQueue::new(config.max_waiting),
             pending: Pending::new(config.max_pending),

@@ -1,6 +1,7 @@
 //! The limits of requests on one stream.
 
-use super::super::{ConfigErrors, Watermarks};
+use super::super::{ConfigErrors, Watermarks, encoded_queue::EncodedQueue};
+use crate::buf::BLOCK_LEN;
 
 /// The limits of a [`Client`](super::Client) and of a [`Server`](super::Server). Check with
 /// [`validate`](Self::validate).
@@ -46,6 +47,22 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Creates the queue of a stream. One that holds less than a full block uses small blocks.
+    pub(super) fn queue(&self) -> EncodedQueue {
+        EncodedQueue::small_if(self.has_small_queue())
+    }
+
+    /// The most heap that the queue of a stream takes for this many bytes.
+    pub(crate) fn queue_cost(&self, bytes: usize) -> usize {
+        let messages = self.watermarks.high_messages.saturating_add(self.max_answering);
+        let blocks = if self.has_small_queue() { 0 } else { 2 * BLOCK_LEN };
+        EncodedQueue::small_cost(bytes, messages).saturating_add(blocks)
+    }
+
+    fn has_small_queue(&self) -> bool {
+        self.watermarks.high_bytes < BLOCK_LEN
+    }
+
     /// Checks every value and reports all errors at once.
     pub fn validate(&self) -> Result<(), ConfigErrors> {
         let limits = [

@@ -219,7 +219,7 @@ impl Requester {
             return Err(TooLong { len, max });
         }
 
-        let mut queue = EncodedQueue::new();
+        let mut queue = config.queue();
         queue.push(&[], request);
         Ok(Self { incoming: Incoming::new(config, now, timeout), queue })
     }
@@ -282,7 +282,7 @@ impl Responder {
     pub fn new(config: &Config, now: Instant, timeout: Duration) -> Self {
         Self {
             incoming: Incoming::new(config, now, timeout),
-            queue: EncodedQueue::new(),
+            queue: config.queue(),
             max_response_len: config.max_message_len,
             turn: Turn::Theirs,
         }

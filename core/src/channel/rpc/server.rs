@@ -138,7 +138,7 @@ impl Server {
             state: State::Open,
             max_message_len: config.max_message_len,
             max_answering: config.max_answering,
-            queue: EncodedQueue::new(),
+            queue: config.queue(),
             gate: Gate::new(config.watermarks),
             answering: OrdSet::new(),
             next: RequestId(0),

@@ -21,7 +21,7 @@ error_codes!(CloseReason {
     Self::DeniedByRemote | Self::Protocol(ProtocolError::Tls(tls::Error::CertificateRefused(_))) => ("denied", true),
     Self::Remote { code: connection::GATED } => ("denied", true),
     Self::Remote { code: connection::RATE_LIMITED } => ("rate_limited", true),
-    Self::Remote { code: connection::RESOURCE_LIMIT } => ("overloaded", true),
+    Self::Remote { code: connection::RESOURCE_LIMIT } | Self::HeapLimit { .. } => ("overloaded", true),
     Self::UpgradeTimeout | Self::HandshakeTimeout => ("timed_out", true),
     Self::NothingInCommon(_) => ("unsupported", false),
     Self::HandshakeRejected { .. } | Self::HandshakeRefused(_) => ("rejected", false),

@@ -82,6 +82,12 @@ pub enum CloseReason {
     /// The peer broke a rule, is not the expected peer, or does not speak libp2p.
     #[error("{}", InWords(.0))]
     Protocol(ProtocolError),
+    /// The connection needed more memory than [`max_heap`](crate::host::HostBuilder::max_heap) has left for it.
+    #[error("no room within max_heap: {cause}")]
+    HeapLimit {
+        /// What did not fit, in words.
+        cause: &'static str,
+    },
 }
 
 crate::error_hints!(CloseReason {

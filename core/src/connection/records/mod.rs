@@ -68,6 +68,11 @@ impl Records {
         if let Self::Attached { sides, .. } = self { sides.1.partial_len() } else { 0 }
     }
 
+    /// The length of the incomplete record, once its header has arrived.
+    pub(super) fn announced_len(&self) -> Option<usize> {
+        if let Self::Attached { sides, .. } = self { sides.1.announced_len() } else { None }
+    }
+
     pub(super) fn memory_used(&self) -> usize {
         if let Self::Attached { sides, .. } = self { sides.1.memory_used() } else { 0 }
     }

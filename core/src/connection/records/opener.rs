@@ -7,7 +7,7 @@ use crate::{connection::ProtocolError, crypto::TAG_LEN, noise, tls};
 
 /// Decrypts the input of a connection without access to the connection.
 ///
-/// Buffers one incomplete record of at most 65,537 bytes. The buffer grows as they arrive, up to twice that size, and
+/// Buffers one incomplete record of at most 65,537 bytes. The buffer has the length of that record, and
 /// is freed when the record is complete.
 #[derive(Debug)]
 pub struct RecordOpener(Opener);
@@ -49,6 +49,11 @@ impl Opened<'_> {
     /// The plaintexts in the order in which they came, in two parts.
     pub(crate) fn plaintexts(&self) -> [Plaintexts<'_>; 2] {
         [&self.kept, self.in_place].map(|records| Plaintexts { records, is_tls: self.is_tls })
+    }
+
+    /// Returns the record that began in earlier input and is now opened. Empty if none was completed.
+    pub(crate) fn into_assembled(self) -> Result<Vec<u8>, Box<End>> {
+        self.end.map_or(Ok(self.kept), Err)
     }
 
     #[cold]
@@ -104,6 +109,11 @@ impl RecordOpener {
     /// Returns the capacity of the buffer for an incomplete record, in bytes.
     pub fn memory_used(&self) -> usize {
         self.partial().capacity()
+    }
+
+    /// The length of an incomplete Noise record, once its header has arrived.
+    pub(super) fn announced_len(&self) -> Option<usize> {
+        noise::record_len(self.partial())
     }
 
     fn partial(&self) -> &Vec<u8> {
@@ -198,6 +208,10 @@ impl<F: Format> Assembler<F> {
 
     /// Adds to the incomplete record, and ends the input as soon as its header is known to be invalid.
     fn keep(&mut self, part: &[u8], opened: &mut Opened<'_>) {
+        // A buffer that doubles would grow beyond the record, and be held twice while it is copied.
+        if let Some(len) = F::record_len(if self.partial.is_empty() { part } else { &self.partial }) {
+            self.partial.reserve_exact(len.saturating_sub(self.partial.len()));
+        }
         self.partial.extend_from_slice(part);
         if !self.opener.awaits(&self.partial) {
             self.opener.open(&mut mem::take(&mut self.partial), opened);

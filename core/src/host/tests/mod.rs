@@ -7,6 +7,7 @@ mod chaos;
 mod delivery;
 mod delivery_wire;
 mod failover;
+mod heap;
 mod machines;
 mod messages;
 mod plain;

@@ -13,6 +13,7 @@ use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     collections::OrdMap,
     connection::Priority,
+    heap::Scale,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
     node::UndeliveredCause,
     stream_id::StreamId,
@@ -49,6 +50,11 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
 
     /// Measures the output that a closing machine has yet to deliver. It is 0 at the end, and falls with progress.
     fn backlog(&self, machine: &M) -> usize;
+
+    /// Lowers the machine's limits, and returns the most heap that it can then use. `None` if that is not known.
+    fn bound_heap(&mut self, _: &mut M, _: Scale) -> Option<usize> {
+        None
+    }
 
     fn is_flushed(&self) -> bool {
         true

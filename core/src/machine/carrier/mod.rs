@@ -20,6 +20,7 @@ use core::{fmt, mem};
 use crate::{
     ConnectionId, Instant, PeerId,
     collections::{OrdMap, OrdSet},
+    heap::{self, Scale},
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     metrics::Metrics,
     node,
@@ -36,6 +37,9 @@ pub(crate) use unmanaged::{Io, Unmanaged};
 
 /// Maximum number of buffers of bulk responses that are kept for reuse.
 const MAX_BUFFERS: usize = 64;
+
+/// Maximum number of events that wait for the application on a host with a bounded heap.
+const MAX_BOUNDED_EVENTS: usize = 4;
 
 /// Maximum number of rounds before a stop. Each writes one batch to each peer.
 const LAST_ROUNDS: usize = 64;
@@ -100,6 +104,13 @@ impl<M: Protocol> Carrier<M> {
             is_closing: false,
             knows_shutdown: false,
         }
+    }
+
+    /// Lowers the limits of a channel or of requests, and returns the most heap that they can then use. 0 for others.
+    pub(crate) fn bound_heap(&mut self, scale: Scale) -> usize {
+        let Some(cost) = self.form.bound_heap(&mut self.machine, scale) else { return 0 };
+        self.shared.limits.max_events = MAX_BOUNDED_EVENTS;
+        heap::sum(&[(1, cost), (1, size_of::<Self>()), (MAX_BOUNDED_EVENTS, size_of::<M::Event>())])
     }
 
     /// The machine.

@@ -15,6 +15,7 @@ use crate::{
     ConnectionId, FormatError, Instant, PeerId, ProtocolId,
     collections::OrdMap,
     connection::Priority,
+    heap::Scale,
     machine::{InboundLimits, Protocol, Status, Transport},
     node::{Event, MessageCounts, Undelivered},
     stream_id::StreamId,
@@ -49,6 +50,9 @@ pub(crate) trait Unmanaged: Protocol {
 
     /// Gives up all streams of a closed machine.
     fn release_all(&mut self, io: &mut Io<'_>);
+
+    /// Lowers the limits before the first round, and returns the most heap that the machine can then use, in bytes.
+    fn bound_heap(&mut self, scale: Scale) -> usize;
 
     #[cfg(feature = "testing")]
     fn has_length_prefix(&self) -> bool {
@@ -120,7 +124,7 @@ impl Io<'_> {
         protocol: &ProtocolId,
         max_len: usize,
     ) {
-        if self.form.too_long.insert(peer, connection) {
+        if self.form.too_long.insert(peer, connection, self.form.max_reported) {
             crate::log!(DEBUG, "message too long", peer = peer, protocol = protocol, max_len = max_len);
             self.transport.report(Event::MessageTooLong { peer, connection, protocol: protocol.clone(), max_len });
         }
@@ -133,7 +137,7 @@ impl Io<'_> {
         protocol: &ProtocolId,
         error: FormatError,
     ) {
-        if self.form.undecodable.insert(peer, connection) {
+        if self.form.undecodable.insert(peer, connection, self.form.max_reported) {
             crate::log!(DEBUG, "undecodable message", peer = peer, protocol = protocol);
             self.transport.report(Event::Undecodable { peer, protocol: protocol.clone(), error });
         }
@@ -156,6 +160,8 @@ struct Forwarder {
     rechecks: Deadlines<PeerId>,
     too_long: Reported,
     undecodable: Reported,
+    /// Replaces [`MAX_REPORTED`] on a host with a bounded heap.
+    max_reported: Option<usize>,
 }
 
 /// For each peer, the latest connection on which one kind of bad message was reported.
@@ -164,8 +170,8 @@ struct Reported(OrdMap<PeerId, ConnectionId>);
 
 impl Reported {
     /// Returns whether the connection is new.
-    fn insert(&mut self, peer: PeerId, connection: ConnectionId) -> bool {
-        if self.0.len() >= MAX_REPORTED && !self.0.contains_key(&peer) {
+    fn insert(&mut self, peer: PeerId, connection: ConnectionId, max: Option<usize>) -> bool {
+        if self.0.len() >= max.unwrap_or(MAX_REPORTED) && !self.0.contains_key(&peer) {
             self.0.pop_first();
         }
         self.0.insert(peer, connection) != Some(connection)
@@ -208,6 +214,11 @@ impl<M: Unmanaged> Form<M> for Forwarder {
             form: self,
             admission: &mut cx.shared.admission,
         });
+    }
+
+    fn bound_heap(&mut self, machine: &mut M, scale: Scale) -> Option<usize> {
+        self.max_reported = Some(scale.times(2));
+        Some(machine.bound_heap(scale))
     }
 
     fn backlog(&self, machine: &M) -> usize {

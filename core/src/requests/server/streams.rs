@@ -1,6 +1,6 @@
 //! The server's streams: admits them, reads and writes them, and ends them.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::{mem, task::Poll, time::Duration};
 
 use super::{Inbound, Server};
@@ -33,6 +33,13 @@ impl Server {
     }
 
     pub(in crate::requests) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
+        // The further exchanges of a peer take turns in its slots.
+        if self.streams.len() >= setup.max_inbound_streams
+            && (self.mode == Mode::Multiplexed || self.scheduler.streams_of(&peer).is_empty())
+        {
+            return io.transport.release(stream, Some(RESOURCE_LIMIT));
+        }
+
         // Before the rate, so that a stream counts only once however long it waits.
         if self.scheduler.is_full(&peer) && io.transport.defer(stream) {
             return;
@@ -112,7 +119,7 @@ impl Server {
 
             self.streams.insert(
                 stream,
-                Inbound {
+                Box::new(Inbound {
                     requests,
                     awaited: OrdMap::new(),
                     flush_until: None,
@@ -120,7 +127,7 @@ impl Server {
                     hold: Hold::default(),
                     has_response: false,
                     refusal_code: NO_ERROR,
-                },
+                }),
             );
             stream
         };

@@ -23,6 +23,8 @@ mod connection_pair;
 mod fast_crypto;
 mod fuzzer;
 mod group_gate;
+mod heap;
+pub(crate) mod host_heap;
 mod host_operations;
 mod identify;
 mod input;
@@ -49,6 +51,7 @@ pub use connection_bytes::connection_bytes;
 pub use connection_pair::connection_pair;
 pub use fuzzer::{Fuzzer, Handler};
 pub use group_gate::group_gate;
+pub use heap::Heap;
 pub use host_operations::host_operations;
 pub use identify::identify;
 pub use input::Input;
@@ -100,6 +103,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "connection_pair", run: connection_pair, max_heap: 16 * 1024 * KIB },
     Target { name: "node_operations", run: node_operations, max_heap: 512 * KIB },
     Target { name: "host_operations", run: host_operations, max_heap: 16 * 1024 * KIB },
+    Target { name: "host_heap", run: host_heap::host_heap, max_heap: 16 * 1024 * KIB },
     Target { name: "identify", run: identify, max_heap: 256 * KIB },
     Target { name: "signed_record", run: signed_record, max_heap: 128 * KIB },
     Target { name: "machine_carrier", run: machine_carrier, max_heap: 1024 * KIB },
@@ -113,16 +117,6 @@ pub const TARGETS: &[Target] = &[
 ];
 
 const KIB: usize = 1024;
-
-/// Measures the heap usage of the current thread.
-pub trait Heap {
-    /// Returns the number of bytes currently allocated.
-    fn live(&self) -> isize;
-    /// Resets the peak to the current usage.
-    fn restart_peak(&self);
-    /// Returns the maximum of [`live`](Self::live) since [`restart_peak`](Self::restart_peak).
-    fn peak(&self) -> isize;
-}
 
 /// Runs the target called `name` on `data`.
 ///
@@ -142,7 +136,12 @@ impl Target {
         let name = self.name;
         let before = heap.live();
         heap.restart_peak();
-        (self.run)(&data[..data.len().min(MAX_INPUT)]);
+        let data = &data[..data.len().min(MAX_INPUT)];
+        match name {
+            // It measures its host apart from the peers.
+            "host_heap" => host_heap::measured(data, heap),
+            _ => (self.run)(data),
+        }
         let peak = usize::try_from(heap.peak() - before).unwrap_or(0);
         assert!(peak <= self.max_heap, "{name} held {peak} bytes of heap, more than {}", self.max_heap);
         assert_eq!(heap.live(), before, "{name} keeps memory");
