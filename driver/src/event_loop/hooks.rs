@@ -4,7 +4,7 @@ use septa_core::{ConnectionId, Host, Instant, connection::TRANSMIT_BUFFER, host:
 
 /// Lets the simulator add its application's timer, its counters and its checks. The defaults suit any other loop.
 pub trait Hooks {
-    /// Maximum length of one read.
+    /// Maximum length of one read. With less than the default, the host's outputs are handled after every read.
     const READ_LEN: usize = TRANSMIT_BUFFER;
     /// A read counts as at least this many bytes, so that budgets also limit the number of small reads.
     const MIN_READ_COST: usize = 1024;

@@ -37,8 +37,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Carries out the actions of a host, moves its bytes and fires its timers. A [`Runtime`] supplies the sockets.
 ///
-/// It works in passes, in which only the sockets that are ready have a turn. The host's outputs are handled after each
-/// read. A pass pauses at each event, and ends when [`poll_next`](Self::poll_next) is pending.
+/// It works in passes, in which only the sockets that are ready have a turn. The host's outputs are handled between
+/// reads. A pass pauses at each event, and ends when [`poll_next`](Self::poll_next) is pending.
 pub struct Pump {
     runtime: Arc<dyn Runtime>,
     sockets: Sockets,
@@ -270,7 +270,7 @@ impl Pump {
         host.set_tag(id, index as u64);
     }
 
-    /// Takes one step of the current turn, which reads at most once. False if no turn is left.
+    /// Takes one step of the current turn, which reads until the buffer is not full. False if no turn is left.
     fn step<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) -> bool {
         let Scratch { bytes, batch } = scratch;
         let Some(index) = batch.peek(0) else { return false };
@@ -283,23 +283,29 @@ impl Pump {
             return true;
         }
 
-        let read = match self.sockets.get(index).1 {
-            Slot::Open(_) => self.read(index, host, now, bytes, hooks),
-            Slot::Udp(_) => self.receive(index, host, now, bytes, hooks),
-            _ => {
-                self.take_arrivals(index, host, now, hooks);
-                None
+        loop {
+            let read = match self.sockets.get(index).1 {
+                Slot::Open(_) => self.read(index, host, now, bytes, hooks),
+                Slot::Udp(_) => self.receive(index, host, now, bytes, hooks),
+                _ => {
+                    self.take_arrivals(index, host, now, hooks);
+                    None
+                }
+            };
+            let Some(len) = read else {
+                batch.end_turn();
+                return true;
+            };
+
+            let cost = len.max(H::MIN_READ_COST);
+            batch.spent += cost;
+            self.spent = self.spent.saturating_add(cost);
+
+            // After a full buffer more is waiting, and one acknowledgment for all of it saves writes and wake-ups.
+            if len < bytes.len() || batch.spent >= TURN_BUDGET || self.spent >= H::PASS_BUDGET {
+                return true;
             }
-        };
-        match read {
-            Some(len) => {
-                let cost = len.max(H::MIN_READ_COST);
-                batch.spent += cost;
-                self.spent = self.spent.saturating_add(cost);
-            }
-            None => batch.end_turn(),
         }
-        true
     }
 
     /// Continues the output of a connection.
