@@ -112,6 +112,7 @@ pub mod connection;
 #[cfg(any(feature = "multiaddr", feature = "libp2p-identity"))]
 mod conversions;
 pub mod crypto;
+mod entry_point;
 mod error_codes;
 mod format;
 pub mod group;

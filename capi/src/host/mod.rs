@@ -29,10 +29,6 @@ use std::{
     time::Duration,
 };
 
-#[cfg(feature = "aws-lc-rs")]
-use septa_core::crypto::AwsLc as Crypto;
-#[cfg(not(feature = "aws-lc-rs"))]
-use septa_core::crypto::RustCrypto as Crypto;
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
     host::{self, MachineId},
@@ -208,8 +204,7 @@ impl Host {
 
         let builder = septa_core::Host::builder(self.identity.clone(), self.seed.child("host"))
             .config(self.settings.node())
-            .connection_config(config)
-            .provider(Arc::new(Crypto));
+            .connection_config(config);
         #[cfg(not(target_os = "unknown"))]
         let (builder, udp) = self.with_tls(builder);
         let mut core = builder.build(now).map_err(|errors| ErrorKind::Invalid.because(errors))?;

@@ -5,12 +5,16 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+#[cfg(feature = "aws-lc-rs")]
+use septa_core::crypto::AwsLc as Crypto;
+#[cfg(not(feature = "aws-lc-rs"))]
+use septa_core::crypto::RustCrypto as Crypto;
 use septa_core::{Seed, host::HostBuilder};
 use septa_tls::Tls;
 use zeroize::Zeroizing;
 
 pub(super) use super::sockets::Socket;
-use super::{Crypto, Host, udp::Udp};
+use super::{Host, udp::Udp};
 pub(super) use crate::address::{check_reachable, is_dialable, is_reachable};
 use crate::{ErrorKind, Result, settings::Settings};
 

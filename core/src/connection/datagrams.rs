@@ -35,8 +35,10 @@ impl Connection {
     ) -> Self {
         let (mut connection, expected, seed) = Self::without_phase(link, config, credentials, now);
         let config = connection.config.yamux.clone();
-        match pending.start(now, Setup { key, expected, seed, config: &config, congestion }) {
-            Ok(quic) => connection.phase = Phase::QuicHandshake(Box::new(Session::new(quic, config, now))),
+        let started = pending.start(now, Setup { key, expected, seed, config: &config, congestion });
+        match started.map(|quic| quic::boxed(Session::new(quic, config, now))) {
+            Ok(Some(session)) => connection.phase = Phase::QuicHandshake(session),
+            Ok(None) => connection.end(CloseReason::Failed { cause: "QUIC needs a target with std".to_string() }),
             Err(reason) => connection.end(reason),
         }
         connection

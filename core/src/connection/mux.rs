@@ -1,6 +1,5 @@
 //! The multiplexer of an open connection: Yamux over a byte stream, or the streams of QUIC.
 
-use alloc::boxed::Box;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -16,10 +15,10 @@ use crate::{
 };
 
 /// Both have the calls, errors and events that [`yamux::Session`] documents.
-#[expect(clippy::large_enum_variant, reason = "always boxed as a whole")]
+#[allow(clippy::large_enum_variant, reason = "always boxed as a whole")]
 pub(super) enum Mux {
     Yamux(yamux::Session),
-    Quic(Box<quic::Session>),
+    Quic(quic::Boxed<quic::Session>),
 }
 
 /// Passes calls on to either multiplexer.

@@ -38,7 +38,7 @@ pub(super) enum Phase {
     /// The handshake of Noise or TLS.
     Handshaking(Box<Securing>),
     /// The handshake of QUIC.
-    QuicHandshake(Box<quic::Session>),
+    QuicHandshake(quic::Boxed<quic::Session>),
     /// The peer is authenticated. The muxer is being negotiated and admission is being decided.
     Secured(Box<Upgrade>),
     /// Streams can be used. Includes draining.
@@ -94,5 +94,5 @@ pub(super) enum Muxer {
     /// Agreed by multistream-select.
     Agreed,
     /// The transport has its own streams.
-    Quic(Box<quic::Session>),
+    Quic(quic::Boxed<quic::Session>),
 }

@@ -6,6 +6,8 @@
 
 #[cfg(feature = "aws-lc-rs")]
 mod aws_lc;
+#[cfg(not(feature = "aws-lc-rs"))]
+mod noise_only;
 mod rust_crypto;
 #[cfg(test)]
 mod tests;
@@ -15,6 +17,8 @@ use core::fmt;
 
 #[cfg(feature = "aws-lc-rs")]
 pub use aws_lc::AwsLc;
+#[cfg(not(feature = "aws-lc-rs"))]
+pub(crate) use noise_only::NoiseOnly;
 pub use rust_crypto::RustCrypto;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 

@@ -5,19 +5,18 @@ use core::fmt;
 
 use super::{Heap, Host};
 #[cfg(feature = "aws-lc-rs")]
-use crate::crypto::AwsLc as DefaultProvider;
+use crate::crypto::{AwsLc as DefaultForNoise, AwsLc as DefaultForTls};
 #[cfg(not(feature = "aws-lc-rs"))]
-use crate::crypto::RustCrypto as DefaultProvider;
+use crate::crypto::{NoiseOnly as DefaultForNoise, RustCrypto as DefaultForTls};
 use crate::{
     Identity, Instant, ProtocolId, Seed,
     connection::{self, ConfigErrors, Congestion},
     crypto::Provider,
     node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
     noise::Credentials,
+    sync::Arc,
     tls::Handshaker,
 };
-
-use crate::sync::Arc;
 
 /// The settings of a new [`Host`]. Each has a default.
 #[must_use]
@@ -27,7 +26,7 @@ pub struct HostBuilder {
     config: node::Config,
     connection_config: connection::Config,
     served: Vec<ProtocolId>,
-    provider: Arc<dyn Provider>,
+    provider: Option<Arc<dyn Provider>>,
     tls: Option<Arc<dyn Handshaker>>,
     congestion: Option<Congestion>,
     /// The error is the heap that would do.
@@ -69,7 +68,7 @@ impl Host {
             config: node::Config::default(),
             connection_config: connection::Config::default(),
             served: Vec::new(),
-            provider: Arc::from(Box::new(DefaultProvider) as Box<dyn Provider>),
+            provider: None,
             tls: None,
             congestion: None,
             heap: None,
@@ -100,12 +99,13 @@ impl HostBuilder {
 
     /// Sets the cryptography. Default: `AwsLc` with the feature `aws-lc-rs`, and `RustCrypto` without it.
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
-        self.provider = provider;
+        self.provider = Some(provider);
         self
     }
 
     /// Adds TLS beside Noise. `tls` is a `septa_tls::Tls` with the identity of the host. Default: only Noise.
     pub fn tls(mut self, tls: Arc<dyn Handshaker>) -> Self {
+        self.provider.get_or_insert_with(|| shared(DefaultForTls));
         self.tls = Some(tls);
         self
     }
@@ -185,7 +185,8 @@ impl HostBuilder {
             return Err(BuildError::UnboundedSetting { setting: "an application handshake" });
         }
 
-        let mut credentials = Credentials::new(&self.identity, self.provider, self.seed.child("noise"));
+        let provider = self.provider.unwrap_or_else(|| shared(DefaultForNoise));
+        let mut credentials = Credentials::new(&self.identity, provider, self.seed.child("noise"));
         if let Some(tls) = self.tls {
             credentials = credentials.with_tls(tls);
         }
@@ -199,6 +200,12 @@ impl HostBuilder {
         }
         Ok(host)
     }
+}
+
+/// Goes through a box, because [`Arc`] does not coerce to a trait object on every target.
+fn shared(provider: impl Provider + 'static) -> Arc<dyn Provider> {
+    let boxed: Box<dyn Provider> = Box::new(provider);
+    Arc::from(boxed)
 }
 
 impl fmt::Debug for HostBuilder {

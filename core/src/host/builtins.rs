@@ -6,7 +6,8 @@ use core::{net::IpAddr, time::Duration};
 use super::{Event, Host, Output, PingError, slots::index_of};
 use crate::{
     Connection, ConnectionId, Identity, Instant, PeerId, Seed,
-    connection::{OpenError, ReadError, WriteError},
+    connection::{self, OpenError, ReadError, WriteError},
+    entry_point::EntryPoint,
     node::Path,
     protocol::{
         identify::{EncodeError, Info, Listener, Omitted, RemoteInfo},
@@ -24,10 +25,19 @@ pub(super) struct Builtins {
     pub(super) info: Info,
     pub(super) profile: Profile,
     /// `None` if perf is not served.
-    pub(super) max_perf_download: Option<u64>,
+    perf: Option<Perf>,
     /// A time of the host, and the Unix time at that moment.
     clock: (Instant, Duration),
 }
+
+/// How a host serves perf, which takes 64 KiB of zeros in the binary.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Perf {
+    pub(super) max_download: u64,
+    pub(super) accept: EntryPoint<AcceptPerf>,
+}
+
+type AcceptPerf = fn(&mut Services, &mut Connection, Instant, connection::StreamId, u64);
 
 impl Builtins {
     pub(super) fn new(seeds: Seed) -> Self {
@@ -35,7 +45,7 @@ impl Builtins {
             seeds,
             info: Info::default(),
             profile: Profile::default(),
-            max_perf_download: None,
+            perf: None,
             clock: (Instant::EPOCH, Duration::ZERO),
         }
     }
@@ -63,13 +73,13 @@ impl Host {
     /// This lets any peer use up the bandwidth. To measure, use a [`Measurement`](services::Measurement).
     pub fn serve_perf(&mut self, now: Instant, max_download: u64) {
         if let Some(builtins) = &mut self.builtins {
-            builtins.max_perf_download = Some(max_download);
+            builtins.perf = Some(Perf { max_download, accept: EntryPoint(Services::accept_perf) });
         }
         self.serve(now, &self.config.protocols.clone());
     }
 
-    pub(super) fn max_perf_download(&self) -> Option<u64> {
-        self.builtins.as_ref()?.max_perf_download
+    pub(super) fn served_perf(&self) -> Option<Perf> {
+        self.builtins.as_ref()?.perf
     }
 
     /// Sets the information that identify sends from now on: addresses, versions and the signed record.

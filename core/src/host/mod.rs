@@ -55,7 +55,7 @@ use crate::{
         identify::{self, Info},
         perf,
     },
-    services,
+    quic, services,
     sync::Arc,
 };
 use builtins::Builtins;
@@ -136,7 +136,7 @@ pub struct Host {
     /// `None` unless NAT traversal runs.
     traversing: Option<Box<Traversing>>,
     /// `None` without QUIC.
-    udp: Option<Box<Udp>>,
+    udp: Option<quic::Boxed<Udp>>,
     /// `None` without a limit on the heap. With one, `machines` is never `None`.
     heap: Option<Box<Heap>>,
     shares_ports: bool,
@@ -236,7 +236,7 @@ impl Host {
     /// Replaces the protocols that the application serves, and tells peers about them. Those of machines stay.
     pub fn serve(&mut self, now: Instant, protocols: &ProtocolSet) {
         self.advance(now);
-        let perf = self.max_perf_download().map(|_| perf::PROTOCOL);
+        let perf = self.served_perf().map(|_| perf::PROTOCOL);
         let protocols: ProtocolSet = protocols.iter().chain(self.machine_protocols()).chain(&perf).cloned().collect();
         let mut all = if self.builtins.is_some() { with_services(&protocols) } else { protocols };
         if self.heap.is_some() {

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::Entry;
-use crate::{ConnectionId, PeerId, node::AttemptId};
+use crate::{ConnectionId, PeerId, collections::sort_by_key, node::AttemptId};
 
 /// Bits of a [`ConnectionId`] that are the index. The others count up, so that an id is never used twice, and ids are
 /// ordered by age.
@@ -151,7 +151,7 @@ impl Slots {
             Slot::Free | Slot::Reserved(_) => None,
         };
         let mut all: Vec<_> = self.slots.iter().filter_map(id).collect();
-        all.sort_unstable_by_key(|(_, serial)| serial.wrapping_sub(self.next_serial));
+        sort_by_key(&mut all, |(_, serial)| serial.wrapping_sub(self.next_serial));
         all.into_iter().map(|(id, _)| id).collect()
     }
 

@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
-use super::{Event, Host, StreamId};
+use super::{Event, Host, StreamId, builtins::Perf};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::{self, OpenError, ReadError, Stream, WriteError},
+    entry_point::EntryPoint,
     protocol::perf,
     services,
 };
@@ -89,7 +90,7 @@ impl Host {
     #[inline(never)]
     pub(super) fn accept(&mut self, index: u32) -> Option<Event> {
         let now = self.now;
-        let max_download = self.max_perf_download();
+        let served_perf = self.served_perf();
         let entry = self.slots.at(index)?;
         let accepted = entry.connection.accept();
         entry.may_accept = accepted.is_some();
@@ -102,8 +103,10 @@ impl Host {
             self.with_services(index, |services, connection| services.accept(connection, now, stream));
             return None;
         }
-        if let Some(max) = max_download.filter(|_| protocol == perf::PROTOCOL) {
-            self.with_services(index, |services, connection| services.accept_perf(connection, now, stream, max));
+        if let Some(Perf { max_download, accept: EntryPoint(accept) }) =
+            served_perf.filter(|_| protocol == perf::PROTOCOL)
+        {
+            self.with_services(index, |services, connection| accept(services, connection, now, stream, max_download));
             return None;
         }
         Some(Event::Accepted { peer, stream: StreamId { connection: entry.id, stream }, protocol })

@@ -12,7 +12,7 @@ use crate::{
     multiaddr::Transport,
     node::{AttemptId, DialFailure, Endpoints},
     noise::Credentials,
-    quic::{Datagrams, Endpoint, EndpointEvent, Pending, closeness, destination},
+    quic::{Datagrams, Endpoint, EndpointEvent, Pending, boxed, closeness, destination},
     sync::Arc,
 };
 
@@ -34,9 +34,10 @@ impl Host {
     /// Adds a UDP socket. One that was added before keeps its connections, and only starts or stops listening.
     #[doc(hidden)]
     pub fn add_udp_socket(&mut self, endpoint: Box<dyn Endpoint>, listens: bool) {
+        let Some(udp) = self.udp.take().or_else(|| boxed(Udp::default())) else { return };
         self.node_mut().enable_quic();
 
-        let sockets = &mut self.udp.get_or_insert_default().sockets;
+        let sockets = &mut self.udp.insert(udp).sockets;
         let endpoint = match sockets.iter().position(|(known, _)| known.socket() == endpoint.socket()) {
             Some(index) => sockets.remove(index).0,
             None => endpoint,

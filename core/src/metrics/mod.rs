@@ -10,11 +10,11 @@ mod tests;
 mod text;
 
 use alloc::{borrow::ToOwned, collections::BTreeMap, string::String, vec::Vec};
-use core::time::Duration;
+use core::{fmt, time::Duration};
 
 pub use histogram::Histogram;
 
-use crate::Instant;
+use crate::{Instant, entry_point::EntryPoint};
 
 /// The numbers of a node at one moment. Displays in the text format of Prometheus, without the histograms that are
 /// still empty.
@@ -27,8 +27,34 @@ use crate::Instant;
 /// assert_eq!(metrics.get("chat_lines_total", &[]), Some(Value::Count(3)));
 /// assert!(metrics.to_string().ends_with("chat_lines_total{room=\"lobby\"} 3\n"));
 /// ```
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Metrics(BTreeMap<&'static str, Family>);
+#[derive(Clone)]
+pub struct Metrics {
+    families: BTreeMap<&'static str, Family>,
+    /// Every machine can add to metrics, even in a program that never creates any.
+    add: EntryPoint<Add>,
+}
+
+type Add = fn(&mut Metrics, &'static str, &'static str, &[(&'static str, &str)], Value);
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self { families: BTreeMap::new(), add: EntryPoint(Self::add_value) }
+    }
+}
+
+impl PartialEq for Metrics {
+    fn eq(&self, other: &Self) -> bool {
+        self.families == other.families
+    }
+}
+
+impl Eq for Metrics {}
+
+impl fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Metrics").field(&self.families).finish()
+    }
+}
 
 /// The samples that share a name.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,11 +91,11 @@ impl Metrics {
         labels: &[(&'static str, &str)],
         value: impl Into<Value>,
     ) {
-        self.add_value(name, help, labels, value.into());
+        (self.add.0)(self, name, help, labels, value.into());
     }
 
     fn add_value(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)], value: Value) {
-        let family = self.0.entry(name).or_insert(Family { name, help, samples: BTreeMap::new() });
+        let family = self.families.entry(name).or_insert(Family { name, help, samples: BTreeMap::new() });
         let labels = labels.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
         family.samples.entry(labels).and_modify(|sum| *sum = sum.plus(&value)).or_insert(value);
     }
@@ -77,13 +103,14 @@ impl Metrics {
     /// Returns the sum of the samples with this name that have all of `labels`. `None` if there is none.
     pub fn get(&self, name: &str, labels: &[(&str, &str)]) -> Option<Value> {
         let has = |own: &[(&str, String)], wanted: &(&str, &str)| own.iter().any(|it| (it.0, &*it.1) == *wanted);
-        let samples = self.0.get(name)?.samples.iter().filter(|(own, _)| labels.iter().all(|label| has(own, label)));
+        let samples =
+            self.families.get(name)?.samples.iter().filter(|(own, _)| labels.iter().all(|label| has(own, label)));
         samples.map(|(_, value)| value.clone()).reduce(|sum, value| sum.plus(&value))
     }
 
     /// Iterates over the families, in the order of their names.
     pub fn families(&self) -> impl Iterator<Item = &Family> {
-        self.0.values()
+        self.families.values()
     }
 }
 

@@ -8,6 +8,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use super::{MessageCounts, Node, closes::Closes, connections::Entry};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
+    collections::OrdMap,
     connection::{CloseReason, ProtocolStats, Usage},
     metrics::{Histogram, Metrics},
     multiaddr::Transport,
@@ -50,7 +51,7 @@ pub(super) struct Traffic {
     closes: Closes,
     /// Each with when its last connection closed. An index by that would double the memory, and save little beside a
     /// handshake.
-    past: BTreeMap<PeerId, (Instant, PeerTotals)>,
+    past: OrdMap<PeerId, (Instant, PeerTotals)>,
 }
 
 /// The value of the label `transport`.

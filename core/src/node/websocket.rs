@@ -6,6 +6,7 @@ use core::{net::SocketAddr, time::Duration};
 use super::{Component, Endpoints, Event, Node, connections::Phase, leading_ip};
 use crate::{
     ConnectionId, Instant, Multiaddr,
+    entry_point::EntryPoint,
     link::{ConnectionMessage, ToConnection},
     log,
     multiaddr::{Transport, Transports},
@@ -16,16 +17,43 @@ use crate::{
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a node whose connections frame WebSockets themselves.
-#[derive(Default, Debug)]
+#[derive(Debug)]
 pub(super) struct WebSockets {
     config: Config,
     listeners: Vec<(Transport, SocketAddr)>,
     /// The result of the last check of the certificate.
     expires_in: Option<Result<Duration, String>>,
     next_check: Option<Instant>,
+    accept: EntryPoint<Accept>,
+}
+
+type Accept = fn(&WebSockets, &Endpoints) -> Option<Setup>;
+
+impl Default for WebSockets {
+    fn default() -> Self {
+        Self {
+            config: Config::default(),
+            listeners: Vec::new(),
+            expires_in: None,
+            next_check: None,
+            accept: EntryPoint(Self::accept),
+        }
+    }
 }
 
 impl WebSockets {
+    fn accept(&self, endpoints: &Endpoints) -> Option<Setup> {
+        let Self { config, listeners, .. } = self;
+        let (_, local) = endpoints.local.socket().filter(|(transport, _)| *transport != Transport::Quic)?;
+        let fits = |at: &SocketAddr| at.port() == local.port() && (at.ip() == local.ip() || at.ip().is_unspecified());
+        // The choice of the kernel: the exact IP, or the wildcard of its family, or that of a dual-stack socket.
+        let rank = |at: &SocketAddr| (at.ip().is_unspecified(), at.is_ipv4() != local.is_ipv4());
+        let bound = listeners.iter().map(|(_, at)| *at).filter(fits).min_by_key(rank)?;
+        let served: Transports = listeners.iter().filter(|(_, at)| *at == bound).map(|(it, _)| *it).collect();
+        let is_proxy = leading_ip(&endpoints.remote).is_some_and(|ip| config.is_proxy(ip));
+        (served != Transports::default()).then(|| Setup::Accept { config: config.clone(), served, is_proxy })
+    }
+
     /// Starts or stops the checks of the certificate, after the listeners or the settings have changed.
     fn schedule_check(&mut self, now: Instant) {
         if self.listeners.iter().any(|(transport, _)| *transport == Transport::SecureWebSocket) {
@@ -126,15 +154,8 @@ impl Node {
 
     /// The framing of an accepted socket. `None` if its port serves no WebSocket.
     pub(super) fn accepted_websocket(&self, endpoints: &Endpoints) -> Option<Setup> {
-        let WebSockets { config, listeners, .. } = self.websockets.as_deref()?;
-        let (_, local) = endpoints.local.socket().filter(|(transport, _)| *transport != Transport::Quic)?;
-        let fits = |at: &SocketAddr| at.port() == local.port() && (at.ip() == local.ip() || at.ip().is_unspecified());
-        // The choice of the kernel: the exact IP, or the wildcard of its family, or that of a dual-stack socket.
-        let rank = |at: &SocketAddr| (at.ip().is_unspecified(), at.is_ipv4() != local.is_ipv4());
-        let bound = listeners.iter().map(|(_, at)| *at).filter(fits).min_by_key(rank)?;
-        let served: Transports = listeners.iter().filter(|(_, at)| *at == bound).map(|(it, _)| *it).collect();
-        let is_proxy = leading_ip(&endpoints.remote).is_some_and(|ip| config.is_proxy(ip));
-        (served != Transports::default()).then(|| Setup::Accept { config: config.clone(), served, is_proxy })
+        let websockets = self.websockets.as_deref()?;
+        (websockets.accept.0)(websockets, endpoints)
     }
 
     /// Handles the HTTP request of an accepted socket. The client of a trusted proxy is admitted only now.

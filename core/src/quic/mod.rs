@@ -2,6 +2,7 @@
 //!
 //! `septa-quic` implements the traits, which need `std`. They are not for applications, and can change in any release.
 
+mod boxed;
 mod datagrams;
 mod interface;
 mod outstanding;
@@ -11,6 +12,7 @@ mod session;
 mod stream;
 mod window;
 
+pub(crate) use boxed::{Boxed, boxed};
 pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, closeness, destination};
 pub use interface::{Connection, Endpoint, EndpointEvent, Event, Path, Pending, Read, Setup, Status};
 pub(crate) use session::Session;

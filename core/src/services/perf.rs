@@ -12,6 +12,7 @@ use crate::{
         Delivery, OpenError, ReadError, Stream, StreamId, WriteError,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
+    entry_point::EntryPoint,
     protocol::perf::{CHUNK_LEN, Client, Error, Progress, Report, STALL_TIMEOUT, Server},
 };
 
@@ -115,16 +116,24 @@ pub(super) struct Serve {
     unsent: Bytes,
     /// Unlike the server's, it also holds while the last chunk waits for the stream.
     pub(super) deadline: Instant,
+    transfer: EntryPoint<Transfer>,
 }
+
+type Transfer = fn(&mut Serve, &mut Stream<'_>, Instant) -> Option<Result<(), u32>>;
 
 impl Serve {
     pub(super) fn new(max_download: u64, now: Instant) -> Box<Self> {
         let deadline = now.saturating_add(STALL_TIMEOUT);
-        Box::new(Self { server: Server::new(max_download, now), unsent: Bytes::new(), deadline })
+        let server = Server::new(max_download, now);
+        Box::new(Self { server, unsent: Bytes::new(), deadline, transfer: EntryPoint(Self::transfer) })
     }
 
     /// Once the stream has ended, returns the code to reset it with, if any.
     pub(super) fn advance(&mut self, stream: &mut Stream<'_>, now: Instant) -> Option<Result<(), u32>> {
+        (self.transfer.0)(self, stream, now)
+    }
+
+    fn transfer(&mut self, stream: &mut Stream<'_>, now: Instant) -> Option<Result<(), u32>> {
         loop {
             let step = if !self.unsent.is_empty() {
                 match stream.write_chunk(&mut self.unsent) {

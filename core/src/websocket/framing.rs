@@ -1,7 +1,7 @@
 //! The layers between a socket and the libp2p upgrade: TLS if there is any, the HTTP upgrade, and frames.
 
 use alloc::{boxed::Box, string::String, vec::Vec};
-use core::{fmt, mem, net::IpAddr};
+use core::{mem, net::IpAddr};
 
 use super::{
     config::Config,
@@ -13,6 +13,7 @@ use super::{
 use crate::{
     Instant, Multiaddr, Seed, SeedStream,
     buf::take_front,
+    entry_point::EntryPoint,
     multiaddr::{Transport, Transports},
     node::Scope,
 };
@@ -79,25 +80,26 @@ enum State {
 /// The payload in some input, and why none follows.
 type Received<'d> = (&'d mut [u8], Option<End>);
 
-/// The functions that need HTTP, SHA-1 and the frame decoder.
-///
-/// Only a [`Config`] points to them, so the linker drops them from a program that creates none, such as a web page.
-#[derive(Clone, Copy)]
+/// The functions that need HTTP, SHA-1 and the frames. Only a program that creates a [`Config`] has them.
+#[derive(Clone, Copy, Debug)]
 pub(super) struct EntryPoints {
-    start: fn(Setup, &mut Seed) -> Result<Framing, Error>,
-    decode: for<'d> fn(&mut Framing, Instant, &'d mut [u8], &'d mut Vec<u8>) -> Received<'d>,
+    start: EntryPoint<Start>,
+    decode: EntryPoint<Decode>,
+    encode: EntryPoint<Encode>,
 }
+
+type Start = fn(Setup, &mut Seed) -> Result<Framing, Error>;
+type Decode = for<'d> fn(&mut Framing, Instant, &'d mut [u8], &'d mut Vec<u8>) -> Received<'d>;
+type Encode = fn(&mut Framing, &mut [u8], &mut Payload<'_>) -> usize;
+type Payload<'p> = dyn FnMut(&mut [u8]) -> (usize, bool) + 'p;
 
 impl Default for EntryPoints {
     fn default() -> Self {
-        Self { start: Framing::start, decode: Framing::decode }
-    }
-}
-
-/// Leaves out the addresses, which differ between runs.
-impl fmt::Debug for EntryPoints {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EntryPoints")
+        Self {
+            start: EntryPoint(Framing::start),
+            decode: EntryPoint(Framing::decode),
+            encode: EntryPoint(Framing::encode),
+        }
     }
 }
 
@@ -122,7 +124,7 @@ pub(crate) struct Framing {
 impl Framing {
     pub(crate) fn new(setup: Setup, seed: &mut Seed) -> Result<Self, Error> {
         let (Setup::Dial(config, _) | Setup::Accept { config, .. }) = &setup;
-        (config.entry_points.start)(setup, seed)
+        (config.entry_points.start.0)(setup, seed)
     }
 
     fn start(setup: Setup, seed: &mut Seed) -> Result<Self, Error> {
@@ -175,7 +177,7 @@ impl Framing {
         data: &'d mut [u8],
         plaintext: &'d mut Vec<u8>,
     ) -> Received<'d> {
-        (self.config.entry_points.decode)(self, now, data, plaintext)
+        (self.config.entry_points.decode.0)(self, now, data, plaintext)
     }
 
     fn decode<'d>(&mut self, now: Instant, mut data: &'d mut [u8], plaintext: &'d mut Vec<u8>) -> Received<'d> {
@@ -337,7 +339,15 @@ impl Framing {
     /// Writes the next bytes for the socket, with at most one binary frame.
     ///
     /// `payload` fills that frame. It returns the length, and whether nothing will follow.
-    pub(crate) fn poll_transmit(&mut self, out: &mut [u8], payload: impl FnOnce(&mut [u8]) -> (usize, bool)) -> usize {
+    pub(crate) fn poll_transmit(
+        &mut self,
+        out: &mut [u8],
+        mut payload: impl FnMut(&mut [u8]) -> (usize, bool),
+    ) -> usize {
+        (self.config.entry_points.encode.0)(self, out, &mut payload)
+    }
+
+    fn encode(&mut self, out: &mut [u8], payload: &mut Payload<'_>) -> usize {
         // So TLS never holds more than one buffer.
         if let Some(tls) = self.tls.as_mut().filter(|tls| tls.wants_transmit()) {
             return tls.poll_transmit(out);

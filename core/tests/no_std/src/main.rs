@@ -20,6 +20,7 @@ extern crate alloc;
 
 mod arena;
 mod packages;
+mod providers;
 
 use core::{ffi::c_int, hint::black_box, panic::PanicInfo, time::Duration};
 
@@ -79,6 +80,7 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     cluster();
     relays();
     packages::run();
+    providers::run();
     0
 }
 
