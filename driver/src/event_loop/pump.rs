@@ -43,9 +43,6 @@ pub struct Pump {
     runtime: Arc<dyn Runtime>,
     sockets: Sockets,
     stage: Stage,
-    /// The cost of the reads in this pass.
-    spent: usize,
-    task: Waker,
     timer: Box<dyn Timer>,
     /// The deadline of `timer`.
     armed: Option<Instant>,
@@ -71,11 +68,13 @@ pub struct Scratch {
     /// For both input and output.
     bytes: Vec<u8>,
     batch: Batch,
+    /// The cost of the reads in this pass.
+    spent: usize,
 }
 
 impl Default for Scratch {
     fn default() -> Self {
-        Self { bytes: vec![0; TRANSMIT_BUFFER], batch: Batch::default() }
+        Self { bytes: vec![0; TRANSMIT_BUFFER], batch: Batch::default(), spent: 0 }
     }
 }
 
@@ -87,8 +86,6 @@ impl Pump {
             runtime,
             sockets: Sockets::default(),
             stage: Stage::Idle,
-            spent: 0,
-            task: Waker::noop().clone(),
             armed: None,
             has_moved: false,
             accept_at: None,
@@ -125,11 +122,15 @@ impl Pump {
         scratch: &mut Scratch,
         hooks: &mut H,
     ) -> Poll<Event> {
-        if !self.task.will_wake(cx.waker()) {
-            self.move_to(cx.waker());
+        if self.sockets.ready.set_task(cx.waker()) {
+            self.has_moved = true;
+            // Sockets that have become ready during this pass have woken the old task.
+            if self.stage != Stage::Idle {
+                cx.waker().wake_by_ref();
+            }
         }
         if self.stage == Stage::Idle {
-            self.begin_pass(host, now, scratch, hooks);
+            self.begin_pass(cx.waker(), host, now, scratch, hooks);
         }
 
         // Outputs come first, so that input meets a host that has carried out the application's commands.
@@ -140,7 +141,7 @@ impl Pump {
             if self.stage == Stage::Ending {
                 break;
             }
-            if self.spent >= H::PASS_BUDGET || !self.step(host, now, scratch, hooks) {
+            if scratch.spent >= H::PASS_BUDGET || !self.step(host, now, scratch, hooks) {
                 self.stage = Stage::Ending;
                 hooks.end_pass(host, now, &mut scratch.bytes);
             }
@@ -154,25 +155,21 @@ impl Pump {
         Poll::Pending
     }
 
-    #[cold]
-    fn move_to(&mut self, task: &Waker) {
-        self.task = task.clone();
-        self.sockets.ready.set_task(task);
-        self.has_moved = true;
-        // Sockets that have become ready during this pass have woken the old task.
-        if self.stage != Stage::Idle {
-            task.wake_by_ref();
-        }
-    }
-
-    fn begin_pass<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) {
+    fn begin_pass<H: Hooks>(
+        &mut self,
+        task: &Waker,
+        host: &mut Host,
+        now: Instant,
+        scratch: &mut Scratch,
+        hooks: &mut H,
+    ) {
         self.stage = Stage::Turns;
-        self.spent = 0;
+        scratch.spent = 0;
         if scratch.batch.peek(0).is_none() {
             self.sockets.ready.take(&mut scratch.batch);
         } else {
             // This pass continues an old batch, and sockets that are ready by now wake the task only once.
-            self.task.wake_by_ref();
+            task.wake_by_ref();
         }
 
         let reads_first = hooks.begin_pass(host, now);
@@ -272,7 +269,7 @@ impl Pump {
 
     /// Takes one step of the current turn, which reads until the buffer is not full. False if no turn is left.
     fn step<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) -> bool {
-        let Scratch { bytes, batch } = scratch;
+        let Scratch { bytes, batch, spent } = scratch;
         let Some(index) = batch.peek(0) else { return false };
         if batch.spent == 0 {
             self.begin_turn(index, host, now, hooks);
@@ -299,10 +296,10 @@ impl Pump {
 
             let cost = len.max(H::MIN_READ_COST);
             batch.spent += cost;
-            self.spent = self.spent.saturating_add(cost);
+            *spent = spent.saturating_add(cost);
 
             // After a full buffer more is waiting, and one acknowledgment for all of it saves writes and wake-ups.
-            if len < bytes.len() || batch.spent >= TURN_BUDGET || self.spent >= H::PASS_BUDGET {
+            if len < bytes.len() || batch.spent >= TURN_BUDGET || *spent >= H::PASS_BUDGET {
                 return true;
             }
         }

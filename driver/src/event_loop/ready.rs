@@ -40,9 +40,14 @@ impl Ready {
         Arc::new(SocketWaker { index, ready: self.clone() }).into()
     }
 
-    /// Sets the task that a ready socket wakes.
-    pub(super) fn set_task(&self, task: &Waker) {
-        self.lock().task = Some(task.clone());
+    /// Sets the task that a ready socket wakes. True if that may be a new task.
+    pub(super) fn set_task(&self, task: &Waker) -> bool {
+        let mut state = self.lock();
+        let is_known = state.task.as_ref().is_some_and(|known| known.will_wake(task));
+        if !is_known {
+            state.task = Some(task.clone());
+        }
+        !is_known
     }
 
     /// Moves the woken sockets to `batch`, each once.

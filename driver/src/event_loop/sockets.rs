@@ -3,6 +3,7 @@
 use std::{
     io,
     net::SocketAddr,
+    num::NonZeroI32,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
@@ -59,7 +60,9 @@ pub(super) struct Transport {
     pub(super) state: WriteState,
     has_input_ended: bool,
     /// The error of a write. It is reported after the input that has arrived.
-    error: Option<io::Error>,
+    error: Option<io::ErrorKind>,
+    /// The system's number for that error. An `io::Error` would make each entry of the table larger.
+    error_code: Option<NonZeroI32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -180,7 +183,7 @@ impl Slot {
 impl Transport {
     pub(super) fn new(id: ConnectionId, socket: Socket) -> Self {
         let Socket { reader, writer, .. } = socket;
-        Self { id, reader, writer, state: WriteState::Idle, has_input_ended: false, error: None }
+        Self { id, reader, writer, state: WriteState::Idle, has_input_ended: false, error: None, error_code: None }
     }
 
     /// Writes as much of `data` as the socket takes, and returns that length.
@@ -194,7 +197,9 @@ impl Transport {
                 }
                 Poll::Ready(failed) => {
                     self.state = WriteState::Failed;
-                    self.error = Some(failed.err().unwrap_or_else(|| io::ErrorKind::WriteZero.into()));
+                    let error = failed.err().unwrap_or_else(|| io::ErrorKind::WriteZero.into());
+                    self.error = Some(error.kind());
+                    self.error_code = error.raw_os_error().and_then(NonZeroI32::new);
                     waker.wake_by_ref();
                 }
                 Poll::Pending => {
@@ -219,12 +224,13 @@ impl Transport {
                 return read;
             }
         }
-        if self.error.is_none() {
-            return Poll::Pending;
-        }
+        let Some(kind) = self.error else { return Poll::Pending };
 
         match self.reader.read_arrived(buffer) {
-            0 => self.error.take().map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
+            0 => {
+                self.error = None;
+                Poll::Ready(Err(self.error_code.map_or(kind.into(), |code| io::Error::from_raw_os_error(code.get()))))
+            }
             len => Poll::Ready(Ok(len)),
         }
     }
