@@ -67,7 +67,7 @@
 //! # }
 //! ```
 //!
-//! The example `mio` is the complete program.
+//! The feature `mio` of the crate `septa` has this loop ready made.
 //!
 //! # Layers
 //!
