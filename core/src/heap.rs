@@ -19,7 +19,7 @@ const MAX_SCALE: usize = 128;
 pub(crate) const MIN_WINDOW: u32 = 1024;
 
 /// Memory that is used and freed within one call, such as for a handshake or an identify response, in bytes.
-pub(crate) const SCRATCH: usize = 3 * 1024;
+pub(crate) const SCRATCH: usize = by_target(3072, 2560);
 
 /// Chooses between the costs with B-trees, whose smallest node has eleven slots, and with the arrays of small targets.
 pub(crate) const fn by_target(trees: usize, arrays: usize) -> usize {

@@ -139,7 +139,7 @@ impl EncodedQueue {
     pub(super) fn small_cost(bytes: usize, messages: usize) -> usize {
         let gathered = if bytes > GATHER_LEN { GATHER_LEN } else { 0 };
         // Half as much again covers the lists of blocks. Each end of each queue can waste a block.
-        heap::sum(&[(3, bytes / 2), (4, MIN_BLOCK_LEN), (1, gathered), (messages, 4 * size_of::<usize>())])
+        heap::sum(&[(3, bytes / 2), (4, MIN_BLOCK_LEN), (1, gathered), (messages, size_of::<[usize; 4]>())])
     }
 
     /// Messages in the queue and their bytes. A message that was begun counts in full.

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The state of a connection without its streams and buffers, in the host and the node, in bytes.
-const CONNECTION_COST: usize = heap::by_target(4096, 2048);
+const CONNECTION_COST: usize = heap::by_target(4096, 2560);
 /// The state of a stream without its queues, in bytes.
 const STREAM_COST: usize = heap::by_target(512, 384);
 /// The entries of a stream in lists that keep their capacity after it has ended, in bytes.

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The host and its node without connections, with one kept peer and all tables at their smallest limits, in bytes.
-const HOST_COST: usize = heap::by_target(14 * 1024, 5 * 1024);
+const HOST_COST: usize = heap::by_target(14_336, 5376);
 /// What the node's tables of networks, bans, scores and dials add for each further step of the scale, in bytes.
 const TABLES_COST: usize = 8 * 1024;
 

@@ -1,5 +1,7 @@
 //! Fits a channel into a host with a bounded heap.
 
+use bytes::Bytes;
+
 use super::{Channel, ChannelOptions, Codec, Returned};
 use crate::{
     buf::MIN_BLOCK_LEN,
@@ -19,7 +21,7 @@ impl Channel {
         let ChannelOptions { config, max_peers, .. } = &mut self.setup.options;
         replace_default(max_peers, default.max_peers, scale.times(1));
         replace_default(&mut config.max_message_len, default.config.max_message_len, scale.message_len());
-        config.watermarks.replace_defaults(scale.window());
+        config.watermarks.replace_defaults(scale.message_len());
         // Further messages wait in their stream, where the connection accounts for them.
         config.max_received_messages = 1;
 
@@ -41,8 +43,9 @@ impl Channel {
         let inbox = heap::sum(&[(1, message.max(MIN_BLOCK_LEN)), (1, MIN_BLOCK_LEN)]);
         let outbox = EncodedQueue::small_cost(queued, marks.high_messages);
         let peer = heap::sum(&[(1, PEER_COST), (MAX_BOUNDED_STREAMS_PER_PEER, inbox), (1, outbox)]);
-        // After a break, a queue is taken apart and built again.
-        let scratch = heap::sum(&[(1, outbox), (1, returned)]).saturating_sub(SCRATCH);
+        // After a break, a queue is taken apart into messages, which can hold both their blocks and a copy.
+        let apart = heap::sum(&[(2, queued), (2, MIN_BLOCK_LEN), (marks.high_messages, size_of::<[Bytes; 2]>())]);
+        let scratch = apart.max(returned).saturating_sub(SCRATCH);
         heap::sum(&[(1, TABLES_COST), (peers, peer), (1, returned), (1, scratch)])
     }
 }

@@ -245,7 +245,7 @@ fn a_burst_of_requests_is_answered() {
     let requests = other.host.run(rig.now, requests).unwrap();
     for _ in 0..200 {
         let host = testing::identity(HOST).peer_id();
-        other.host[requests].request(rig.now, host, &MESSAGE, Duration::from_secs(60)).unwrap();
+        other.host[requests].request(rig.now, host, &MESSAGE[..], Duration::from_secs(60)).unwrap();
     }
     other.run(&mut rig, TICK);
 
@@ -321,7 +321,7 @@ fn settings_that_cannot_work_are_refused_with_advice() {
     for _ in 0..10 {
         let running = host.run(now, channel(4 * KIB)).unwrap();
         let peer = testing::identity(2).peer_id();
-        host[running].try_send(peer, &[0; 4 * KIB]).unwrap();
+        host[running].try_send(peer, vec![0; 4 * KIB]).unwrap();
         assert!(matches!(host[running].try_send(peer, "more"), Err(TrySendError::Full { .. })));
         host.stop(now, running);
     }

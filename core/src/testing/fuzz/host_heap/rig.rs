@@ -336,7 +336,7 @@ impl App {
             while host.next_event(requests).is_some() {}
             let Some(request) = host[requests].next_request() else { break };
             self.take(&request.body);
-            let _ = host[requests].respond(request.id, &MESSAGE);
+            let _ = host[requests].respond(request.id, &MESSAGE[..]);
         }
     }
 
