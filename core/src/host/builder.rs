@@ -126,7 +126,7 @@ impl HostBuilder {
     ///
     /// The bound covers the host and its node, connections with Noise over a byte stream, and the channels and requests
     /// that it [runs](Host::run). Those get lower limits: on a small host, messages of 512 bytes, one peer, and a queue of
-    /// 1 KiB that includes unacknowledged messages. If you have set `max_message_len`, `max_peers`, `max_answering` or
+    /// 512 bytes that includes unacknowledged messages. If you have set `max_message_len`, `max_peers`, `max_answering` or
     /// `watermarks`, the host reserves room for that instead. Other limits that are too high are lowered.
     ///
     /// The host answers identify, but does not ask for it. So it has no [`remote_info`](Host::remote_info), and learns
