@@ -88,7 +88,7 @@ pub fn for_quic(address: &Multiaddr) -> Option<String> {
 
 /// Whether a text that is no usable address asks for QUIC, as `/udp/4001/quic` does.
 fn is_meant_for_quic(text: &str) -> bool {
-    text.to_lowercase().split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
+    text.to_ascii_lowercase().split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
 }
 
 /// Parses one address in any notation.
