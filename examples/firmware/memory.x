@@ -2,8 +2,8 @@
 MEMORY
 {
   FLASH : ORIGIN = 0x00000000, LENGTH = 1024K
-  STACK : ORIGIN = 0x20000000, LENGTH = 32K
-  RAM   : ORIGIN = 0x20008000, LENGTH = 160K
+  STACK : ORIGIN = 0x20000000, LENGTH = 40K
+  RAM   : ORIGIN = 0x2000a000, LENGTH = 152K
 }
 
 /* The stack lies below the variables, so that an overflow faults instead of overwriting them. */

@@ -5,7 +5,6 @@ import re
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
@@ -112,7 +111,6 @@ class Board(Program):
         command = ["qemu-system-arm", "-machine", "mps2-an386", "-kernel", str(firmware), "-semihosting"]
         command += ["-nic", f"tap,ifname={LINK},script=no,downscript=no"]
         command += ["-display", "none", "-monitor", "none", "-serial", "none"]
-        self.started = time.monotonic()
         super().__init__("board", command, folder)
         self.address = self.wait_for(r"listening on (\S+)")[1]
         self.peer = self.address.rpartition("/")[2]

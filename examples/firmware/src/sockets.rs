@@ -236,9 +236,11 @@ fn established(socket: &tcp::Socket) -> Option<Endpoints> {
 }
 
 fn receive(socket: &mut tcp::Socket, host: &mut Host, now: Instant, id: ConnectionId, buffer: &mut [u8]) -> State {
-    match socket.recv_slice(buffer) {
-        Ok(0) => State::Open(id),
-        Ok(len) => {
+    // Data for which the host has no memory stays in the socket, and TCP makes the peer wait.
+    let room = host.recv_room(id).min(buffer.len());
+    match socket.recv_slice(&mut buffer[..room]) {
+        Ok(0) if socket.state() != tcp::State::Closed => State::Open(id),
+        Ok(len @ 1..) => {
             host.handle_recv(now, id, &mut buffer[..len]);
             State::Open(id)
         }
@@ -246,7 +248,8 @@ fn receive(socket: &mut tcp::Socket, host: &mut Host, now: Instant, id: Connecti
             host.handle_recv_eof(now, id);
             State::HalfClosed(id)
         }
-        Err(RecvError::InvalidState) => {
+        // A dead socket is given up even if it still has data for which the host has no room.
+        Ok(0) | Err(RecvError::InvalidState) => {
             host.handle_failure(now, id, "TCP was reset or has timed out");
             State::Failed(id)
         }

@@ -21,6 +21,7 @@ use self::ethernet::Ethernet;
 
 pub struct Board {
     pub ethernet: Ethernet,
+    heap_size: usize,
     logged_memory: memory::Peaks,
 }
 
@@ -31,12 +32,17 @@ impl Board {
     /// At the second call.
     pub fn take() -> Self {
         let peripherals = cortex_m::Peripherals::take().expect("the board is taken once");
-        memory::start_heap(heap_size());
+        let heap_size = configured_heap_size();
+        memory::start_heap(heap_size);
         clock::start(peripherals.SYST);
 
         // SAFETY: this is the only driver, because the peripherals can be taken only once.
         let ethernet = unsafe { Ethernet::start() };
-        Self { ethernet, logged_memory: memory::Peaks::default() }
+        Self { ethernet, heap_size, logged_memory: memory::Peaks::default() }
+    }
+
+    pub fn heap_size(&self) -> usize {
+        self.heap_size
     }
 
     pub fn now(&self) -> Instant {
@@ -90,7 +96,7 @@ impl Board {
 }
 
 /// Returns the size of the heap in bytes. The file `heap` can lower it, to try out a smaller chip.
-fn heap_size() -> usize {
+fn configured_heap_size() -> usize {
     match read_text(c"heap", &mut [0; 16]) {
         Some(text) => text.parse().expect("the file `heap` holds a number of bytes"),
         None => memory::MAX_HEAP,
