@@ -47,7 +47,7 @@ jobs:
         with:
           # Several stages build earlier commits, or install from this clone.
           fetch-depth: 0
-      - if: matrix.stage == 'interop'
+      - if: contains(fromJSON('["firmware", "interop"]'), matrix.stage)
         uses: actions/setup-go@v5
         with:
           go-version-file: interop/go/go.mod
