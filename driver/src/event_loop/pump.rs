@@ -50,6 +50,8 @@ pub struct Pump {
     has_moved: bool,
     /// When to accept again after an error.
     accept_at: Option<Instant>,
+    /// The sockets that are not read, because a host with a bounded heap has no room for their input.
+    paused: Vec<usize>,
     congestion_refused: AtomicBool,
 }
 
@@ -89,6 +91,7 @@ impl Pump {
             armed: None,
             has_moved: false,
             accept_at: None,
+            paused: Vec::new(),
             congestion_refused: AtomicBool::new(false),
         }
     }
@@ -148,6 +151,7 @@ impl Pump {
         }
 
         self.stage = Stage::Idle;
+        self.resume(host);
         let deadline = host.poll_timeout().into_iter().chain(hooks.deadline()).chain(self.accept_at).min();
         if self.arm(cx, now, deadline) || scratch.batch.peek(0).is_some() {
             cx.waker().wake_by_ref();
@@ -179,6 +183,16 @@ impl Pump {
         if reads_first {
             for index in (0..).map_while(|ahead| scratch.batch.peek(ahead)) {
                 self.read(index, host, now, &mut scratch.bytes, hooks);
+            }
+        }
+    }
+
+    /// Schedules a turn for the paused sockets whose input has room again.
+    fn resume(&mut self, host: &Host) {
+        for index in std::mem::take(&mut self.paused) {
+            match self.sockets.get(index) {
+                (_, Slot::Open(transport)) if host.recv_room(transport.id) == 0 => self.paused.push(index),
+                (waker, _) => waker.wake_by_ref(),
             }
         }
     }
@@ -328,7 +342,15 @@ impl Pump {
     ) -> Option<usize> {
         let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return None };
         let id = transport.id;
-        match transport.read(waker, &mut buffer[..H::READ_LEN]) {
+        let room = host.recv_room(id).min(H::READ_LEN);
+        if room == 0 {
+            if !self.paused.contains(&index) {
+                self.paused.push(index);
+            }
+            return None;
+        }
+
+        match transport.read(waker, &mut buffer[..room]) {
             Poll::Ready(Ok(0)) => host.handle_recv_eof(now, id),
             Poll::Ready(Ok(len)) => {
                 hooks.received(len, false);

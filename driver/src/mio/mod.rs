@@ -42,6 +42,8 @@ pub fn start(identity: impl Into<Arc<Identity>>) -> io::Result<(Host, Sockets)> 
 
 /// Works like [`start`]. `build` gets a builder and the current time, changes the settings and creates the host.
 ///
+/// The builder has TLS, which [`max_heap`](HostBuilder::max_heap) cannot bound.
+///
 /// # Errors
 /// Those of [`start`], and [`InvalidInput`](io::ErrorKind::InvalidInput) with the error of `build`.
 pub fn start_with(
