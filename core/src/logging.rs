@@ -30,6 +30,8 @@ macro_rules! log {
 #[macro_export]
 macro_rules! log {
     ($level:ident, $message:literal $(, $field:ident = $value:expr)* $(,)?) => {{
+        // Otherwise, branches that differ only in their messages would be the same to clippy.
+        let _ = $message;
         $(if false {
             let _ = $crate::logging::Escaped(&$value);
         })*
