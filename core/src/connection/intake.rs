@@ -262,7 +262,9 @@ impl Intake {
 
     /// Reserves room for a record whose header has arrived, or closes the connection. False if it has to wait.
     fn grant(&mut self, connection: &mut Connection, allowance: Allowance, record: usize) -> bool {
-        if self.fits(Usage { record, ..self.usage(connection) }, allowance.now) {
+        // A fragmented heap can lack one long block although the bytes are free. One may form as other data is read.
+        let fits = self.fits(Usage { record, ..self.usage(connection) }, allowance.now);
+        if fits && connection.records.try_reserve(record) {
             self.granted = record;
             return true;
         }

@@ -73,6 +73,11 @@ impl Records {
         if let Self::Attached { sides, .. } = self { sides.1.announced_len() } else { None }
     }
 
+    /// Allocates the buffer for the incomplete record. False if the allocator has no block of `len` bytes.
+    pub(super) fn try_reserve(&mut self, len: usize) -> bool {
+        if let Self::Attached { sides, .. } = self { sides.1.try_reserve(len) } else { true }
+    }
+
     pub(super) fn memory_used(&self) -> usize {
         if let Self::Attached { sides, .. } = self { sides.1.memory_used() } else { 0 }
     }

@@ -116,6 +116,12 @@ impl RecordOpener {
         noise::record_len(self.partial())
     }
 
+    /// Allocates the buffer for an incomplete Noise record of `len` bytes. False if the allocator has no such block.
+    pub(super) fn try_reserve(&mut self, len: usize) -> bool {
+        let Opener::Noise(Assembler { partial, .. }) = &mut self.0 else { return true };
+        partial.try_reserve_exact(len.saturating_sub(partial.len())).is_ok()
+    }
+
     fn partial(&self) -> &Vec<u8> {
         match &self.0 {
             Opener::Noise(assembler) => &assembler.partial,
