@@ -128,7 +128,7 @@ async fn write_at_once(runtime: Arc<dyn Runtime>, mut host: Host) {
             Ok(_) => {}
             Err(_) => {
                 for stream in streams.drain(..) {
-                    host.write(stream, &[7; UPLOAD]).unwrap();
+                    host.write(stream, [7; UPLOAD]).unwrap();
                 }
             }
         }
