@@ -1,4 +1,5 @@
 /* Sends "hello" to a peer and prints the answer, on one blocking socket that the program keeps itself. */
+#define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
