@@ -118,7 +118,7 @@ impl HostBuilder {
         self
     }
 
-    /// Bounds the heap of the host, whatever peers send. Default: no bound.
+    /// Bounds the heap of the host, whatever peers send.
     ///
     /// The event loop should read no more than [`Host::recv_room`]. At the bound, the host stops reading, and refuses
     /// further streams and connections. A connection that cannot go on closes with
@@ -142,7 +142,7 @@ impl HostBuilder {
     /// * QUIC, WebSocket and relays, none of which a peer can turn on.
     ///
     /// [`build`](Self::build) fails if `bytes` is too small, and with [`tls`](Self::tls) or an
-    /// [application handshake](connection::HandshakeMode::Application).
+    /// [application handshake](connection::HandshakeMode::Application). Default: none.
     #[doc(alias("memory", "max_memory", "RAM"))]
     pub fn max_heap(mut self, bytes: usize) -> Self {
         self.heap = Some(Heap::new(bytes));

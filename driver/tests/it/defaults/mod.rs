@@ -15,8 +15,9 @@ use values::{Value, agrees};
 
 /// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, the
 /// protocols of gossip are a list of constants, a cluster has two fields named `max_bytes`, TLS is opaque,
-/// and the provider of a host depends on a feature.
-const NOT_COMPARED: [&str; 9] = [
+/// the provider of a host depends on a feature, and its heap is kept as the shares that follow from the setting.
+const NOT_COMPARED: [&str; 10] = [
+    "::HostBuilder::max_heap",
     "::HostBuilder::provider",
     "::HostBuilder::tls",
     "::Config::with_tls",
