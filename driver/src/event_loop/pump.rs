@@ -12,7 +12,7 @@ use septa_core::{
     Host, Instant, Multiaddr,
     connection::TRANSMIT_BUFFER,
     host::{Action, Event, Output},
-    node::Endpoints,
+    node::{self, Component, Endpoints},
 };
 
 use super::{
@@ -98,7 +98,7 @@ impl Pump {
 
     /// Accepts connections from `acceptor` until the host has shut down.
     pub fn add_listener(&mut self, acceptor: Box<dyn Acceptor>) {
-        self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None })));
+        self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None, is_failing: false })));
     }
 
     /// Carries the datagrams of the socket that is bound to `addr` until the host has shut down.
@@ -426,11 +426,13 @@ impl Pump {
             let mut socket = match listener.acceptor.poll_accept(&mut Context::from_waker(waker)) {
                 Poll::Ready(Ok(socket)) => socket,
                 Poll::Ready(Err(error)) if system_error::is_of_dialer(&error) => continue,
-                Poll::Ready(Err(_)) => {
+                Poll::Ready(Err(error)) => {
+                    report_listener(host, listener, Some(&error));
                     self.accept_at = Some(now.saturating_add(ACCEPT_PAUSE));
                     return;
                 }
-                Poll::Pending => return,
+                // It has recovered only when no socket waits, or each freed descriptor would cause two reports.
+                Poll::Pending => return report_listener(host, listener, None),
             };
 
             let local = multiaddr(socket.local, listener.accepted_at.take());
@@ -445,6 +447,21 @@ impl Pump {
         }
         self.sockets.get(index).0.wake_by_ref();
     }
+}
+
+/// Reports that a listener has begun to fail, or has stopped.
+fn report_listener(host: &mut Host, listener: &mut Listener, error: Option<&io::Error>) {
+    if listener.is_failing == error.is_some() {
+        return;
+    }
+    listener.is_failing = error.is_some();
+
+    let Ok(addr) = listener.acceptor.local_addr().map(Multiaddr::from_socket_addr) else { return };
+    let component = Component::Listener(addr.clone().with_peer(host.peer_id()).unwrap_or(addr));
+    host.report(match error {
+        Some(error) => node::Event::Failing { component, cause: system_error::explain(error) },
+        None => node::Event::Recovered { component },
+    });
 }
 
 fn apply_congestion(host: &mut Host, socket: &mut Socket, was_refused: &AtomicBool) {

@@ -39,6 +39,8 @@ pub(super) struct Listener {
     pub(super) acceptor: Box<dyn Acceptor>,
     /// The local address of the last accepted socket. Later ones usually share its memory.
     pub(super) accepted_at: Option<Multiaddr>,
+    /// Whether it was reported as failing.
+    pub(super) is_failing: bool,
 }
 
 pub(super) struct Lookup {

@@ -28,21 +28,27 @@ pub(super) struct Listeners {
 
 impl Listeners {
     #[cfg(not(feature = "quic"))]
-    pub(super) fn new(_: &mut EventLoop, _: &mut Host, _: Arc<Tls>, _: Seed) -> Self {
-        Self { bound: Vec::new() }
+    pub(super) fn new(_: &mut EventLoop, _: &mut Host, _: Arc<Tls>, _: Seed) -> io::Result<Self> {
+        Ok(Self { bound: Vec::new() })
     }
 
     /// Binds a UDP socket of each family, from which QUIC dials while no listener reaches the peer.
     #[cfg(feature = "quic")]
-    pub(super) fn new(event_loop: &mut EventLoop, host: &mut Host, tls: Arc<Tls>, seed: Seed) -> Self {
+    pub(super) fn new(event_loop: &mut EventLoop, host: &mut Host, tls: Arc<Tls>, seed: Seed) -> io::Result<Self> {
         let mut quic = septa_quic::Quic::new(tls, seed);
         for any in [SocketAddr::from(([0_u8; 4], 0)), SocketAddr::from(([0_u16; 8], 0))] {
-            // Many machines have no IPv6. A dial then fails as unreachable.
-            if let Ok(local) = at_once(event_loop.bind_udp(any)) {
-                quic.may_fragment(event_loop.may_fragment(local)).dial_from(host, local);
+            match at_once(event_loop.bind_udp(any)) {
+                Ok(local) => {
+                    quic.may_fragment(event_loop.may_fragment(local)).dial_from(host, local);
+                }
+                Err(error) if crate::system_error::classify(&error) == Ok(io::ErrorKind::QuotaExceeded) => {
+                    return Err(error);
+                }
+                // Many machines have no IPv6. A dial then fails as unreachable.
+                Err(_) => {}
             }
         }
-        Self { bound: Vec::new(), quic }
+        Ok(Self { bound: Vec::new(), quic })
     }
 
     /// Starts the listeners of `binding`, and returns an address that peers can dial.

@@ -63,7 +63,7 @@ impl Sockets {
         let mut event_loop = EventLoop::new(runtime.clone());
         #[cfg(feature = "gossip")]
         event_loop.serve_discovery();
-        let listeners = Listeners::new(&mut event_loop, host, tls, runtime.seed());
+        let listeners = Listeners::new(&mut event_loop, host, tls, runtime.seed())?;
         host.share_ports();
 
         Ok(Self {

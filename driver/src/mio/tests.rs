@@ -192,6 +192,45 @@ impl runtime::UdpSocket for Flood {
     }
 }
 
+/// A listener that lacks descriptors for this many attempts.
+struct Exhausted(usize);
+
+impl runtime::Acceptor for Exhausted {
+    fn poll_accept(&mut self, _: &mut Context<'_>) -> Poll<io::Result<runtime::Socket>> {
+        let Some(left) = self.0.checked_sub(1) else { return Poll::Pending };
+        self.0 = left;
+        Poll::Ready(Err(io::Error::from_raw_os_error(if cfg!(windows) { 10_024 } else { 24 })))
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(([127, 0, 0, 1], 1).into())
+    }
+}
+
+#[test]
+fn a_listener_without_descriptors_is_reported_once_and_so_is_its_recovery() {
+    let reactor = Reactor::new(mio::Poll::new().unwrap().registry().try_clone().unwrap());
+    let mut pump = Pump::new(Arc::new(MioRuntime::new(Arc::new(reactor)).unwrap()));
+    pump.add_listener(Box::new(Exhausted(3)));
+
+    let (mut host, _sockets) = start(identity(1)).unwrap();
+    let mut scratch = Scratch::default();
+    let cx = &mut Context::from_waker(Waker::noop());
+    let mut events = Vec::new();
+    for second in 0..10 {
+        let now = Instant::EPOCH.saturating_add(Duration::from_secs(second));
+        while let Poll::Ready(event) = pump.poll_next(cx, &mut host, now, &mut scratch, &mut DefaultHooks) {
+            events.push(event);
+        }
+    }
+
+    let [Event::Node(node::Event::Failing { cause, .. }), Event::Node(node::Event::Recovered { .. })] = &events[..]
+    else {
+        panic!("{events:?}");
+    };
+    assert!(cause.contains("ulimit -n"), "{cause}");
+}
+
 struct DefaultHooks;
 
 impl Hooks for DefaultHooks {}
