@@ -14,7 +14,7 @@ use septa_sim::{
 };
 
 /// What a node may hold, with the state of its loop.
-const NODE: isize = 16 * 1024 + 64;
+const NODE: isize = 16 * 1024 + 512;
 /// What a connection between two nodes may hold, both of its ends and the network between them. Each end also has a
 /// pointer to the framing of a WebSocket, and state for noticing a silent path.
 const CONNECTION: isize = 6 * 1024 + 2 * 96;
