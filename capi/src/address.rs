@@ -3,22 +3,38 @@
 use std::{fmt::Display, net::IpAddr, str::FromStr};
 
 use septa_core::{
-    Multiaddr, PeerId,
+    Multiaddr, PeerId, ToMultiaddr,
     multiaddr::{Location, Protocol, Transport},
 };
 use septa_mesh::mdns::Interface;
 
-use crate::{ErrorKind, Result};
+use crate::{Error, ErrorKind, Result};
 
 /// Characters of an invalid argument that its error repeats.
 const QUOTED: usize = 160;
 
 /// Parses `text`. `expected` names it in the error, as in "an address".
 pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str, expected: &str) -> Result<T> {
-    text.parse().map_err(|error| {
-        let start: String = text.chars().take(QUOTED).collect();
-        ErrorKind::Invalid.because(format_args!("{start:?} is not {expected}: {error}"))
-    })
+    text.parse().map_err(|error| invalid(text, expected, &error))
+}
+
+fn invalid(text: &str, expected: &str, reason: &dyn Display) -> Error {
+    let start: String = text.chars().take(QUOTED).collect();
+    ErrorKind::Invalid.because(format_args!("{start:?} is not {expected}: {reason}"))
+}
+
+/// Whether `text` begins like `HOST:PORT`, a URL or `HOST/p2p/`. A single word is more likely a mistyped peer id.
+fn starts_with_host(text: &str) -> bool {
+    !text.starts_with('/') && text.contains([':', '/'])
+}
+
+/// Parses a multiaddr, or an address as people type it.
+pub(crate) fn parse_address(text: &str) -> Result<Multiaddr> {
+    let text = text.trim();
+    if starts_with_host(text) {
+        return text.to_multiaddr().map_err(|error| invalid(text, "an address", &error.into_explanation()));
+    }
+    parse(text, "an address")
 }
 
 /// Parses an IP address as socket functions print it. Drops an IPv6 zone, and unwraps an IPv4-mapped address.
@@ -42,10 +58,10 @@ pub fn parse_peer(text: &str) -> Result<PeerId> {
 pub(crate) fn parse_target(text: &str) -> Result<(PeerId, Option<Multiaddr>)> {
     // Addresses are often read from a line of a file.
     let text = text.trim();
-    if !text.starts_with('/') {
+    if !text.starts_with('/') && !starts_with_host(text) {
         return Ok((parse(text, "a peer id or an address like /ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...")?, None));
     }
-    let address: Multiaddr = parse(text, "an address")?;
+    let address = parse_address(text)?;
     match address.peer_id() {
         Some(peer) => Ok((peer, address.without_peer())),
         None => Err(ErrorKind::Invalid.because(format_args!("{address} must end in /p2p/ and the peer's id"))),
@@ -54,7 +70,7 @@ pub(crate) fn parse_target(text: &str) -> Result<(PeerId, Option<Multiaddr>)> {
 
 /// Parses addresses.
 pub(crate) fn parse_list(addresses: impl IntoIterator<Item: AsRef<str>>) -> Result<Vec<Multiaddr>> {
-    addresses.into_iter().map(|address| parse(address.as_ref().trim(), "an address")).collect()
+    addresses.into_iter().map(|address| parse_address(address.as_ref())).collect()
 }
 
 /// Parses an address of an interface with its index and the length of its prefix, as in RFC 4007, section 11.7.

@@ -43,7 +43,11 @@ pub use peers::InfoField;
 #[cfg(not(target_os = "unknown"))]
 use system as platform;
 
-use crate::{ErrorKind, Output, Result, address::parse, settings::Settings};
+use crate::{
+    ErrorKind, Output, Result,
+    address::{parse, parse_address},
+    settings::Settings,
+};
 
 /// Maximum number of served protocols, and of names of channels and requests. Bounds the size of identify, which any
 /// peer can request.
@@ -189,7 +193,7 @@ impl Host {
                     ErrorKind::Limit.because(format_args!("a host announces at most {MAX_ANNOUNCED} addresses"))
                 );
             }
-            parsed.extend(parse::<Multiaddr>(address.as_ref(), "an address")?.without_peer());
+            parsed.extend(parse_address(address.as_ref())?.without_peer());
         }
         self.info.listen_addrs = parsed;
         self.publish_info()

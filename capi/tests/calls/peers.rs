@@ -10,7 +10,9 @@ use crate::pair::{ECHO, Pair, SECOND, assert_fails, remote};
 fn wrong_addresses_are_explained() {
     let Pair { mut a, b } = Pair::apart(&[]);
     for (address, words) in [
-        ("192.0.2.1:4001".to_owned(), "like /ip4/"),
+        ("12D3KooW".to_owned(), "like /ip4/"),
+        ("192.0.2.1:4001".to_owned(), "must end in /p2p/"),
+        ("192.0.2.1:4001/p2p/12D3KooW".to_owned(), "cut off or mistyped"),
         ("/ip4/192.0.2.1/tcp/1".to_owned(), "must end in /p2p/"),
         (format!("/dns/example.com/tcp/1/tls/ws/p2p/{}", b.id), "use TCP"),
         (format!("/ip4/192.0.2.1/tcp/1/p2p/{}\n", a.id), "itself"),
@@ -22,6 +24,16 @@ fn wrong_addresses_are_explained() {
     assert_fails(a.host.open(0, &b.id, ECHO, 0), NotConnected, "connect first");
     assert_eq!(parse_ip("::ffff:192.0.2.1"), Ok(remote().ip()));
     assert_eq!(parse_ip("fe80::1%eth0").unwrap().to_string(), "fe80::1");
+}
+
+#[test]
+fn a_peer_is_dialed_at_an_address_as_people_type_it() {
+    for (typed, dialed) in [("localhost:7", "127.0.0.1:7"), ("tcp://[2001:db8::1]:7", "[2001:db8::1]:7")] {
+        let mut pair = Pair::apart(&[]);
+        pair.a.host.connect(0, &format!("{typed}/p2p/{}", pair.b.id)).unwrap();
+        pair.settle();
+        assert_eq!(take!(pair.a, Event::Connect { address, .. } => address.to_string()), dialed);
+    }
 }
 
 #[test]

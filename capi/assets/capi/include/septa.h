@@ -410,6 +410,7 @@ int septa_udp_may_fragment(septa_host *host, int may_fragment);
 int septa_websocket(septa_host *host, const char *listeners, const char *origins, const char *proxies);
 
 /* ---- Peers. An `address` is "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", or the same with ip6, dns, dns4 or dns6.
+ * "HOST:PORT", "quic://HOST:PORT" or "ws://HOST:PORT" can stand before "/p2p/".
  * Through a relay it is the relay's address, "/p2p-circuit/p2p/" and the peer's id. If the relay limits circuits, the
  * peer counts as connected only once a hole is punched; if that fails, both ends get SEPTA_DIAL_FAILED.
  * A `peer` is a peer id, or an address that ends in one. ---- */
