@@ -1,11 +1,11 @@
 //! The application's handle.
 
 use septa_core::{Instant, PeerId};
-use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, Outcome, Provided, QueryId, Target};
+use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, Provided, QueryId, Target, Values};
 
 use super::{
     Error, JoinError,
-    results::{Collector, Results},
+    results::{Collected, Collector, Results},
 };
 use crate::{
     machine::{InboundLimits, Running},
@@ -15,17 +15,19 @@ use crate::{
 /// A node's part in a Kademlia network. Cheap to clone; dropping the last clone leaves the network.
 ///
 /// Every method is cancel safe. A query waits while [`Config::max_queries`] others run, and then takes at most about
-/// 30 s. If it has found anything, it returns that instead of an [`Error`].
+/// 30 s for its lookup. If a search for peers has found any, it returns those instead of an [`Error`].
 #[derive(Clone, Debug)]
 #[must_use = "dropping the handle leaves the network"]
 #[doc(alias("kademlia", "kad"))]
 pub struct Dht {
-    running: Running<Kademlia>,
+    pub(super) running: Running<Kademlia>,
     results: Results,
 }
 
 impl Dht {
     /// Joins the network with the protocol `/<network>/kad/1.0.0`; see [`Config::new`].
+    ///
+    /// The node can put and get values, but stores none. For that, use [`with_values`](Self::with_values).
     ///
     /// # Errors
     /// See [`JoinError`].
@@ -38,7 +40,15 @@ impl Dht {
     /// # Errors
     /// See [`JoinError`].
     pub fn with_config(node: &Node, config: Config) -> Result<Self, JoinError> {
-        let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed());
+        Self::with_values(node, config, Values::default())
+    }
+
+    /// Works like [`with_config`](Self::with_config). A server also stores the values that `values` accepts.
+    ///
+    /// # Errors
+    /// See [`JoinError`].
+    pub fn with_values(node: &Node, config: Config, values: Values) -> Result<Self, JoinError> {
+        let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed()).with_values(values);
         machine.set_transports(node.with_core(|core| core.transports()));
         let results = Results::default();
         let collector = Collector { node: node.clone(), results: results.clone() };
@@ -100,7 +110,7 @@ impl Dht {
     /// background.
     #[doc(alias = "start_providing")]
     pub async fn provide(&self, key: Key) -> Result<Provided, Error> {
-        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await?;
+        let outcome = self.query(|machine, now| Ok(machine.provide(now, key.clone())?)).await?.outcome;
         self.running.without_waking(|machine, _| outcome.provided(machine, &key))
     }
 
@@ -138,27 +148,27 @@ impl Dht {
     }
 
     async fn find(&self, target: Target, enough: usize) -> Result<Vec<Contact>, Error> {
-        let outcome = self.query(|machine, now| machine.find(now, target.clone(), enough)).await?;
+        let outcome = self.query(|machine, now| Ok(machine.find(now, target.clone(), enough)?)).await?.outcome;
         self.running.without_waking(|machine, _| outcome.found(machine))
     }
 
-    async fn query(
+    pub(super) async fn query(
         &self,
-        start: impl Fn(&mut Kademlia, Instant) -> Result<QueryId, kad::Error>,
-    ) -> Result<Outcome, Error> {
+        start: impl Fn(&mut Kademlia, Instant) -> Result<QueryId, Error>,
+    ) -> Result<Collected, Error> {
         let id = loop {
             self.running.until(Kademlia::can_query).await.then_some(()).ok_or(Error::Closed)?;
-            let register = |id: &QueryId| _ = self.results.lock().insert(*id, Outcome::default());
+            let register = |id: &QueryId| _ = self.results.lock().insert(*id, Collected::default());
             match self.running.with(|machine, now| start(machine, now).inspect(register)) {
                 // Another caller has taken the place.
-                Err(kad::Error::TooManyQueries) => {}
+                Err(Error::Limit(kad::Error::TooManyQueries)) => {}
                 started => break started?,
             }
         };
         let _cancel = CancelOnDrop { dht: self, id };
-        self.running.until(|_| self.results.lock().get(&id).is_some_and(Outcome::is_finished)).await;
-        let outcome = self.results.lock().remove(&id);
-        Ok(outcome.unwrap_or_default())
+        self.running.until(|_| self.results.lock().get(&id).is_some_and(|query| query.outcome.is_finished())).await;
+        let collected = self.results.lock().remove(&id);
+        Ok(collected.unwrap_or_default())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds peers by their ids, and the providers of keys, with Kademlia.
+//! Finds peers and the providers of keys, and stores values, with Kademlia.
 //!
 //! A [`Dht`] runs [`septa_mesh::kad`] on a [`Node`](crate::Node). It joins the network through any server that the node
 //! connects to.
@@ -17,7 +17,11 @@
 mod error;
 mod handle;
 mod results;
+mod values;
 
 pub use error::JoinError;
 pub use handle::Dht;
-pub use septa_mesh::kad::{Config, Contact, InvalidKey, InvalidNetwork, Key, Mode, Provided, QueryError as Error};
+pub use septa_mesh::kad::{
+    Config, Contact, InvalidKey, InvalidNetwork, Key, Mode, Provided, QueryError as Error, Record, Store, StoreId,
+    Validator, Values,
+};

@@ -7,16 +7,24 @@ use std::{
 };
 
 use septa_core::{Instant, machine::Carrier};
-use septa_mesh::kad::{Kademlia, Outcome, QueryId};
+use septa_mesh::kad::{Kademlia, Outcome, QueryError, QueryId, Record};
 
 use crate::{machine::Observer, node::Node, waiters::Woken};
 
+/// The output of one query.
+#[derive(Default, Debug)]
+pub(super) struct Collected {
+    pub(super) outcome: Outcome,
+    pub(super) put: Option<Result<usize, QueryError>>,
+    pub(super) get: Option<Result<Option<Record>, QueryError>>,
+}
+
 /// One entry for each waiting caller. Locked after the machine.
 #[derive(Clone, Default, Debug)]
-pub(super) struct Results(Arc<Mutex<BTreeMap<QueryId, Outcome>>>);
+pub(super) struct Results(Arc<Mutex<BTreeMap<QueryId, Collected>>>);
 
 impl Results {
-    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<QueryId, Outcome>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<QueryId, Collected>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -33,7 +41,12 @@ impl Observer<Kademlia> for Collector {
 
     fn after_turn(&mut self, carrier: &mut Carrier<Kademlia>, _: Instant, _: &mut Woken) -> ControlFlow<()> {
         while let Some(event) = carrier.poll_event() {
-            self.results.lock().entry(event.query()).and_modify(|outcome| outcome.handle(event));
+            if let Some(collected) = self.results.lock().get_mut(&event.query()) {
+                // At once, so that a future that is not polled keeps no place among the queries.
+                collected.put = carrier.machine_mut().take_put(event.query());
+                collected.get = carrier.machine_mut().take_get(event.query());
+                collected.outcome.handle(event);
+            }
         }
         ControlFlow::Continue(())
     }

@@ -1,6 +1,7 @@
 //! The client: starts queries, asks their requests, and learns from the outcomes.
 
 use alloc::{collections::BTreeSet, vec::Vec};
+use core::time::Duration;
 
 use bytes::Bytes;
 use septa_core::{
@@ -18,6 +19,7 @@ use super::{
     pending::{HARD_DEADLINE, Open, Purpose},
     query::{Goal, Origin, Query},
     refresh::Refresh,
+    values::transfer_timeout,
     wire::{self, Kind, Message},
 };
 use crate::{ip_group::public_network, sample::shuffled};
@@ -58,7 +60,7 @@ impl Kademlia {
                     }
                 }
             },
-            Goal::Providers | Goal::Closest | Goal::Provide => {}
+            Goal::Providers | Goal::Closest | Goal::Provide | Goal::Get | Goal::Put => {}
         }
 
         self.queries.insert(id, query);
@@ -83,6 +85,7 @@ impl Kademlia {
         {
             self.start(now, Origin::Renewal, Goal::Provide, key, K);
         }
+        self.republish(now);
     }
 
     /// Ends one query that is done. False if there is none.
@@ -94,6 +97,11 @@ impl Kademlia {
         if query.goal == Goal::Provide {
             self.own_keys.handle_announced(now, &query.key, query.announcement.as_ref());
         }
+        let complete = match (&query.copies, &query.replication) {
+            (Some(copies), _) => self.end_get(now, &query, copies, complete),
+            (_, Some(replication)) => self.end_put(now, &query, replication),
+            (None, None) => complete,
+        };
         if query.origin == Origin::Application {
             self.events.push_back(Event::Finished { query: id, complete });
             self.lookups.count(if complete { "ok" } else { "incomplete" });
@@ -116,7 +124,11 @@ impl Kademlia {
     /// Removes a query, and the lookups of its providers.
     pub(super) fn remove_query(&mut self, id: QueryId) -> Option<Query> {
         self.queries.retain(|_, query| query.origin != Origin::Search(id));
-        self.queries.remove(&id)
+        let query = self.queries.remove(&id)?;
+        if query.goal == Goal::Put {
+            self.handle_put_removed(&query.key);
+        }
+        Some(query)
     }
 
     /// Starts the lookup of one provider that a search cannot dial. False if none is due.
@@ -137,7 +149,17 @@ impl Kademlia {
     pub(super) fn next_request(&mut self, now: Instant) -> Option<Question> {
         let (to, purpose, body) = self.next_of_query().or_else(|| self.next_probe())?;
         let id = self.pending.insert(now, to, purpose, !self.neighbours.contains_key(&to));
-        Some(Question { id, to, body, timeout: HARD_DEADLINE })
+        Some(Question { id, to, body, timeout: self.timeout_of(purpose) })
+    }
+
+    fn timeout_of(&self, purpose: Purpose) -> Duration {
+        match purpose {
+            Purpose::Lookup(id) if self.queries.get(&id).is_some_and(Query::reads_values) => {
+                transfer_timeout(self.values.max_len)
+            }
+            Purpose::Replicate(_) => transfer_timeout(self.values.max_len),
+            _ => HARD_DEADLINE,
+        }
     }
 
     fn next_of_query(&mut self) -> Option<(PeerId, Purpose, Bytes)> {
@@ -153,12 +175,21 @@ impl Kademlia {
                     (to, kind) => (to, Purpose::Check(*id), wire::encode_bare(kind, key)),
                 });
             }
+            if query.is_replicating() {
+                let (to, request) = query.replication.as_mut()?.poll_next()?;
+                return Some((to, Purpose::Replicate(*id), request));
+            }
+
+            let kind = match query.goal {
+                Goal::Providers => Kind::GetProviders,
+                _ if query.reads_values() => Kind::GetValue,
+                _ => Kind::FindNode,
+            };
             let candidate = query.lookup.poll_next(&self.pending)?;
             // Only peers that are dialed enter the book, so that a liar cannot fill it.
             if !self.neighbours.contains_key(&candidate.id) {
                 self.commands.extend(candidate.commands(|source| self.neighbours.contains_key(source)));
             }
-            let kind = if query.goal == Goal::Providers { Kind::GetProviders } else { Kind::FindNode };
             Some((candidate.id, Purpose::Lookup(*id), wire::encode_bare(kind, key)))
         })
     }
@@ -194,15 +225,20 @@ impl Kademlia {
             self.handle_announced(query, peer, delivery);
             return Ok(());
         }
-        let response =
-            response.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
+        let response = response.and_then(|bytes| self.decode(&peer, bytes).map_err(|_| Failure::Violation));
         let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
         let is_unreachable = failure == Some(Failure::Unreachable)
             || failure == Some(Failure::TimedOut) && !self.neighbours.contains_key(&peer);
         match purpose {
             Purpose::Lookup(query) if is_unreachable => self.dial_name(now, query, peer),
-            Purpose::Lookup(query) => self.update_lookup(query, peer, response),
+            Purpose::Lookup(query) => {
+                if let Ok(message) = &response {
+                    self.handle_copy(now, query, peer, message);
+                }
+                self.update_lookup(query, peer, response);
+            }
+            Purpose::Replicate(query) => self.handle_replicated(now, query, peer, response),
             Purpose::Check(query) => self.handle_checked(query, peer, response.ok()),
             Purpose::Probe | Purpose::Announce(_) | Purpose::Dial(_) => {}
         }
@@ -236,6 +272,7 @@ impl Kademlia {
                 if self.table.len() == 0 && self.table.wants(neighbour) {
                     self.refresh = Refresh::joining(now);
                     self.own_keys.make_all_due(now);
+                    self.published.schedule.make_all_due(now);
                 }
                 self.table.insert(neighbour);
             }

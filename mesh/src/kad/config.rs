@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use septa_core::ProtocolId;
+use septa_core::{InvalidProtocolId, ProtocolId};
 
 /// Settings of a [`Kademlia`](super::Kademlia).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -17,7 +17,8 @@ pub struct Config {
     /// Maximum number of open requests to peers; 0 counts as 1. Each can cost a connection. Default: 256.
     #[doc(alias = "max_requests")]
     pub max_questions: usize,
-    /// Maximum number of keys that this node provides. Each costs a lookup every 22 hours. Default: 1000.
+    /// Maximum number of keys that this node provides, and of values that it republishes. Each costs a lookup every
+    /// 22 hours. Default: 1000.
     pub max_own_keys: usize,
     /// Maximum number of stored pairs of a key and a provider. Stops a crowd from filling memory.
     ///
@@ -45,9 +46,18 @@ impl Config {
         if !(1..=100).contains(&network.len()) || !network.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(InvalidNetwork);
         }
+        Self::for_protocol(&format!("/{network}/kad/1.0.0")).map_err(|_| InvalidNetwork)
+    }
+
+    /// Works like [`new`](Self::new) for a protocol of any name, such as `/kameo/registry/1.0.0`.
+    ///
+    /// # Errors
+    /// See [`InvalidProtocolId`].
+    #[doc(alias = "V1ProtocolOverride")]
+    pub fn for_protocol(protocol: &str) -> Result<Self, InvalidProtocolId> {
         Ok(Self {
-            protocol: ProtocolId::new(&format!("/{network}/kad/1.0.0")).map_err(|_| InvalidNetwork)?,
-            mode: if network == "ipfs" { Mode::Client } else { Mode::Server },
+            protocol: ProtocolId::new(protocol)?,
+            mode: if protocol == "/ipfs/kad/1.0.0" { Mode::Client } else { Mode::Server },
             max_queries: 32,
             max_questions: 256,
             max_own_keys: 1000,

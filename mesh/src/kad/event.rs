@@ -39,7 +39,7 @@ pub enum Event {
         /// The query.
         query: QueryId,
         /// False if no server has answered, or if time or requests ran out. An announcement also needs 15 servers,
-        /// or all that have answered if those are fewer.
+        /// or all that have answered if those are fewer. For a put or a get, whether its result is `Ok`.
         complete: bool,
     },
 }
@@ -62,16 +62,20 @@ pub enum Error {
     /// [`max_own_keys`](super::Config::max_own_keys) are provided.
     #[error("max_own_keys is reached; {}", self.advice())]
     TooManyKeys,
+    /// [`max_own_keys`](super::Config::max_own_keys) values are republished.
+    #[error("this node already republishes max_own_keys values; {}", self.advice())]
+    TooManyValues,
 }
 
 septa_core::error_hints!(Error {
-    Self::TooManyQueries => "wait for a query to finish",
+    Self::TooManyQueries => "wait for a query to finish, and take the result of each put and get",
     Self::TooManyKeys => "withdraw a key or raise the limit",
+    Self::TooManyValues => "unpublish a value, raise the limit, or set Values::republish(None)",
 });
 
 septa_core::error_codes!(Error {
     Self::TooManyQueries => ("limit_reached", true),
-    Self::TooManyKeys => ("limit_reached", false),
+    Self::TooManyKeys | Self::TooManyValues => ("limit_reached", false),
 });
 
 /// Why no server has stored an announcement; see [`Kademlia::not_stored`](super::Kademlia::not_stored).

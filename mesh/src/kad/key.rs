@@ -6,16 +6,18 @@ use core::fmt;
 use septa_core::PeerId;
 use sha2::{Digest, Sha256};
 
-/// The name under which peers announce that they hold something. Displayed in hex.
+/// The name of a value, or of something that peers provide. Displayed in hex.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[doc(alias = "RecordKey")]
 pub struct Key(Arc<[u8]>);
 
 impl Key {
-    /// Maximum length in bytes, as in go-libp2p.
-    pub const MAX_LEN: usize = 80;
+    /// Maximum length in bytes. For providers, go-libp2p takes only 80.
+    pub const MAX_LEN: usize = 512;
 
-    /// Takes the bytes as they are. js-libp2p only accepts a SHA-256 multihash or a CID.
+    /// Takes the bytes as they are. For providers, js-libp2p only accepts a SHA-256 multihash or a CID.
+    ///
+    /// For values, go-libp2p needs the form `/<namespace>/<name>`.
     ///
     /// # Errors
     /// They are empty or longer than [`MAX_LEN`](Self::MAX_LEN).

@@ -167,6 +167,12 @@ impl Lookup {
         self.candidates.values().filter(|peer| peer.has_answered())
     }
 
+    /// Those of the `count` closest peers that have answered. Peers that have failed take no place.
+    pub(super) fn answered_among(&self, count: usize) -> impl Iterator<Item = PeerId> {
+        let closest = self.candidates.values().filter(|peer| peer.has_answered() || peer.is_open()).take(count);
+        closest.filter(|peer| peer.has_answered()).map(|peer| peer.id)
+    }
+
     /// Whether the `width` closest peers have answered. Slow ones are awaited only below `min_responses`.
     pub(super) fn has_converged(&self, pending: &Pending, width: usize, min_responses: usize) -> bool {
         self.promising(pending).take(width).all(|(_, peer)| peer.has_answered())

@@ -17,16 +17,18 @@ use septa_core::{
 };
 
 use super::{
-    Config, Contact, Error, Event, K, Key, Mode, NotStored, QueryId, Target,
+    Config, Contact, Error, Event, K, Key, Mode, NotStored, QueryError, QueryId, Record, Target, Values,
     announcement::Delivery,
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
     providers::{LOSSES, Providers},
+    published::Published,
     query::{Goal, Origin, Query},
     refresh::Refresh,
+    storing::Storing,
     table::Table,
-    wire::{MAX_PROVIDERS, MAX_RECEIVED_LEN},
+    wire::{self, MAX_PROVIDERS, Message},
 };
 
 /// Time after which an unused stream of a peer is reset, as in go-libp2p.
@@ -54,6 +56,12 @@ pub struct Kademlia {
     pub(super) refresh: Refresh,
     pub(super) providers: Providers,
     pub(super) own_keys: OwnKeys,
+    pub(super) values: Values,
+    pub(super) storing: Storing,
+    pub(super) published: Published,
+    /// Results that the application has not taken. They count against `max_queries`.
+    pub(super) finished_gets: BTreeMap<QueryId, Result<Option<Record>, QueryError>>,
+    pub(super) finished_puts: BTreeMap<QueryId, Result<usize, QueryError>>,
     pub(super) queries: BTreeMap<QueryId, Query>,
     pub(super) last_query: u64,
     pub(super) pending: Pending,
@@ -86,6 +94,11 @@ impl Kademlia {
             refresh: Refresh::default(),
             providers: Providers::default(),
             own_keys: OwnKeys::default(),
+            values: Values::default(),
+            storing: Storing::default(),
+            published: Published::default(),
+            finished_gets: BTreeMap::new(),
+            finished_puts: BTreeMap::new(),
             queries: BTreeMap::new(),
             last_query: 0,
             pending: Pending::default(),
@@ -98,6 +111,13 @@ impl Kademlia {
             lookup_times: Histogram::default(),
             requests_served: 0,
         }
+    }
+
+    /// Sets the validators and other settings for values.
+    #[must_use]
+    pub fn with_values(mut self, values: Values) -> Self {
+        self.values = values;
+        self
     }
 
     /// Sets the transports that the node can dial. Peers with only other addresses are not asked, and end no search.
@@ -200,15 +220,20 @@ impl Kademlia {
     }
 
     /// Ends a query without further events. A provided key is still announced, in the background.
+    ///
+    /// The value of an unfinished put may have reached servers, and is not republished.
     pub fn cancel(&mut self, query: QueryId) {
+        self.finished_gets.remove(&query);
+        self.finished_puts.remove(&query);
         if let Some(Query { goal: Goal::Provide, key, .. }) = self.remove_query(query) {
             self.own_keys.set(&key, Some(Instant::EPOCH));
         }
     }
 
-    /// Whether fewer than [`max_queries`](Config::max_queries) are running.
+    /// Whether fewer than [`max_queries`](Config::max_queries) are running, or have a result that was not taken.
     pub fn can_query(&self) -> bool {
-        self.running(Origin::Application) < self.config.max_queries.max(1)
+        let finished = self.finished_gets.len().saturating_add(self.finished_puts.len());
+        self.running(Origin::Application).saturating_add(finished) < self.config.max_queries.max(1)
     }
 
     /// The routing table: servers that have answered, the closest first.
@@ -227,6 +252,15 @@ impl Kademlia {
 
     pub(super) fn scope_of(&self, peer: &PeerId) -> Scope {
         self.neighbours.get(peer).map_or(Scope::Global, |neighbour| neighbour.scope)
+    }
+
+    pub(super) fn decode<'a>(&self, from: &PeerId, message: &'a [u8]) -> Result<Message<'a>, Violation> {
+        wire::decode_up_to(message, self.scope_of(from), self.values.max_message_len())
+    }
+
+    /// The error of a lookup that has ended incomplete and without a result.
+    pub(super) fn lookup_failure(&self) -> QueryError {
+        if self.table.len() == 0 { QueryError::NoServers } else { QueryError::Incomplete }
     }
 
     fn update_neighbour(&mut self, now: Instant, peer: PeerId, info: Option<&RemoteInfo>) {
@@ -269,8 +303,8 @@ impl Protocol for Kademlia {
 
     fn limits(&self) -> Limits {
         Limits {
-            max_message_len: MAX_RECEIVED_LEN,
-            max_answer_len: MAX_RECEIVED_LEN,
+            max_message_len: self.values.max_message_len(),
+            max_answer_len: self.values.max_message_len(),
             max_outbound: self.config.max_questions.max(1),
             inbound_timeout: IDLE_STREAM,
             reuse_inbound: true,
@@ -300,6 +334,7 @@ impl Protocol for Kademlia {
             metrics.add("septa_dht_lookups_total", help, &[protocol, ("outcome", outcome)], count);
         }
         metrics.add("septa_dht_lookup_seconds", "Time of those queries.", &[protocol], &self.lookup_times);
+        self.collect_store_metrics(metrics);
     }
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
@@ -338,11 +373,14 @@ impl Protocol for Kademlia {
         let refresh = self.refresh.due.filter(|_| self.running(Origin::Refresh) == 0);
         let renewal = self.own_keys.next_due().filter(|_| self.can_renew());
         let own = [refresh, renewal, self.pending.next_deadline(), self.providers.next_expiry()];
-        self.queries.values().map(Query::deadline).chain(own).flatten().min()
+        let republishing = self.published.schedule.next_due().filter(|_| self.can_republish());
+        let values = [republishing, self.storing.next_deadline()];
+        self.queries.values().map(Query::deadline).chain(own).chain(values).flatten().min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
         self.providers.expire(now, &self.config);
+        self.expire_values(now);
         while let Some(open) = self.pending.pop_overdue(now) {
             // A server need neither answer an announcement nor close its stream.
             if let Purpose::Announce(query) = open.purpose {
@@ -371,9 +409,20 @@ impl Exchange for Kademlia {
         verdict
     }
 
-    fn handle_question(&mut self, now: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        from: &PeerId,
+        id: Inquiry,
+        request: Bytes,
+    ) -> Result<Reply, Violation> {
         self.requests_served = self.requests_served.saturating_add(1);
-        self.answer(now, *from, &request)
+        self.answer(now, *from, id, &request)
+    }
+
+    fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
+        let (id, reply) = self.storing.replies.pop_front()?;
+        Some((id, self.reply_or_refuse(Some(reply))))
     }
 
     fn is_refused(&self, _: Inquiry) -> bool {

@@ -1,7 +1,7 @@
-//! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the providers of a key.
+//! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the providers or the value of a key.
 //!
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
-//! node connects. It stores no values. [`Config::run_on`] runs it on a host.
+//! node connects. [`Config::run_on`] runs it on a host.
 //!
 //! ```
 //! use septa_core::{Host, Instant, host::Running};
@@ -44,6 +44,28 @@
 //! A server that was sent no address, or has reset the announcement, counts only if it then names the node as a
 //! provider. After a reset, it also counts if it names 20 other providers, because a response has no room for more.
 //!
+//! # Values
+//! A server stores values once [`Values`] has a [`Validator`] for them; see [`Config::run_with_values`]. The only event
+//! of [`Kademlia::put`] and [`Kademlia::get`] is [`Event::Finished`]. Then take the result:
+//!
+//! ```
+//! # use septa_core::{Host, host::Running};
+//! # use septa_mesh::kad::Kademlia;
+//! # fn collect(host: &mut Host, dht: Running<Kademlia>) {
+//! while let Some(event) = host.next_event(dht) {
+//!     if let Some(servers) = host[dht].take_put(event.query()) {
+//!         println!("stored on {servers:?}");
+//!     }
+//!     if let Some(record) = host[dht].take_get(event.query()) {
+//!         println!("{record:?}");
+//!     }
+//! }
+//! # }
+//! ```
+//!
+//! A put sends the value to the 20 closest servers and reads it back. It is repeated on the schedule of a provider
+//! record. A get selects the best value; between values of one rank, the 5 closest copies vote.
+//!
 //! # Addresses
 //! A peer on the internet can neither name nor learn private addresses. A DNS name from a response is dialed if the
 //! peer's other addresses fail, and a name from a public server must resolve to a public address. Both rules also apply
@@ -57,9 +79,11 @@ mod config;
 mod contact;
 mod deferred;
 mod event;
+mod get;
 mod key;
 mod lookup;
 mod machine;
+mod memory_store;
 mod names;
 mod neighbour;
 mod on_host;
@@ -67,12 +91,20 @@ mod outcome;
 mod own_keys;
 mod pending;
 mod providers;
+mod published;
+mod put;
 mod query;
+mod record;
 mod refresh;
+mod replication;
 mod server;
+mod store;
+mod storing;
 mod table;
 #[cfg(test)]
 mod tests;
+mod validator;
+mod values;
 pub(crate) mod wire;
 
 #[cfg(feature = "adversary")]
@@ -84,4 +116,8 @@ pub use key::{Distance, InvalidKey, Key};
 pub use lookup::MAX_QUESTIONS_PER_LOOKUP;
 pub use machine::Kademlia;
 pub use outcome::{Outcome, Provided, QueryError};
+pub use record::Record;
+pub use store::{Store, StoreId};
 pub use table::K;
+pub use validator::Validator;
+pub use values::Values;

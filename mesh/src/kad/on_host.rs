@@ -8,7 +8,7 @@ use septa_core::{
     machine::{AcceptError, Carrier},
 };
 
-use super::{Config, Kademlia};
+use super::{Config, Kademlia, Values};
 
 impl Config {
     /// Joins the network with a host, through any server that it connects to.
@@ -19,8 +19,21 @@ impl Config {
     /// # Errors
     /// The host already serves this network, or runs no machines.
     pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Kademlia>, AcceptError> {
+        self.run_with_values(host, now, Values::default())
+    }
+
+    /// Works like [`run_on`](Self::run_on), with validators and other settings for values.
+    ///
+    /// # Errors
+    /// The host already serves this network, or runs no machines.
+    pub fn run_with_values(
+        self,
+        host: &mut Host,
+        now: Instant,
+        values: Values,
+    ) -> Result<Running<Kademlia>, AcceptError> {
         let (local, seed) = host.id_and_seed()?;
-        host.run_with(now, Kademlia::new(self, local, seed), Some(Box::new(OwnAddrs)))
+        host.run_with(now, Kademlia::new(self, local, seed).with_values(values), Some(Box::new(OwnAddrs)))
     }
 }
 

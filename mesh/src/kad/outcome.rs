@@ -35,8 +35,7 @@ impl Outcome {
             _ if !self.found.is_empty() => Ok(self.found),
             Some(true) => Ok(self.found),
             None => Err(QueryError::Closed),
-            Some(false) if machine.peers().len() == 0 => Err(QueryError::NoServers),
-            Some(false) => Err(QueryError::Incomplete),
+            Some(false) => Err(machine.lookup_failure()),
         }
     }
 
@@ -90,11 +89,43 @@ pub enum QueryError {
     /// The servers have reset an announcement, and do not name this node as a provider.
     #[error("{}", NotStored::Refused)]
     Refused,
+    /// The servers have no validator for the key, find the value invalid or too long, or are full.
+    #[error("no DHT server has accepted the value; {}", self.advice())]
+    ValueRefused,
+    /// A server has a better value, or all have confirmed the put but return another value.
+    #[error("the DHT servers keep another value for this key; {}", self.advice())]
+    Superseded,
+    /// Some servers have stored or returned a value, but too few. A put is not undone.
+    #[error("the value is on only {reached} of the {needed} DHT servers that the quorum needs; {}", self.advice())]
+    NoQuorum {
+        /// The number of those servers.
+        reached: usize,
+        /// The quorum.
+        needed: usize,
+    },
+    /// The value of a put, or the only one that a get has found, is too long for this node.
+    #[error("the value is longer than {max} bytes; {}", self.advice())]
+    TooLong {
+        /// See [`Values::max_len`](super::Values::max_len).
+        max: usize,
+    },
+    /// This node's validator has rejected the value of a put. Nothing was sent.
+    #[error("this node's own validator rejects the value")]
+    InvalidValue,
+    /// This node has validators, but none for the key. Nothing was sent.
+    #[error("this node has no validator for the key; {}", self.advice())]
+    NoValidator,
 }
 
 septa_core::error_hints!(QueryError {
     Self::Limit(error) => error.hint()?,
     Self::NoAddress => "it has to listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays",
+    Self::ValueRefused => "servers need room and a validator that accepts it: start them with Dht::with_values or \
+        Config::run_with_values, and for example Values::any()",
+    Self::Superseded => "get that value, and put a valid one that ranks above it",
+    Self::NoQuorum { .. } => "lower the quorum, which cannot exceed the number of copies, or add servers",
+    Self::TooLong { .. } => "raise Values::max_len on all nodes",
+    Self::NoValidator => "start the key with /NAME/ of a Values::namespace, or set Values::fallback",
 });
 
 septa_core::error_codes!(QueryError {
@@ -104,4 +135,8 @@ septa_core::error_codes!(QueryError {
     Self::Closed => ("closed", false),
     Self::NoAddress => NotStored::NoAddress.classify(),
     Self::Refused => NotStored::Refused.classify(),
+    Self::ValueRefused | Self::Superseded => ("refused", false),
+    Self::NoQuorum { .. } => ("too_few_replicas", true),
+    Self::TooLong { .. } => ("too_long", false),
+    Self::InvalidValue | Self::NoValidator => ("invalid_argument", false),
 });

@@ -1,4 +1,4 @@
-//! The keys that this node provides, and when each is announced next.
+//! The keys that this node provides or republishes, and when each is announced next.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -73,13 +73,16 @@ impl OwnKeys {
         Some(key)
     }
 
-    /// Schedules the next announcement. Without a quorum it comes soon, because the network may still be growing.
     pub(super) fn handle_announced(&mut self, now: Instant, key: &Key, announcement: Option<&Announcement>) {
         let Some(schedule) = self.keys.get_mut(key) else { return };
         schedule.failure = announcement.and_then(Announcement::failure);
-        let Schedule { due: None, retry, .. } = schedule else { return };
-        let has_quorum = announcement.is_some_and(Announcement::is_settled);
-        let pause = if has_quorum { RENEWAL } else { *retry };
+        self.reschedule(now, key, announcement.is_some_and(Announcement::is_settled), RENEWAL);
+    }
+
+    /// Schedules the next announcement. Without a quorum it comes soon, because the network may still be growing.
+    pub(super) fn reschedule(&mut self, now: Instant, key: &Key, has_quorum: bool, interval: Duration) {
+        let Some(Schedule { due: None, retry, .. }) = self.keys.get_mut(key) else { return };
+        let pause = if has_quorum { interval } else { interval.min(*retry) };
         *retry = if has_quorum { FIRST_RETRY } else { pause.saturating_mul(2).min(LAST_RETRY) };
         self.set(key, Some(now.saturating_add(pause)));
     }

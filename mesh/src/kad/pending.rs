@@ -27,6 +27,8 @@ pub(super) enum Purpose {
     Check(QueryId),
     /// No request, but the dial of a candidate's DNS name.
     Dial(QueryId),
+    /// Sends a value, or reads it back.
+    Replicate(QueryId),
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,7 @@
 //! One query: a lookup, its results, and the rule for its end.
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeSet, VecDeque},
     vec::Vec,
 };
@@ -12,8 +13,10 @@ use super::{
     Contact, Event, K, Key, QueryId,
     announcement::Announcement,
     deferred::Deferred,
+    get::Copies,
     lookup::{BETA, Lookup, State},
     pending::Pending,
+    replication::Replication,
 };
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,6 +29,8 @@ pub(super) enum Goal {
     Providers,
     Closest,
     Provide,
+    Get,
+    Put,
 }
 
 impl Goal {
@@ -35,6 +40,8 @@ impl Goal {
             Self::Providers => "providers",
             Self::Closest => "closest",
             Self::Provide => "provide",
+            Self::Get => "get",
+            Self::Put => "put",
         }
     }
 }
@@ -45,19 +52,25 @@ pub(super) enum Origin {
     Application,
     Refresh,
     Renewal,
+    Republish,
+    Repair,
     /// Looks up a provider for this search, and ends with it.
     Search(QueryId),
 }
 
 #[derive(Debug)]
 pub(super) struct Query {
-    id: QueryId,
+    pub(super) id: QueryId,
     pub(super) origin: Origin,
     pub(super) goal: Goal,
     pub(super) key: Key,
     pub(super) lookup: Lookup,
     /// Follows the lookup of [`Goal::Provide`].
     pub(super) announcement: Option<Announcement>,
+    /// Of [`Goal::Get`].
+    pub(super) copies: Option<Box<Copies>>,
+    /// Of [`Goal::Put`].
+    pub(super) replication: Option<Box<Replication>>,
     pub(super) deferred: Deferred,
     enough: usize,
     found: BTreeSet<PeerId>,
@@ -79,6 +92,8 @@ impl Query {
             key,
             lookup,
             announcement: None,
+            copies: None,
+            replication: None,
             deferred: Deferred::default(),
             enough,
             found: BTreeSet::new(),
@@ -114,16 +129,29 @@ impl Query {
         }
     }
 
-    /// The end of the lookup. An announcement ends with its requests.
+    /// Whether the lookup is running, and asks for the key's value.
+    pub(super) fn reads_values(&self) -> bool {
+        self.goal == Goal::Get || self.origin == Origin::Republish && !self.is_replicating()
+    }
+
+    /// Whether this is a put whose servers are chosen.
+    pub(super) fn is_replicating(&self) -> bool {
+        self.replication.as_deref().is_some_and(Replication::has_servers)
+    }
+
+    /// The end of the lookup. An announcement or a replication ends with its requests.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let timeout = if self.lookup.is_empty() { FIRST_PEER_TIMEOUT } else { LOOKUP_TIMEOUT };
-        self.announcement.is_none().then(|| self.started.saturating_add(timeout))
+        (self.announcement.is_none() && !self.is_replicating()).then(|| self.started.saturating_add(timeout))
     }
 
     /// Once the query has ended, returns whether it is complete.
     pub(super) fn poll_end(&mut self, now: Instant, pending: &Pending, events: &mut VecDeque<Event>) -> Option<bool> {
         if let Some(announcement) = &self.announcement {
             return announcement.poll_end();
+        }
+        if let Some(replication) = self.replication.as_ref().filter(|put| put.has_servers()) {
+            return replication.has_ended(pending).then_some(true);
         }
         if self.found.len() >= self.enough {
             return Some(true);
@@ -149,12 +177,16 @@ impl Query {
                 self.announcement = Some(Announcement::new(closest, has_converged));
                 return None;
             }
+            Goal::Put => {
+                self.replication.as_mut()?.send_to(closest.into_iter().take(self.enough));
+                return None;
+            }
             Goal::Closest => {
                 for peer in closest.iter().take(self.enough) {
                     self.report_candidate(peer, events);
                 }
             }
-            Goal::Peer(_) | Goal::Providers => {}
+            Goal::Peer(_) | Goal::Providers | Goal::Get => {}
         }
         Some(has_converged)
     }
@@ -169,6 +201,11 @@ impl Query {
             // A few censors next to the key must not hide it. In a small network, a slow peer may be the only one to
             // know.
             Goal::Providers | Goal::Peer(_) => (K, K),
+            Goal::Put => (self.enough.max(BETA), self.replication.as_ref().map_or(0, |put| put.quorum).max(BETA)),
+            Goal::Get => {
+                let width = self.enough.max(BETA);
+                return self.copies.as_ref().is_some_and(|copies| copies.suffice(&self.lookup, pending, width));
+            }
         };
         !self.lookup.is_empty() && self.lookup.has_converged(pending, width, min_responses)
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId,
-    machine::{Reply, Violation},
+    machine::{Inquiry, Reply, Violation},
     node::Scope,
 };
 
@@ -18,8 +18,14 @@ use super::{
 use crate::sample::shuffled;
 
 impl Kademlia {
-    pub(crate) fn answer(&mut self, now: Instant, from: PeerId, request: &[u8]) -> Result<Reply, Violation> {
-        let Message { kind, key, providers, is_truncated, .. } = wire::decode(request, self.scope_of(&from))?;
+    pub(crate) fn answer(
+        &mut self,
+        now: Instant,
+        from: PeerId,
+        id: Inquiry,
+        request: &[u8],
+    ) -> Result<Reply, Violation> {
+        let Message { kind, key, record, providers, is_truncated, .. } = self.decode(&from, request)?;
         self.providers.expire(now, &self.config);
         // A server that was silent for a while gets its place back this way.
         if self.neighbours.contains_key(&from) {
@@ -27,8 +33,7 @@ impl Kademlia {
         }
         self.has_refused = match kind {
             _ if is_truncated || self.is_hidden_from(&from) => true,
-            // go-libp2p-kad-dht before 0.43.1 crashes on a response to PUT_VALUE that lacks the record.
-            Kind::PutValue | Kind::Unknown => true,
+            Kind::Unknown => true,
             Kind::Ping => false,
             Kind::AddProvider if key.len() > Key::MAX_LEN => true,
             _ => key.is_empty(),
@@ -44,8 +49,24 @@ impl Kademlia {
                     !self.store(now, from, key, providers) && self.providers.of(Point::of(key)).count() < K;
                 Reply::Never
             }
-            _ => Reply::Now(self.name_peers(from, kind, key)),
+            // go-libp2p-kad-dht before 0.43.1 crashes on a response that lacks the record, so a refusal is a reset.
+            Kind::PutValue => {
+                let reply = self.serve_put(now, from, id, key, record);
+                self.reply_or_refuse(reply)
+            }
+            Kind::GetValue => {
+                let reply = self.serve_get(now, from, id, key);
+                self.reply_or_refuse(reply)
+            }
+            _ => Reply::Now(self.name_peers(from, kind, key, None)),
         })
+    }
+
+    /// Every request about a value has a response, so its stream is reset if there is none.
+    pub(super) fn reply_or_refuse(&mut self, reply: Option<Reply>) -> Reply {
+        let reply = reply.unwrap_or(Reply::Never);
+        self.has_refused = reply == Reply::Never;
+        reply
     }
 
     /// Whether a NAT hides this node from a public peer, which would then pass on a server that no other can dial.
@@ -74,7 +95,7 @@ impl Kademlia {
         false
     }
 
-    fn name_peers(&mut self, requester: PeerId, kind: Kind, key: &[u8]) -> Bytes {
+    pub(super) fn name_peers(&mut self, requester: PeerId, kind: Kind, key: &[u8], record: Option<&[u8]>) -> Bytes {
         let point = Point::of(key);
         // A client is in no table. It is found through the servers that it is connected to, or has announced a key to.
         let target = PeerId::from_bytes(key).ok().filter(|_| kind == Kind::FindNode).and_then(|peer| {
@@ -89,6 +110,10 @@ impl Kademlia {
         }
         closer.retain(|contact| contact.id != requester);
         closer.truncate(K);
+        if let Some(record) = record {
+            return wire::encode_value(record, &closer, self.scope_of(&requester));
+        }
+
         let mut providers = Vec::new();
         if kind == Kind::GetProviders {
             let own = Key::new(key).is_ok_and(|key| self.own_keys.contains(&key)).then_some(&self.local);

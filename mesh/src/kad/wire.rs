@@ -1,21 +1,26 @@
-//! The protobuf messages of libp2p's `kad-dht` specification, without records.
+//! The protobuf messages of libp2p's `kad-dht` specification.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use septa_core::{
-    Multiaddr, PeerId,
+    Instant, Multiaddr, PeerId,
     machine::Violation,
     node::Scope,
     protobuf::{self, Reader, Writer},
 };
 
-use super::{Contact, contact::reaches};
+use super::{Contact, Key, Record, contact::reaches};
 
-/// Maximum number of bytes that are read of a message. Bounds the memory of a stream.
+/// Maximum number of bytes that are read of a message, unless long values need more. Bounds the memory of a stream.
 pub(crate) const MAX_RECEIVED_LEN: usize = 256 * 1024;
-/// Maximum length of a sent message. rust-libp2p reads 16 KiB.
+/// Maximum length of a sent message without a record.
 pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
+/// Maximum length of a message that rust-libp2p reads by default.
+pub(crate) const RUST_PACKET_LEN: usize = 16 * 1024;
+/// Room for a peer's id and a few addresses. Beside a record, fewer peers are named rather than shorter ones.
+const MIN_PEER_LEN: usize = 256;
 /// Maximum number of closer peers read from a message. Bounds the work for a response with thousands.
 pub(crate) const MAX_CLOSER: usize = 40;
 /// Maximum number of providers read from a message, or found by a search. Stops a liar from filling the address book.
@@ -27,6 +32,7 @@ const FIELD_OVERHEAD: usize = 3;
 
 const TYPE: u32 = 1;
 const KEY: u32 = 2;
+const RECORD: u32 = 3;
 const CLOSER: u32 = 8;
 const PROVIDER: u32 = 9;
 const PEER_ID: u32 = 1;
@@ -54,18 +60,34 @@ impl Kind {
 pub(crate) struct Message<'a> {
     pub(crate) kind: Kind,
     pub(crate) key: &'a [u8],
+    /// Still encoded, because a node without values has no use for it.
+    pub(crate) record: Option<&'a [u8]>,
     pub(crate) closer: Vec<Contact>,
     pub(crate) providers: Vec<Contact>,
-    /// Whether [`MAX_RECEIVED_LEN`] has cut a field off. Providers come last, so a response only loses some of them.
+    /// Whether the limit has cut a field off. Providers come last, so a response only loses some of them.
     pub(crate) is_truncated: bool,
 }
 
-/// Decodes a message from a peer of `scope`.
+impl Message<'_> {
+    /// The record, if it is well-formed and belongs to `key`.
+    pub(super) fn record_of(&self, key: &Key, now: Instant, lifetime: Duration) -> Option<Record> {
+        Record::decode(self.record?, now, lifetime).filter(|record| record.key == *key)
+    }
+}
+
+/// Works like [`decode_up_to`] with the default limit.
+#[cfg(any(test, feature = "adversary"))]
+pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
+    decode_up_to(bytes, scope, MAX_RECEIVED_LEN)
+}
+
+/// Decodes a message from a peer of `scope`, of which at most `limit` bytes were read.
 ///
 /// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
-pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
+pub(super) fn decode_up_to(bytes: &[u8], scope: Scope, limit: usize) -> Result<Message<'_>, Violation> {
     let mut kind = 0;
     let mut key = [].as_slice();
+    let mut record = None;
     let mut closer = Vec::new();
     let mut providers = Vec::new();
     let mut without_tcp = Vec::new();
@@ -74,6 +96,7 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
         match field? {
             (TYPE, value) => kind = value.uint64()?,
             (KEY, value) => key = value.bytes()?,
+            (RECORD, value) => record = value.bytes().ok(),
             (CLOSER, value) if closer.len() < MAX_CLOSER => closer.push(value.bytes()?),
             // Of a popular key, the providers that can be dialed may come after a hundred that cannot.
             (PROVIDER, value) if providers.len() < MAX_PROVIDERS => match decode_peer(value.bytes()?, scope) {
@@ -87,14 +110,14 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
         }
         Ok(())
     });
-    let is_truncated = read.is_err() && bytes.len() == MAX_RECEIVED_LEN;
+    let is_truncated = read.is_err() && bytes.len() == limit;
     read.or_else(|_: protobuf::Error| is_truncated.then_some(()).ok_or(Violation))?;
 
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
     let closer = closer.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
     providers.extend(without_tcp.into_iter().chain(others));
     providers.truncate(MAX_PROVIDERS);
-    Ok(Message { kind, key, closer, providers, is_truncated })
+    Ok(Message { kind, key, record, closer, providers, is_truncated })
 }
 
 fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {
@@ -119,18 +142,36 @@ pub(crate) fn encode_bare(kind: Kind, key: &[u8]) -> Bytes {
     encode(kind, key, &[], &[], Scope::Global)
 }
 
+/// Encodes a `PUT_VALUE`, or its echo. The type is 0 and left out, so that an echo is never longer than its request.
+pub(crate) fn encode_put(key: &[u8], record: &[u8]) -> Bytes {
+    let mut message = Vec::new();
+    Writer::new(&mut message).bytes(KEY, key).bytes(RECORD, record);
+    message.into()
+}
+
+/// Encodes the response to a `GET_VALUE`. If rust-libp2p can read the record, the farthest peers make room for it.
+pub(crate) fn encode_value(record: &[u8], closer: &[&Contact], scope: Scope) -> Bytes {
+    let mut message = Vec::new();
+    Writer::new(&mut message).uint64(TYPE, Kind::GetValue as u64).bytes(RECORD, record);
+    let room = RUST_PACKET_LEN.checked_sub(message.len()).unwrap_or(MAX_SENT_LEN);
+    append_peers(message, room, closer.get(..room / MIN_PEER_LEN).unwrap_or(closer), &[], scope)
+}
+
 /// Encodes a message to a peer of `scope`.
-///
-/// Each contact gets an equal share of [`MAX_SENT_LEN`], so that one with long addresses displaces no other.
 pub(crate) fn encode(kind: Kind, key: &[u8], closer: &[&Contact], providers: &[&Contact], scope: Scope) -> Bytes {
     let mut message = Vec::new();
-    let mut entry = Vec::new();
     Writer::new(&mut message).uint64(TYPE, kind as u64);
     if !key.is_empty() {
         Writer::new(&mut message).bytes(KEY, key);
     }
+    let room = MAX_SENT_LEN.saturating_sub(message.len());
+    append_peers(message, room, closer, providers, scope)
+}
 
-    let share = MAX_SENT_LEN.saturating_sub(message.len()).checked_div(closer.len().saturating_add(providers.len()));
+/// Each contact gets an equal share of `room`, so that one with long addresses displaces no other.
+fn append_peers(mut message: Vec<u8>, room: usize, closer: &[&Contact], providers: &[&Contact], scope: Scope) -> Bytes {
+    let mut entry = Vec::new();
+    let share = room.checked_div(closer.len().saturating_add(providers.len()));
     let max_len = share.unwrap_or(0).saturating_sub(FIELD_OVERHEAD);
     for (field, contacts) in [(CLOSER, closer), (PROVIDER, providers)] {
         for contact in contacts {

@@ -24,7 +24,7 @@ fn messages_and_keys_have_the_specified_bytes() {
     assert_eq!(Key::sha256(b"abc").to_string(), "1220ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
     assert_eq!(Key::content(&[b'x'; 32]), Key::sha256(format!("septa-content{}", "x".repeat(32)).as_bytes()));
     assert_eq!(Key::registry(b"x"), Key::sha256(b"septa-registryx"));
-    assert_eq!([0, 1, 80, 81].map(|len| Key::new(&vec![1; len]).is_ok()), [false, true, true, false]);
+    assert_eq!([0, 1, 512, 513].map(|len| Key::new(&vec![1; len]).is_ok()), [false, true, true, false]);
 }
 
 #[test]

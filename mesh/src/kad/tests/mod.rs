@@ -13,7 +13,7 @@ use core::{iter, net::Ipv4Addr, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role, Seed,
-    machine::{Arrival, Exchange, Failure, Protocol, Question, Reply, Violation, Wish},
+    machine::{Arrival, Exchange, Failure, Inquiry, Protocol, Question, Reply, Violation, Wish},
     node::{DialFailure, Dialed, Scope},
     testing::swarm::{arrival, node_of, peer_id},
 };
@@ -181,7 +181,7 @@ impl Scene {
 
     /// Returns the closer peers and the providers of the response.
     fn ask(&mut self, from: usize, kind: Kind, key: &[u8]) -> (Vec<Contact>, Vec<Contact>) {
-        let reply = self.node.answer(self.now, peer_id(from), &wire::encode_bare(kind, key));
+        let reply = self.node.answer(self.now, peer_id(from), Inquiry::numbered(0), &wire::encode_bare(kind, key));
         let Ok(Reply::Now(response)) = reply else { panic!("{reply:?}") };
         let response = wire::decode(&response, Scope::Machine).unwrap();
         assert_eq!(response.kind, kind);

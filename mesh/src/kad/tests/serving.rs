@@ -9,7 +9,7 @@ use super::*;
 impl Scene {
     fn tell(&mut self, from: usize, key: &[u8], provider: &Contact) {
         let request = wire::encode(Kind::AddProvider, key, &[], &[provider], Scope::Machine);
-        assert_eq!(self.node.answer(self.now, peer_id(from), &request), Ok(Reply::Never));
+        assert_eq!(self.node.answer(self.now, peer_id(from), Inquiry::numbered(0), &request), Ok(Reply::Never));
     }
 
     fn announce_keys(&mut self, peer: usize, count: u16) {
@@ -50,16 +50,16 @@ fn a_request_that_is_not_served_is_refused_and_only_a_malformed_one_is_a_violati
     let s = &mut Scene::knowing(&[1]);
     for (request, is_refused) in [
         (wire::encode_bare(Kind::PutValue, b"k"), true),
-        (wire::encode(Kind::AddProvider, &[1; 80], &[], &[&contact(1)], Scope::Machine), false),
-        (wire::encode(Kind::AddProvider, &[1; 81], &[], &[&contact(1)], Scope::Machine), true),
+        (wire::encode(Kind::AddProvider, &[1; 512], &[], &[&contact(1)], Scope::Machine), false),
+        (wire::encode(Kind::AddProvider, &[1; 513], &[], &[&contact(1)], Scope::Machine), true),
         (wire::encode_bare(Kind::GetProviders, b""), true),
         (b"\x08\x63\x12\x01k"[..].into(), true),
     ] {
-        assert_eq!(s.node.answer(s.now, peer_id(1), &request), Ok(Reply::Never), "{request:?}");
+        assert_eq!(s.node.answer(s.now, peer_id(1), Inquiry::numbered(0), &request), Ok(Reply::Never), "{request:?}");
         assert_eq!(s.node.has_refused, is_refused, "{request:?}");
     }
     for malformed in [&b"\x08\x04\x12\x05k"[..], b"\x0a\x00"] {
-        assert_eq!(s.node.answer(s.now, peer_id(1), malformed), Err(Violation));
+        assert_eq!(s.node.answer(s.now, peer_id(1), Inquiry::numbered(0), malformed), Err(Violation));
     }
 }
 
@@ -94,7 +94,8 @@ fn behind_nat_public_peers_are_served_only_once_they_can_dial_the_node() {
             s.node.handle_connected(s.now, &arrival.with_path(interface.addrs[0].clone(), Default::default()));
         }
         let request = wire::encode_bare(Kind::FindNode, b"k");
-        let served = [1, 2].map(|peer| s.node.answer(s.now, peer_id(peer), &request) != Ok(Reply::Never));
+        let served =
+            [1, 2].map(|peer| s.node.answer(s.now, peer_id(peer), Inquiry::numbered(0), &request) != Ok(Reply::Never));
         assert_eq!(
             (served, s.node.has_refused),
             ([true, is_served], !is_served),
@@ -111,7 +112,8 @@ fn a_forwarded_port_counts_until_its_own_address_is_lost() {
     s.node.handle_connected(s.now, &arrival.with_path(forwarded.clone(), Default::default()));
     let is_served = [forwarded, other].map(|left| {
         s.node.set_addrs(s.now, &[left]);
-        s.node.answer(s.now, peer_id(2), &wire::encode_bare(Kind::FindNode, b"k")) != Ok(Reply::Never)
+        s.node.answer(s.now, peer_id(2), Inquiry::numbered(0), &wire::encode_bare(Kind::FindNode, b"k"))
+            != Ok(Reply::Never)
     });
     assert_eq!(is_served, [true, false]);
 }

@@ -4,6 +4,7 @@ use alloc::{vec, vec::Vec};
 
 use septa_core::{
     Multiaddr, Seed,
+    machine::Inquiry,
     node::Scope,
     protobuf::Writer,
     testing::{
@@ -72,7 +73,7 @@ pub fn kad_operations(data: &[u8]) {
                 // A fuzzer rarely finds an announcement that names its own sender.
                 let provider = Contact { id: peer, addrs: Vec::new() };
                 let request = wire::encode(wire::Kind::AddProvider, key.as_bytes(), &[], &[&provider], Scope::Machine);
-                machine.answer(now, peer, &request).unwrap();
+                machine.answer(now, peer, Inquiry::numbered(0), &request).unwrap();
             }
         }
         assert!(machine.records() <= 5);

@@ -1,0 +1,80 @@
+//! The values that this node republishes.
+//!
+//! Republishing must not undo the later put of another peer. So its lookup reads the servers' copies first.
+
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::cmp::Ordering;
+
+use bytes::Bytes;
+use septa_core::{Instant, PeerId};
+
+use super::{Key, Record, Values, own_keys::OwnKeys};
+
+/// Bounded by [`max_own_keys`](super::Config::max_own_keys).
+#[derive(Default, Debug)]
+pub(super) struct Published {
+    entries: BTreeMap<Key, Entry>,
+    pub(super) schedule: OwnKeys,
+}
+
+#[derive(Debug)]
+struct Entry {
+    value: Bytes,
+    /// The servers that have stored it last. Another value on one of them is a later one, whatever the clocks show.
+    servers: Vec<PeerId>,
+    seen: Seen,
+}
+
+/// The copies that the current lookup has met.
+#[derive(Default, Debug)]
+struct Seen {
+    kept: usize,
+    overwritten: usize,
+    has_better: bool,
+}
+
+impl Published {
+    /// Keeps a value that `servers` have just stored.
+    pub(super) fn insert(&mut self, now: Instant, values: &Values, record: &Record, servers: Vec<PeerId>) {
+        self.schedule.set(&record.key, None);
+        self.reschedule(now, values, &record.key, servers.len());
+        self.entries.insert(record.key.clone(), Entry { value: record.value.clone(), servers, seen: Seen::default() });
+    }
+
+    /// Sets the next round. It comes soon if fewer than three quarters of the copies are `stored`.
+    pub(super) fn reschedule(&mut self, now: Instant, values: &Values, key: &Key, stored: usize) {
+        if let Some(interval) = values.republish_interval() {
+            let is_settled = stored.saturating_mul(4) >= values.copies.saturating_mul(3);
+            self.schedule.reschedule(now, key, is_settled, interval);
+        }
+    }
+
+    pub(super) fn remove(&mut self, key: &Key) {
+        self.entries.remove(key);
+        self.schedule.remove(key);
+    }
+
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Key, Bytes)> {
+        let key = self.schedule.pop_due(now)?;
+        let entry = self.entries.get_mut(&key)?;
+        entry.seen = Seen::default();
+        Some((key, entry.value.clone()))
+    }
+
+    pub(super) fn handle_copy(&mut self, values: &Values, server: PeerId, copy: &Record) {
+        let Some(Entry { value, servers, seen }) = self.entries.get_mut(&copy.key) else { return };
+        if copy.value == *value {
+            seen.kept = seen.kept.saturating_add(1);
+        } else if values.check_value(&copy.key, &copy.value).is_ok() {
+            match values.compare(&copy.key, &copy.value, value) {
+                Ordering::Greater => seen.has_better = true,
+                Ordering::Equal if servers.contains(&server) => seen.overwritten = seen.overwritten.saturating_add(1),
+                Ordering::Equal | Ordering::Less => {}
+            }
+        }
+    }
+
+    pub(super) fn is_replaced(&self, key: &Key) -> bool {
+        self.entries.get(key).is_some_and(|Entry { seen, .. }| seen.has_better || seen.overwritten >= seen.kept.max(1))
+    }
+}
