@@ -34,6 +34,8 @@ pub use address::{parse_ip, parse_peer};
 pub use error::{Error, ErrorKind, Result};
 pub use event::Event;
 pub use guard::Guard;
+#[cfg(not(target_os = "unknown"))]
+pub use host::DhtMode;
 pub use host::{Host, InfoField, MAX_ANNOUNCED, MAX_LOOKUPS, MAX_PROTOCOLS};
 pub use output::{Message, Output};
 pub use septa_core::{

@@ -9,6 +9,7 @@ use septa_capi::{ErrorKind, Result};
 
 import_exception!(septa.errors, ClosedError);
 import_exception!(septa.errors, ConnectionLostError);
+import_exception!(septa.errors, DhtError);
 import_exception!(septa.errors, DialError);
 import_exception!(septa.errors, Error);
 import_exception!(septa.errors, RequestRefusedError);
@@ -45,6 +46,17 @@ pub(crate) fn request_exception(error: septa_capi::Error) -> PyErr {
     }
     match (error.kind(), error.reset_code()) {
         (ErrorKind::Refused, None) => RequestRefusedError::new_err(error.to_string()),
+        _ => exception(error),
+    }
+}
+
+/// Works like [`exception`] for a query of the DHT.
+pub(crate) fn dht_exception(error: septa_capi::Error) -> PyErr {
+    match error.kind() {
+        ErrorKind::NotConnected | ErrorKind::Lost | ErrorKind::Refused | ErrorKind::Limit => {
+            DhtError::new_err(error.to_string())
+        }
+        ErrorKind::Denied => ClosedError::new_err(error.to_string()),
         _ => exception(error),
     }
 }

@@ -9,17 +9,20 @@ use pyo3::{
     prelude::*,
     types::{PyBytes, PyDict},
 };
-use septa_capi::{BUFFER, Event, Guard, Output, Result, parse_ip};
+use septa_capi::{BUFFER, DhtMode, Event, Guard, Output, Result, parse_ip};
 
 use crate::{
     clock::{Clock, duration},
-    errors::{exception, request_exception, unless_blocked},
+    errors::{dht_exception, exception, request_exception, unless_blocked},
     events,
     simulated::{self, Inputs},
 };
 
 /// The most bytes of one read. A `Send` is smaller, so that the peer decrypts one while this end encrypts the next.
 const SCRATCH: usize = 4 * BUFFER;
+
+/// A peer id and data.
+type QueryResult = (String, Vec<u8>);
 
 /// A libp2p node without I/O, for any event loop. With asyncio, use `Node`.
 ///
@@ -450,6 +453,57 @@ impl Host {
         Ok(message.map(|message| (message.peer.to_string(), PyBytes::new(py, &message.data), message.request)))
     }
 
+    /// Return the number of a DHT, which the first call joins; see `Node.dht`.
+    ///
+    /// The calls that start a query return its number, which gets `Receivable` and needs `close`. While too many run,
+    /// they return None: `Sendable` follows.
+    #[pyo3(signature = (network, *, client = false, store_values = true))]
+    fn dht(&self, network: &str, client: bool, store_values: bool) -> PyResult<u64> {
+        let mode = match (client, store_values) {
+            (true, _) => DhtMode::Client,
+            (false, true) => DhtMode::Server,
+            (false, false) => DhtMode::NoValues,
+        };
+        self.timed(|host, now| host.dht(now, network, mode))
+    }
+
+    /// Start a query that stores a value on at least `quorum` other servers.
+    fn dht_put(&self, dht: u64, key: &[u8], value: &[u8], quorum: usize) -> PyResult<Option<u64>> {
+        self.start_query(|host, now| host.dht_put(now, dht, key, value, quorum))
+    }
+
+    /// Start a query whose result is the value of `key`, if it has one. A `quorum` of 0 asks all closest servers.
+    fn dht_get(&self, dht: u64, key: &[u8], quorum: usize) -> PyResult<Option<u64>> {
+        self.start_query(|host, now| host.dht_get(now, dht, key, quorum))
+    }
+
+    /// Start a query that announces this node as a provider of `key`.
+    fn dht_provide(&self, dht: u64, key: &[u8]) -> PyResult<Option<u64>> {
+        self.start_query(|host, now| host.dht_provide(now, dht, key))
+    }
+
+    /// Start a query with a result for each of up to `enough` providers. Spaces separate the addresses in its data.
+    fn dht_find_providers(&self, dht: u64, key: &[u8], enough: usize) -> PyResult<Option<u64>> {
+        self.start_query(|host, now| host.dht_find_providers(now, dht, key, enough))
+    }
+
+    /// Start a query that finds a peer and connects to it. Its result is like that for a provider.
+    fn dht_find_peer(&self, dht: u64, peer: &str) -> PyResult<Option<u64>> {
+        self.start_query(|host, now| host.dht_find_peer(now, dht, peer))
+    }
+
+    /// Stop renewing the value and the provider record of `key`.
+    fn dht_withdraw(&self, dht: u64, key: &[u8]) -> PyResult<()> {
+        self.with(|host, _| host.dht_withdraw(dht, key))
+    }
+
+    /// Take the results of a query, each as (peer, data), or raise DhtError. After None, `Receivable` follows.
+    fn dht_results(&self, query: u64) -> PyResult<Option<Vec<QueryResult>>> {
+        let results = self.with(|host, _| Ok(unless_blocked(host.dht_results(query))))?.map_err(dht_exception)?;
+        Ok(results
+            .map(|results| results.iter().map(|result| (result.peer.to_string(), result.data.to_vec())).collect()))
+    }
+
     fn __traverse__(&self, visit: PyVisit<'_>) -> std::result::Result<(), PyTraverseError> {
         if let Clock::Custom(clock) = &self.clock { visit.call(clock) } else { Ok(()) }
     }
@@ -465,6 +519,10 @@ impl Host {
     fn timed<T>(&self, f: impl FnOnce(&mut septa_capi::Host, u64) -> Result<T>) -> PyResult<T> {
         let now = self.clock.now()?;
         self.with(|host, _| f(host, now))
+    }
+
+    fn start_query(&self, start: impl FnOnce(&mut septa_capi::Host, u64) -> Result<u64>) -> PyResult<Option<u64>> {
+        self.timed(|host, now| Ok(unless_blocked(start(host, now))))?.map_err(dht_exception)
     }
 }
 

@@ -8,7 +8,7 @@ import septa
 from nodes import EXAMPLE, output_of, server_process
 
 PAGE = (Path(__file__).parents[2] / "docs/embedding/python.md").read_text(encoding="utf-8")
-FIRST, SERVER, CLIENT, MESSAGES, WITHOUT_ASYNCIO = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+FIRST, SERVER, CLIENT, MESSAGES, DHT, WITHOUT_ASYNCIO = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
 def test_the_first_program() -> None:
@@ -25,6 +25,10 @@ def test_the_program_with_messages() -> None:
     assert output_of("-X", "dev", "-c", MESSAGES) == "b'hi'\nb'6'\nb'hello'\n"
 
 
+def test_the_program_with_a_dht() -> None:
+    assert output_of("-X", "dev", "-c", DHT) == "b'room 12'\n"
+
+
 def test_the_example() -> None:
     with server_process(EXAMPLE, "listen") as (_, address):
         assert "echoed 3000000 bytes" in output_of(EXAMPLE, "dial", address, "/echo/1", "1000000", "3")
@@ -32,6 +36,6 @@ def test_the_example() -> None:
 
 def test_the_package_is_typed_and_documented() -> None:
     assert (resources.files(septa) / "py.typed").is_file()
-    for kind in septa.Host, septa.Node, septa.Stream, septa.Channel, septa.Topic, septa.Requests:
+    for kind in septa.Host, septa.Node, septa.Stream, septa.Channel, septa.Topic, septa.Requests, septa.Dht:
         assert kind.__doc__
         assert [name for name, item in vars(kind).items() if name[0] != "_" and not item.__doc__] == []

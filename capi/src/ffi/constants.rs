@@ -70,4 +70,8 @@ pub const SEPTA_INFO_PROTOCOL: c_int = 5;
 pub const SEPTA_CUBIC: c_int = 1;
 pub const SEPTA_BBR: c_int = 2;
 
+pub const SEPTA_DHT_SERVER: c_int = 0;
+pub const SEPTA_DHT_NO_VALUES: c_int = 1;
+pub const SEPTA_DHT_CLIENT: c_int = 2;
+
 const _: () = assert!(SEPTA_BUFFER == crate::BUFFER && SEPTA_MIN_BUFFER == crate::MIN_BUFFER);

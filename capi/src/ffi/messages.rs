@@ -34,19 +34,17 @@ impl septa_message {
     }
 }
 
-/// Stores the handle that `open` returns for `name`. The arguments must satisfy the [contract](super#safety).
-unsafe fn store_handle(
+/// Stores the handle that `open` returns. The arguments must satisfy the [contract](super#safety).
+pub(super) unsafe fn store_handle(
     host: *mut septa_host,
-    now: u64,
-    name: *const c_char,
     handle: *mut u64,
-    open: fn(&mut Host, u64, &str) -> Result<u64>,
+    open: impl FnOnce(&mut Host) -> Result<u64>,
 ) -> c_int {
-    // SAFETY: by the contract, unless null, `host` is live, `name` is terminated and `handle` is writable.
+    // SAFETY: by the contract, unless null, `host` is live and `handle` is writable.
     status(unsafe {
         enter(host, |host| {
             let handle = place(handle)?;
-            handle.write(open(host, now, text(name)?)?);
+            handle.write(open(host)?);
             Ok(())
         })
     })
@@ -60,8 +58,8 @@ pub unsafe extern "C" fn septa_channel(
     name: *const c_char,
     channel: *mut u64,
 ) -> c_int {
-    // SAFETY: the caller makes the same promise.
-    unsafe { store_handle(host, now, name, channel, Host::channel) }
+    // SAFETY: by the contract, unless null, `host` is live, `name` is terminated and `channel` is writable.
+    unsafe { store_handle(host, channel, |host| host.channel(now, text(name)?)) }
 }
 
 /// See [`Host::send`].
@@ -134,8 +132,8 @@ pub unsafe extern "C" fn septa_subscribe(
     name: *const c_char,
     topic: *mut u64,
 ) -> c_int {
-    // SAFETY: the caller makes the same promise.
-    unsafe { store_handle(host, now, name, topic, Host::subscribe) }
+    // SAFETY: by the contract, unless null, `host` is live, `name` is terminated and `topic` is writable.
+    unsafe { store_handle(host, topic, |host| host.subscribe(now, text(name)?)) }
 }
 
 /// See [`Host::publish`].
@@ -166,8 +164,8 @@ pub unsafe extern "C" fn septa_requests(
     name: *const c_char,
     requests: *mut u64,
 ) -> c_int {
-    // SAFETY: the caller makes the same promise.
-    unsafe { store_handle(host, now, name, requests, Host::requests) }
+    // SAFETY: by the contract, unless null, `host` is live, `name` is terminated and `requests` is writable.
+    unsafe { store_handle(host, requests, |host| host.requests(now, text(name)?)) }
 }
 
 /// See [`Host::request`].

@@ -18,6 +18,7 @@
 
 mod arguments;
 mod constants;
+mod dht;
 mod discovery;
 mod entry;
 mod event;
@@ -30,6 +31,7 @@ mod sockets;
 mod streams;
 
 pub use constants::*;
+pub use dht::*;
 pub use discovery::*;
 pub use entry::septa_host;
 pub use event::*;

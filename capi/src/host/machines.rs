@@ -78,6 +78,11 @@ impl Running {
                     let event = self.core.next_event(requests)?;
                     self.handle_requests(requests, event)
                 }
+                #[cfg(not(target_os = "unknown"))]
+                Some(Kind::Dht(dht)) => {
+                    let event = self.core.next_event(dht)?;
+                    self.handle_dht(dht, event)
+                }
                 _ => {
                     let mesh = self.mesh.filter(|mesh| mesh.id() == id)?;
                     let event = self.core.next_event(mesh)?;

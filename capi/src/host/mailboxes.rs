@@ -1,4 +1,4 @@
-//! The handles of channels, topics, requests and flushes. They share their numbers with streams.
+//! The handles of channels, topics, requests, flushes, DHTs and queries. They share their numbers with streams.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,6 +12,8 @@ use septa_core::{
     host::{self, MachineId},
     requests::{InboundId, OutboundId, Requests},
 };
+#[cfg(not(target_os = "unknown"))]
+use septa_mesh::kad::{Kademlia, QueryId};
 
 use super::Running;
 use crate::{Error, ErrorKind, Message, Output, Result};
@@ -27,6 +29,10 @@ pub(super) enum Kind {
     /// A request of a peer that the program has received.
     Inbound(host::Running<Requests>, InboundId),
     Flush(host::Running<Channel>, Flush, PeerId),
+    #[cfg(not(target_os = "unknown"))]
+    Dht(host::Running<Kademlia>),
+    #[cfg(not(target_os = "unknown"))]
+    Query(host::Running<Kademlia>, QueryId),
 }
 
 /// How machines name the subject of an event.
@@ -38,6 +44,8 @@ pub(super) enum Key {
     Inbound(MachineId, u64),
     /// With its handle, because several can wait for one peer.
     Flush(MachineId, PeerId, u64),
+    #[cfg(not(target_os = "unknown"))]
+    Query(MachineId, QueryId),
 }
 
 pub(super) struct Mailbox {
@@ -70,6 +78,10 @@ impl Kind {
             Self::Outbound(requests, id, _) => Key::Outbound(requests.id(), id.0),
             Self::Inbound(requests, id) => Key::Inbound(requests.id(), id.0),
             Self::Flush(channel, _, peer) => Key::Flush(channel.id(), *peer, handle),
+            #[cfg(not(target_os = "unknown"))]
+            Self::Dht(dht) => Key::Machine(dht.id()),
+            #[cfg(not(target_os = "unknown"))]
+            Self::Query(dht, id) => Key::Query(dht.id(), *id),
         }
     }
 }

@@ -54,6 +54,10 @@ impl Host {
             (None, Kind::Topic(name)) => running.next_of_topic(name)?.map(Ok),
             (None, Kind::Outbound(..)) => None,
             (None, Kind::Flush(..)) => running.poll_flush(handle),
+            #[cfg(not(target_os = "unknown"))]
+            (None, Kind::Query(..)) => running.next_of_query(handle),
+            #[cfg(not(target_os = "unknown"))]
+            (None, Kind::Dht(_)) => return Err(ErrorKind::State.because("receive from the handle of a query")),
             (None, Kind::Inbound(..)) => {
                 return Err(ErrorKind::State.because("respond to the request of a peer, or refuse it"));
             }
@@ -65,13 +69,17 @@ impl Host {
 }
 
 impl Running {
-    /// Leaves a topic, ends a flush, cancels a request of this node, or refuses that of a peer.
+    /// Leaves a topic, ends a flush, cancels a query or a request of this node, or refuses the request of a peer.
     pub(super) fn close_mailbox(&mut self, handle: u64) -> Result<()> {
         match self.kind(handle).ok_or_else(|| unknown("stream, topic or request"))? {
             Kind::Channel(_) | Kind::Requests(_) => {
                 return Err(ErrorKind::State.because("a channel and a name of requests last as long as their host"));
             }
             Kind::Flush(..) => {}
+            #[cfg(not(target_os = "unknown"))]
+            Kind::Dht(_) => return Err(ErrorKind::State.because("a DHT lasts as long as its host")),
+            #[cfg(not(target_os = "unknown"))]
+            Kind::Query(dht, id) => self.close_query(handle, dht, id),
             Kind::Topic(name) => self.unsubscribe(&name),
             Kind::Outbound(requests, id, _) => self.core[requests].cancel(id),
             // It fails only if the peer no longer waits.

@@ -2,6 +2,8 @@
 
 mod channels;
 mod delivery;
+#[cfg(not(target_os = "unknown"))]
+mod dht;
 mod machines;
 mod mailboxes;
 mod messages;
@@ -37,6 +39,8 @@ use septa_core::{
 use septa_mesh::topics::Mesh;
 use zeroize::Zeroizing;
 
+#[cfg(not(target_os = "unknown"))]
+pub use dht::DhtMode;
 #[cfg(target_os = "unknown")]
 use page as platform;
 pub use peers::InfoField;
@@ -111,9 +115,11 @@ struct Running {
     relays: Option<relays::Relays>,
     discovery: topics::Discovery,
     mesh: Option<host::Running<Mesh>>,
-    /// The handles of channels and of names of requests.
+    /// The handles of channels, names of requests and DHTs.
     named: Vec<(ProtocolId, u64)>,
     mailboxes: mailboxes::Mailboxes,
+    #[cfg(not(target_os = "unknown"))]
+    queries: dht::Queries,
     /// The machine whose events are being taken.
     announcing: Option<MachineId>,
     /// Outputs that come before any other: one for each event of the core, and one for each loss that a call has met.
@@ -241,6 +247,8 @@ impl Host {
             mesh: None,
             named: Vec::new(),
             mailboxes: mailboxes::Mailboxes::default(),
+            #[cfg(not(target_os = "unknown"))]
+            queries: dht::Queries::default(),
             announcing: None,
             pending: VecDeque::new(),
             phase: machines::Phase::Running,

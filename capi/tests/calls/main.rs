@@ -14,6 +14,7 @@ macro_rules! take {
 }
 
 mod delivery;
+mod dht;
 #[cfg(feature = "capi")]
 mod ffi;
 mod messages;

@@ -190,6 +190,50 @@ static void late_peer(struct coverage *coverage) {
     world_free(&world);
 }
 
+/* Runs a query to its end, and returns the outcome of receiving its first result. */
+static int first_result(struct world *world, uint64_t query, uint8_t *data, size_t len, septa_message *message) {
+    struct side *side = &world->sides[0];
+    add_mailbox(side, OWN_REQUEST, query);
+    pass_seconds(world, 1);
+    return septa_receive(side->host, query, data, len, message);
+}
+
+/* Wrong arguments of the DHT, and a value in a buffer that ends where it does. */
+static void dht_queries(void) {
+    static const uint8_t KEY[] = {'k', 0, 'y'};
+    struct coverage coverage = {0};
+    struct world world = {.coverage = &coverage};
+    world_create(&world);
+    septa_host *host = world.sides[0].host;
+    uint64_t dht, query;
+    CHECK(septa_dht(host, 0, "office", SEPTA_DHT_CLIENT, &dht) == SEPTA_STATE);
+    world_connect(&world);
+    CHECK(septa_dht(world.sides[1].host, world.now, "office", SEPTA_DHT_SERVER, &dht) == SEPTA_OK);
+    CHECK(septa_dht(host, world.now, NULL, SEPTA_DHT_CLIENT, &dht) == SEPTA_INVALID);
+    CHECK(septa_dht(host, world.now, "office", -1, &dht) == SEPTA_INVALID);
+    CHECK(septa_dht(host, world.now, "office", SEPTA_DHT_CLIENT, &dht) == SEPTA_OK);
+    pass_seconds(&world, 5);
+
+    CHECK(septa_dht_put(host, world.now, dht, KEY, sizeof KEY, NULL, 1, 1, &query) == SEPTA_INVALID);
+    CHECK(septa_dht_get(host, world.now, dht, KEY, sizeof KEY, 0, NULL) == SEPTA_INVALID);
+    CHECK(septa_dht_provide(host, world.now, dht, KEY, SIZE_MAX, &query) == SEPTA_INVALID);
+    CHECK(septa_dht_find_providers(host, world.now, dht + 1, KEY, sizeof KEY, 1, &query) == SEPTA_UNKNOWN);
+    CHECK(septa_dht_find_peer(host, world.now, dht, NULL, &query) == SEPTA_INVALID);
+    CHECK(septa_dht_withdraw(host, dht, NULL, 0) == SEPTA_INVALID);
+
+    septa_message message;
+    uint8_t *data = allocate(5);
+    CHECK(septa_dht_put(host, world.now, dht, KEY, sizeof KEY, (const uint8_t *)"hello", 5, 1, &query) == SEPTA_OK);
+    CHECK(first_result(&world, query, NULL, 0, &message) == SEPTA_OK);
+    CHECK(septa_dht_withdraw(host, dht, KEY, sizeof KEY) == SEPTA_OK);
+    CHECK(septa_dht_get(host, world.now, dht, KEY, sizeof KEY, 0, &query) == SEPTA_OK);
+    CHECK(first_result(&world, query, data + 1, 4, &message) == SEPTA_LIMIT && message.len == 5);
+    CHECK(septa_receive(host, query, data, 5, &message) == SEPTA_OK && memcmp(data, "hello", 5) == 0);
+    CHECK(septa_receive(host, query, data, 5, &message) == SEPTA_ENDED);
+    free(data);
+    world_free(&world);
+}
+
 /* Wrong arguments, and datagrams of random bytes in buffers that end where they do. */
 static void wrong_datagrams(void) {
     struct coverage coverage = {0};
@@ -329,6 +373,7 @@ int main(int argc, char **argv) {
     forced_panic();
     two_threads();
     wrong_datagrams();
+    dht_queries();
     library_sockets_misused();
     library_sockets_after_fork();
     struct coverage coverage = {0};

@@ -1,4 +1,4 @@
-"""A libp2p node with streams, channels, topics, requests and relays. It runs in your own event loop.
+"""A libp2p node with streams, channels, topics, requests, relays and a DHT. It runs in your own event loop.
 
     async with septa.Node() as node:
         stream = await node.open(address, "/echo/1")
@@ -10,6 +10,7 @@
 
 from . import events
 from ._channel import Channel, Returned
+from ._dht import Contact, Dht
 from ._handlers import Handler
 from ._keys import load_or_create_key
 from ._mailboxes import Message
@@ -21,6 +22,7 @@ from ._topic import Topic
 from .errors import (
     ClosedError,
     ConnectionLostError,
+    DhtError,
     DialError,
     Error,
     RequestRefusedError,
@@ -34,6 +36,9 @@ __all__ = [
     "Channel",
     "ClosedError",
     "ConnectionLostError",
+    "Contact",
+    "Dht",
+    "DhtError",
     "DialError",
     "Error",
     "Handler",

@@ -1,10 +1,11 @@
-"""The channels, topics and requests of a node, by name."""
+"""The channels, topics, requests and DHTs of a node, by name."""
 
 import asyncio
 from contextlib import suppress
 
 from . import events
 from ._channel import Channel
+from ._dht import Dht
 from ._mailboxes import Mailboxes
 from ._native import Host
 from ._requests import Requests
@@ -20,6 +21,7 @@ class Named:
         self._channels: dict[str, Channel] = {}
         self._topics: dict[str, Topic] = {}
         self._requests: dict[int, Requests] = {}
+        self._dhts: dict[int, Dht] = {}
 
     def channel(self, name: str) -> Channel:
         """Return the channel `name`."""
@@ -39,6 +41,13 @@ class Named:
         if (handle := self._host.requests(name)) not in self._requests:
             self._requests[handle] = Requests(self._mailboxes, self._host, handle, name)
         return self._requests[handle]
+
+    def dht(self, network: str, *, client: bool, store_values: bool) -> Dht:
+        """Return the DHT called `network`."""
+        handle = self._host.dht(network, client=client, store_values=store_values)
+        if handle not in self._dhts:
+            self._dhts[handle] = Dht(self._mailboxes, handle, network)
+        return self._dhts[handle]
 
     def tasks(self) -> list[asyncio.Task[None]]:
         """Return the running handlers of requests."""

@@ -13,6 +13,7 @@ from . import _simulated, events
 from ._addresses import QUIC, dialable, multiaddr, split_listen
 from ._channel import Channel
 from ._congestion import Congestion
+from ._dht import Dht
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
 from ._interfaces import InterfaceWatch
@@ -156,6 +157,18 @@ class Node:
         """Return the object that sends and serves the requests called `name`. It lasts as long as the node."""
         self._prepare()
         return self._named.requests(name)
+
+    def dht(self, network: str, *, client: bool = False, store_values: bool = True) -> Dht:
+        """Return a Kademlia network, which the first call joins through any server that the node connects to.
+
+        Args:
+            network: A name such as "office", or a protocol that ends in a version, such as "/kameo/registry/1.0.0".
+            client: Whether the node only sends requests, as a short-lived one should. In "ipfs" it always does.
+            store_values: Whether a server stores any value of any peer, up to 32 MiB in all. If not, it stores none.
+
+        """
+        self._prepare()
+        return self._named.dht(network, client=client, store_values=store_values)
 
     async def relay_addresses(self) -> list[str]:
         """Wait for a relay, and return the addresses that reach this node through it. Raise Error if none works."""

@@ -3,6 +3,7 @@
 __all__ = [
     "ClosedError",
     "ConnectionLostError",
+    "DhtError",
     "DialError",
     "Error",
     "RequestRefusedError",
@@ -47,6 +48,10 @@ class RequestRefusedError(Error):
 
 class RequestTimeoutError(Error, TimeoutError):
     """The peer has not answered a request in time. It may or may not have acted on it."""
+
+
+class DhtError(Error):
+    """A query of the DHT has failed: no server has responded, too few have the record, or a limit is reached."""
 
 
 class UndeliveredError(Error):

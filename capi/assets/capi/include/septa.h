@@ -173,6 +173,13 @@ enum {
     SEPTA_BBR = 2    /* "bbr": fills a line that loses packets, but can crowd out other traffic */
 };
 
+/* Modes of septa_dht. In the public network "ipfs", a host is always a client. */
+enum {
+    SEPTA_DHT_SERVER = 0,    /* responds to peers, and stores their provider records and up to 32 MiB of any values */
+    SEPTA_DHT_NO_VALUES = 1, /* the same, but refuses values */
+    SEPTA_DHT_CLIENT = 2     /* only sends requests; for short-lived programs */
+};
+
 /* A node with its connections and streams. */
 typedef struct septa_host septa_host;
 
@@ -549,6 +556,49 @@ int septa_refuse(septa_host *host, uint64_t request, const char *reason);
  *   SEPTA_NOT_CONNECTED  the peer did not connect in time, and nothing was sent
  *   SEPTA_LOST           the time is over or the connection was lost; the peer may have acted on the request */
 int septa_receive(septa_host *host, uint64_t handle, uint8_t *buffer, size_t len, septa_message *message);
+
+/* ---- The DHT. A key has 1 to 512 bytes, and a value at most 65 KiB. Nothing validates values: any peer can replace
+ * one.
+ *
+ * A call with a `query` stores a handle, which gets SEPTA_RECEIVABLE and needs septa_close; before the results, that
+ * cancels it. SEPTA_BLOCKED: 32 queries are running; wait for SEPTA_SENDABLE with the handle of the DHT.
+ * septa_receive returns each result of the query and then SEPTA_ENDED, or:
+ *   SEPTA_NOT_CONNECTED  no server of the network has responded
+ *   SEPTA_LOST           the time is over; another attempt may succeed
+ *   SEPTA_REFUSED        no server has stored the record, or too few for the quorum; see septa_last_error
+ *   SEPTA_LIMIT          with a `message->len` of 0: the value that was found is too long
+ *   SEPTA_DENIED         the host has stopped; this comes without an event ---- */
+
+/* Joins a Kademlia network through any server that the host connects to, and stores its handle. `network` is a name
+ * such as "office", or a protocol that ends in a version, such as "/kameo/registry/1.0.0". The handle behaves like that
+ * of septa_channel, and the `mode` of the first call counts. */
+int septa_dht(septa_host *host, uint64_t now, const char *network, int mode, uint64_t *dht);
+
+/* Stores a value on the closest servers, and renews it. The result is an empty message, if at least `quorum` other
+ * servers have it; 0 counts as 1. SEPTA_LIMIT: the value is too long, or the host renews 1000 already. */
+int septa_dht_put(septa_host *host, uint64_t now, uint64_t dht, const uint8_t *key, size_t key_len,
+                  const uint8_t *value, size_t len, size_t quorum, uint64_t *query);
+
+/* Looks up a value. The result has it as its data, and this host as its `peer`; without a value there is no result.
+ * A `quorum` of 0 asks all closest servers. Another stops at so many copies, which can miss the latest put. */
+int septa_dht_get(septa_host *host, uint64_t now, uint64_t dht, const uint8_t *key, size_t key_len, size_t quorum,
+                  uint64_t *query);
+
+/* Announces the host as a provider of a key, and keeps doing so, also after a failure. The result is an empty message.
+ * SEPTA_LIMIT: the host provides 1000 keys already. */
+int septa_dht_provide(septa_host *host, uint64_t now, uint64_t dht, const uint8_t *key, size_t key_len,
+                      uint64_t *query);
+
+/* Finds `enough` other providers of a key, at most 100. Each is the `peer` of a result, and septa_connect takes that
+ * id. The data has its addresses, with spaces between them and without a zero byte. */
+int septa_dht_find_providers(septa_host *host, uint64_t now, uint64_t dht, const uint8_t *key, size_t key_len,
+                             size_t enough, uint64_t *query);
+
+/* Finds a peer by its id and connects to it. If that works, there is a result like that for a provider. */
+int septa_dht_find_peer(septa_host *host, uint64_t now, uint64_t dht, const char *peer, uint64_t *query);
+
+/* Stops renewing the value and the provider record of a key. Servers keep them for up to 48 hours. */
+int septa_dht_withdraw(septa_host *host, uint64_t dht, const uint8_t *key, size_t key_len);
 
 /* ---- Metrics ---- */
 
