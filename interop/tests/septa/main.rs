@@ -15,6 +15,7 @@ mod key_types;
 mod node;
 mod peer_record;
 mod perf;
+mod ported;
 mod services;
 mod shared_channel;
 mod streams;
