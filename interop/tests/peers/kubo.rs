@@ -1,6 +1,6 @@
 //! Kubo's daemon, without bootstrap peers, relays, discovery, port mapping or telemetry.
 
-use std::{path::Path, process::Stdio};
+use std::{fs, path::Path, process::Stdio};
 
 use tempfile::TempDir;
 use tokio::{
@@ -13,7 +13,7 @@ use crate::peer::{ANSWER, output};
 
 /// A running daemon. It ends when it is dropped.
 pub(crate) struct Kubo {
-    _daemon: Child,
+    daemon: Child,
     home: TempDir,
 }
 
@@ -45,8 +45,24 @@ impl Kubo {
         Self::start_after(&[websocket, "config --bool Experimental.Libp2pStreamMounting true"], "none").await
     }
 
-    async fn start_after(further_steps: &[&str], routing: &str) -> Self {
+    /// Starts a daemon that runs its DHTs in the private network of this `swarm.key`.
+    pub(crate) async fn start_in_swarm(key: &str) -> Self {
         let home = TempDir::new().unwrap();
+        fs::create_dir(home.path().join(".ipfs")).unwrap();
+        fs::write(home.path().join(".ipfs/swarm.key"), key).unwrap();
+        Self::start_in(home, &[], "dht").await
+    }
+
+    /// Ends the daemon, and waits until it has gone.
+    pub(crate) async fn stop(mut self) {
+        self.daemon.kill().await.unwrap();
+    }
+
+    async fn start_after(further_steps: &[&str], routing: &str) -> Self {
+        Self::start_in(TempDir::new().unwrap(), further_steps, routing).await
+    }
+
+    async fn start_in(home: TempDir, further_steps: &[&str], routing: &str) -> Self {
         // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.
         let steps = ["init --profile test,autoconf-off,announce-off", "config --bool Swarm.RelayClient.Enabled false"];
         for step in steps.iter().chain(further_steps) {
@@ -57,7 +73,7 @@ impl Kubo {
         let mut lines = BufReader::new(daemon.stdout.as_mut().unwrap()).lines();
         let ready = async { while lines.next_line().await.unwrap().expect("Kubo has ended") != "Daemon is ready" {} };
         timeout(ANSWER, ready).await.expect("Kubo does not start");
-        Self { _daemon: daemon, home }
+        Self { daemon, home }
     }
 
     /// Returns the output of a command of `ipfs`.

@@ -14,6 +14,7 @@ mod dht;
 mod dht_edges;
 mod failover;
 mod gossip;
+mod ipns;
 mod kubo;
 mod mdns;
 mod nat;
