@@ -1,18 +1,23 @@
 //! Kademlia on nodes.
 
-use std::sync::Arc;
+use std::{
+    pin::pin,
+    sync::{Arc, mpsc},
+    task::Poll,
+};
 
 use futures_util::{
     FutureExt,
-    future::{join, join_all, join3},
+    future::{join, join_all, join3, select},
 };
+use septa_core::{Instant, PeerId};
 
 use super::{
     ends::{Ends, any_addr},
     world::{LONG, identity},
 };
 use crate::{
-    dht::{Config, Dht, Error, Key, Mode},
+    dht::{Config, Dht, Error, Key, Mode, Record, Store, StoreId, Values},
     node::Node,
     runtime::Runtime,
 };
@@ -72,5 +77,54 @@ pub async fn a_shutdown_ends_every_query(ends: &Ends) {
 
     let dht = Dht::join(&node, "test").unwrap();
     assert_eq!(join(dht.provide(Key::sha256(b"a")), end(&[node])).await.0, Err(Error::Closed));
+    assert_eq!(dht.get(Key::sha256(b"a")).await, Err(Error::Closed));
     assert_eq!(dht.closest(Key::sha256(b"a")).await, Err(Error::Closed));
+}
+
+/// Passes each call on, with the record of a write.
+struct Forward(mpsc::Sender<(StoreId, Option<Record>)>);
+
+impl Store for Forward {
+    fn read(&mut self, _: Instant, id: StoreId, _: &Key) -> Poll<Option<Record>> {
+        self.0.send((id, None)).unwrap();
+        Poll::Pending
+    }
+
+    fn write(&mut self, _: Instant, id: StoreId, _: PeerId, record: Record) -> Poll<bool> {
+        self.0.send((id, Some(record))).unwrap();
+        Poll::Pending
+    }
+}
+
+/// The store has room for one write.
+pub async fn a_task_of_the_application_can_be_the_store(ends: &Ends) {
+    let (sender, calls) = mpsc::channel();
+    let bob = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
+    let server = Dht::with_values(&bob, Config::new("test").unwrap(), Values::any().store(Forward(sender))).unwrap();
+    bob.listen(&any_addr()).await.unwrap();
+    let (alice, dht) = member(&ends.dialer, 2, Mode::Client, Some(&bob)).await;
+
+    let store = async move {
+        let mut stored = None;
+        loop {
+            while let Ok((id, record)) = calls.try_recv() {
+                match record {
+                    Some(_) => server.finish_write(id, stored.is_none()),
+                    None => server.finish_read(id, stored.clone()),
+                }
+                stored = stored.or(record);
+            }
+            ends.pause().await;
+        }
+    };
+    let client = async {
+        let key = Key::sha256(b"printer");
+        assert_eq!(dht.put_to(key.clone(), "idle", &[bob.peer_id()], 1).await, Ok(1));
+        assert_eq!(dht.put(key.clone(), "busy").await, Err(Error::ValueRefused));
+        for record in join_all((0..5).map(|_| dht.get_quorum(key.clone(), 1))).await {
+            assert_eq!(record.unwrap().unwrap().value, "idle");
+        }
+    };
+    select(pin!(store), pin!(client)).await;
+    end(&[alice, bob]).await;
 }

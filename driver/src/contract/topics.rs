@@ -26,6 +26,7 @@ macro_rules! mesh_contract {
         $crate::contract! { @nodes $ends, mesh_nodes,
             dht {
                 clients_find_each_other_by_id_and_by_key
+                a_value_is_put_only_where_a_server_accepts_it
             }
             topics {
                 nodes_that_know_one_address_find_each_other_and_publish
@@ -47,6 +48,7 @@ macro_rules! mesh_contract {
             }
             dht {
                 queries_wait_for_a_place_and_cancelled_ones_free_theirs
+                a_task_of_the_application_can_be_the_store
                 a_shutdown_ends_every_query
             }
             registry {

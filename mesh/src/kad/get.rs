@@ -106,10 +106,13 @@ impl Kademlia {
         self.values.check_key(&key)?;
         self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
 
+        let quorum = quorum.map(|quorum| quorum.max(1));
         let id = self.start(now, Origin::Application, Goal::Get, key.clone(), self.values.copies);
         if let Some(query) = self.queries.get_mut(&id) {
+            // Each further request can bring a whole value that is not needed.
+            query.lookup.narrow_to(quorum.unwrap_or(K));
             query.copies = Some(Box::new(Copies {
-                quorum: quorum.map(|quorum| quorum.max(1)),
+                quorum,
                 awaits_slow: self.values.max_len > DEFAULT_MAX_LEN,
                 ..Copies::default()
             }));

@@ -30,6 +30,7 @@ pub(super) struct Lookup {
     target: Point,
     candidates: BTreeMap<Distance, Candidate>,
     requests: usize,
+    parallelism: usize,
     pub(super) transports: Transports,
 }
 
@@ -103,7 +104,12 @@ impl Candidate {
 
 impl Lookup {
     pub(super) fn new(target: Point) -> Self {
-        Self { target, candidates: BTreeMap::new(), requests: 0, transports: Transports::default() }
+        Self { target, candidates: BTreeMap::new(), requests: 0, parallelism: ALPHA, transports: Transports::default() }
+    }
+
+    /// Asks fewer peers at once if `quorum` responses can end the lookup, with spare requests for silent peers.
+    pub(super) fn narrow_to(&mut self, quorum: usize) {
+        self.parallelism = quorum.saturating_add(1).saturating_mul(2).min(ALPHA);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -151,7 +157,7 @@ impl Lookup {
         let (&next, _) = self.promising(pending).take(K).find(|(_, peer)| peer.can_be_asked())?;
         // A response from a peer that `K` others have overtaken is no longer worth a wait.
         let awaited = self.promising(pending).take(K).filter(|(_, peer)| peer.state == State::Asked).count();
-        if awaited >= ALPHA || self.requests >= MAX_QUESTIONS_PER_LOOKUP {
+        if awaited >= self.parallelism || self.requests >= MAX_QUESTIONS_PER_LOOKUP {
             return None;
         }
 

@@ -320,8 +320,9 @@ impl Protocol for Kademlia {
         let protocol = ("protocol", self.config.protocol.as_str());
         metrics.add("septa_dht_peers", "Servers in the routing table.", &[protocol], self.table.len());
         metrics.add("septa_dht_records", "Provider records that this node stores.", &[protocol], self.records());
-        for (reason, count) in self.providers.dropped.with(LOSSES) {
-            let help = "Provider records of peers that a limit has refused or displaced.";
+        let values = ("values_full", self.storing.memory.dropped);
+        for (reason, count) in self.providers.dropped.with(LOSSES).chain([values]) {
+            let help = "Provider records and values that a limit has refused or displaced.";
             metrics.add("septa_dht_records_dropped_total", help, &[protocol, ("reason", reason)], count);
         }
         metrics.add("septa_dht_own_keys", "Keys that this node announces.", &[protocol], self.own_keys.len());

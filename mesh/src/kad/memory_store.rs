@@ -113,7 +113,7 @@ impl MemoryStore {
         if !mem::replace(&mut self.is_logged, true) {
             log!(
                 WARN,
-                "the DHT has no room and drops values; raise `max_bytes` or `max_bytes_per_peer`",
+                "the DHT has no room and drops values; raise `Values::max_bytes` or `max_bytes_per_peer`",
                 used = self.bytes,
                 limit = limits.max_bytes,
             );

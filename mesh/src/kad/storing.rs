@@ -192,15 +192,10 @@ impl Kademlia {
     }
 
     pub(super) fn collect_store_metrics(&self, metrics: &mut Metrics) {
-        if !self.values.has_validators() || self.values.store.is_some() {
-            return;
-        }
         let labels = [("protocol", self.config.protocol.as_str())];
         let memory = &self.storing.memory;
-        metrics.add("septa_dht_values", "Values that this node stores.", &labels, memory.len());
+        metrics.add("septa_dht_values", "Values in the built-in store.", &labels, memory.len());
         metrics.add("septa_dht_value_bytes", "Room that those values take in the store.", &labels, memory.bytes);
-        let help = "Values that a limit of the store has refused or displaced.";
-        metrics.add("septa_dht_values_dropped_total", help, &labels, memory.dropped);
     }
 
     fn stores(&self, key: &Key) -> bool {

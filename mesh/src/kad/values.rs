@@ -99,7 +99,7 @@ impl Values {
 
     /// Sets whether a put counts a server only once it has returned the value. Default: true.
     ///
-    /// js-libp2p, and rust-libp2p with a filter, also confirm values that they drop. Turning it off halves the traffic
+    /// With a filter, rust-libp2p also confirms the values that it drops. Turning it off halves the traffic
     /// of a put, and suits servers that store a value long after confirming it.
     pub fn read_back(mut self, reads_back: bool) -> Self {
         self.reads_back = reads_back;
@@ -136,7 +136,7 @@ impl Values {
         self
     }
 
-    pub(super) fn has_validators(&self) -> bool {
+    fn has_validators(&self) -> bool {
         self.fallback.is_some() || !self.namespaces.is_empty()
     }
 

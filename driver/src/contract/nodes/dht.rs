@@ -6,11 +6,11 @@ use super::{
 };
 use crate::{
     contract::{ends::Ends, world::identity},
-    dht::{Config, Key, Mode},
+    dht::{Config, Error, Key, Mode, Validator, Values},
 };
 
 async fn join(pair: &Pair<'_>, node: &Subject, mode: Mode, known: Option<&Subject>) -> Dht {
-    let dht = node.dht(Config { mode, ..Config::new("test").unwrap() });
+    let dht = node.dht(Config { mode, ..Config::new("test").unwrap() }, Values::default());
     if let Some(known) = known {
         node.connect(&known.addr).await.unwrap();
         pair.eventually(|| dht.peers() > 0).await;
@@ -47,5 +47,29 @@ pub fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
         })
         .await;
         end([&first, &second, &alice, &bob, &carol]).await;
+    });
+}
+
+/// Nothing waits between a connection, a put and a get.
+pub fn a_value_is_put_only_where_a_server_accepts_it(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.apart(Setup::default()).await;
+        let config = Config::for_protocol("/test/registry/1.0.0").unwrap();
+        let server = bob.dht(config.clone(), Values::default().namespace("office", Validator::any()));
+        let client = alice.dht(config, Values::default());
+        alice.connect(&bob.addr).await.unwrap();
+
+        let key = Key::new(b"/office/printer").unwrap();
+        assert_eq!(client.get(&key).await, Ok(None));
+        for value in ["idle", "busy", ""] {
+            assert_eq!(client.put(&key, value).await, Ok(1));
+            assert_eq!(client.get(&key).await.unwrap().unwrap().value, value);
+            assert_eq!(server.get(&key).await.unwrap().unwrap().value, value);
+        }
+
+        assert_eq!(client.put(&Key::new(b"/home/printer").unwrap(), "idle").await, Err(Error::ValueRefused));
+        assert_eq!(server.put(&key, "off").await, Err(Error::ValueRefused));
+        assert_eq!(client.get(&key).await.unwrap().unwrap().value, "");
+        end([&alice, &bob]).await;
     });
 }

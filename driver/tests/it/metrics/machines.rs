@@ -74,12 +74,14 @@ pub(super) fn gossiping() -> Vec<Snapshot> {
 pub(super) fn looking_up() -> Vec<Snapshot> {
     let stage = Stage::new(|builder| builder);
     let config = dht::Config { mode: dht::Mode::Server, max_records: 1, ..dht::Config::new("test").unwrap() };
-    let near = Dht::with_config(&stage.node, config.clone()).unwrap();
+    let near = Dht::with_values(&stage.node, config.clone(), dht::Values::any().max_bytes(2000)).unwrap();
     let far = Dht::with_config(&stage.connected(|builder| builder), config).unwrap();
     for dht in [&near, &far] {
         stage.run(dht.provide(dht::Key::sha256(b"printer"))).unwrap();
     }
     stage.run(far.provide(dht::Key::sha256(b"scanner"))).unwrap_err();
+    stage.run(far.put(dht::Key::sha256(b"printer"), "idle")).unwrap();
+    stage.run(far.put(dht::Key::sha256(b"scanner"), "idle")).unwrap_err();
     stage.finish()
 }
 

@@ -107,7 +107,8 @@ moves! {
         topic_queued_messages:news:in topic_queued_messages:news:out topic_queued_bytes topic_peers topic_mesh_peers
         topic_backpressure_seconds_total";
     looking_up: "dht_peers dht_records dht_own_keys dht_requests_served_total dht_lookups_running dht_lookups_total
-        dht_lookup_seconds dht_records_dropped_total:/test/kad/1.0.0:store_full";
+        dht_lookup_seconds dht_records_dropped_total:/test/kad/1.0.0:store_full dht_values dht_value_bytes
+        dht_records_dropped_total:/test/kad/1.0.0:values_full";
     fetching: "content_held content_fetches_running content_fetches_total:ok content_bytes_total:in
         content_bytes_total:out";
     publishing_packages: "registry_releases registry_publications_total registry_searches_total";

@@ -35,6 +35,7 @@ fn a_network_is_named_as_in_any_implementation() {
     for name in ["", "/", "a b", "a\n", "ü", &"a".repeat(101)] {
         assert_eq!(Config::new(name), Err(InvalidNetwork), "{name}");
     }
+    assert_eq!(Config::for_protocol("/kameo/registry/1.0.0").unwrap().protocol.as_str(), "/kameo/registry/1.0.0");
     let served = |name| Kademlia::new(Config::new(name).unwrap(), peer_id(0), Seed::from_bytes([1; 32])).served().len();
     assert_eq!(["ipfs", "ipfs/lan", &"a".repeat(100)].map(served), [0, 1, 1]);
 }

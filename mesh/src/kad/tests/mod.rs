@@ -6,6 +6,8 @@ mod properties;
 mod providing;
 mod routing;
 mod serving;
+mod storing;
+mod values;
 
 use alloc::vec::Vec;
 use core::{iter, net::Ipv4Addr, time::Duration};

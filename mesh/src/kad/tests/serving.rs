@@ -122,10 +122,10 @@ fn a_forwarded_port_counts_until_its_own_address_is_lost() {
 fn a_peer_announces_only_itself_and_only_short_keys() {
     let s = &mut Scene::knowing(&[1, 2]);
     s.tell(1, b"k", &contact(2));
-    s.tell(1, &[1; 81], &contact(1));
+    s.tell(1, &[1; 513], &contact(1));
     assert_eq!(s.node.records(), 0);
-    s.tell(2, &[1; 80], &at(2, [127, 0, 0, 1]));
-    assert_eq!(s.ask(1, Kind::GetProviders, &[1; 80]).1, [contact(2)]);
+    s.tell(2, &[1; 512], &at(2, [127, 0, 0, 1]));
+    assert_eq!(s.ask(1, Kind::GetProviders, &[1; 512]).1, [contact(2)]);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use septa_core::{
     },
     varint,
 };
-use septa_mesh::kad::{Config, Contact, Event, Kademlia, Key, Mode, Target};
+use septa_mesh::kad::{Config, Contact, Event, Kademlia, Key, Mode, Target, Values};
 
 use super::network::config;
 use crate::network::SECOND;
@@ -28,11 +28,15 @@ struct Hosts {
 impl Hosts {
     /// A server, and clients that know only the server.
     fn new(count: usize) -> Self {
+        Self::with_values(count, Values::default)
+    }
+
+    fn with_values(count: usize, values: fn() -> Values) -> Self {
         let mut net = Net::new(count, 1, &node::Config::default(), &connection::Config::default(), &providers()[0]);
         let machines = Vec::from_iter((0..count).map(|host| {
             let mode = if host == 0 { Mode::Server } else { Mode::Client };
             net.hosts[host].announce(Info { listen_addrs: vec![addr(host)], ..Info::default() }).unwrap();
-            Config { mode, ..config() }.run_on(&mut net.hosts[host], net.now).unwrap()
+            Config { mode, ..config() }.run_with_values(&mut net.hosts[host], net.now, values()).unwrap()
         }));
         (1..count).for_each(|host| net.keep(host, 0));
         let mut hosts = Self { net, machines };
@@ -128,4 +132,14 @@ fn a_message_is_read_up_to_256_kib_and_no_length_is_a_violation() {
         assert_eq!(hosts.net.hosts[0].node().score(&peer(1)), 0, "{len}");
     }
     assert_eq!(hosts.at(0).limits().max_answer_len, 256 * 1024);
+}
+
+#[test]
+fn a_value_can_be_longer_than_other_messages() {
+    const LEN: usize = 300 * 1024;
+    let mut hosts = Hosts::with_values(2, || Values::any().max_len(LEN));
+    let now = hosts.net.now;
+    let query = hosts.at(1).put(now, Key::sha256(b"chunk"), vec![7; LEN], 1).unwrap();
+    hosts.run(3 * SECOND);
+    assert_eq!(hosts.at(1).take_put(query), Some(Ok(1)));
 }

@@ -3,3 +3,4 @@
 mod hosts;
 mod network;
 mod scenarios;
+mod values;

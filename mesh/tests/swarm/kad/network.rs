@@ -8,12 +8,14 @@ use septa_core::{
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     testing::swarm::{Swarm, arrival, node_of, peer_id},
 };
-use septa_mesh::kad::{self, Censor, Config, Contact, Event, Kademlia, Key, QueryId};
+use septa_mesh::kad::{self, Censor, Config, Contact, Event, Kademlia, Key, QueryId, Values};
 use sha2::{Digest, Sha256};
 
 use crate::network::SECOND;
 
 pub(super) const MILLI: Duration = Duration::from_millis(1);
+/// The lifetime of values.
+pub(super) const LIFETIME: Duration = Duration::from_secs(600);
 
 pub(super) enum Behaviour {
     Honest,
@@ -125,7 +127,8 @@ impl Network {
         let mut rng = Seed::from_bytes([1; 32]).child(&seed).public_stream();
         let places = Vec::from_iter((0..nodes).map(|_| rng.next_u64()));
         let machines = (0..nodes).map(|node| {
-            let mut machine = Kademlia::new(config(), peer_id(node), Seed::from_bytes(rng.next_key()));
+            let mut machine = Kademlia::new(config(), peer_id(node), Seed::from_bytes(rng.next_key()))
+                .with_values(Values::any().lifetime(LIFETIME));
             machine.set_addrs(Instant::EPOCH, &contact(node).addrs);
             Node { machine, behaviour: Behaviour::Honest, requests: 0 }
         });

@@ -1,7 +1,7 @@
 //! The DHT of a node under test.
 
 use septa_core::PeerId;
-use septa_mesh::kad::{Config, Contact, Kademlia, Key, Outcome, Provided, QueryError, QueryId, Target};
+use septa_mesh::kad::{Config, Contact, Kademlia, Key, Outcome, Provided, QueryError, QueryId, Record, Target, Values};
 
 use super::{
     hosted::Hosted,
@@ -14,11 +14,11 @@ pub(in crate::contract::nodes) enum Dht {
 }
 
 impl Subject {
-    pub(in crate::contract::nodes) fn dht(&self, config: Config) -> Dht {
+    pub(in crate::contract::nodes) fn dht(&self, config: Config, values: Values) -> Dht {
         match &self.inner {
-            Inner::Async { node, .. } => Dht::Async(crate::dht::Dht::with_config(node, config).unwrap()),
+            Inner::Async { node, .. } => Dht::Async(crate::dht::Dht::with_values(node, config, values).unwrap()),
             Inner::Host { embedded, .. } => {
-                Dht::Host(Hosted::run(embedded, |host, now| config.run_on(host, now).unwrap()))
+                Dht::Host(Hosted::run(embedded, |host, now| config.run_with_values(host, now, values).unwrap()))
             }
         }
     }
@@ -44,6 +44,28 @@ impl Dht {
         match self {
             Self::Async(dht) => Ok(dht.find_holders(key.clone(), 1).await?.pop()),
             Self::Host(hosted) => Ok(find(hosted, Target::Holders(key.clone())).await?.pop()),
+        }
+    }
+
+    pub(in crate::contract::nodes) async fn put(&self, key: &Key, value: &'static str) -> Result<usize, QueryError> {
+        match self {
+            Self::Async(dht) => dht.put(key.clone(), value).await,
+            Self::Host(hosted) => {
+                let query = hosted.with(|dht, now| dht.put(now, key.clone(), value, 1))?;
+                outcome(hosted, query).await;
+                hosted.with(|dht, _| dht.take_put(query).unwrap())
+            }
+        }
+    }
+
+    pub(in crate::contract::nodes) async fn get(&self, key: &Key) -> Result<Option<Record>, QueryError> {
+        match self {
+            Self::Async(dht) => dht.get(key.clone()).await,
+            Self::Host(hosted) => {
+                let query = hosted.with(|dht, now| dht.get(now, key.clone(), None))?;
+                outcome(hosted, query).await;
+                hosted.with(|dht, _| dht.take_get(query).unwrap())
+            }
         }
     }
 
