@@ -33,7 +33,7 @@ use crate::escape;
 pub(crate) use chat::{CHAT_TOPIC, ChatArgs};
 use congestion::CongestionArgs;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
-pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
+pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget, network as dht_network};
 pub(crate) use dial::{DialArgs, Security};
 pub(crate) use keys::{IdCommand, KeyCommand};
 pub(crate) use listen::ListenArgs;
@@ -62,7 +62,7 @@ Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  3    state get or cache get found no value, dht find no peer, or unban no ban
+  3    state, cache or dht get found no value, dht find no peer, or unban no ban
   130  ended by a second Ctrl-C, or still running 5 s after the first
        (node: plus its --leave-timeout)
   143  the same with SIGTERM";
@@ -131,7 +131,7 @@ pub(crate) enum Command {
         #[arg(long, default_value = "1", value_name = "TIME", value_parser = quantity::seconds)]
         interval: Duration,
     },
-    /// Find peers and the providers of keys in a Kademlia network.
+    /// Find peers and providers, and put and get values, in a Kademlia network.
     Dht {
         #[command(subcommand)]
         command: DhtCommand,
@@ -194,9 +194,13 @@ impl Command {
             Self::Ping { dial, .. } | Self::Identify { dial } | Self::Echo { dial, .. } | Self::Perf { dial, .. } => {
                 dial.congestion.chosen
             }
-            Self::Dht { command: DhtCommand::Find { join, .. } | DhtCommand::Provide { join, .. } } => {
-                join.congestion.chosen
-            }
+            Self::Dht {
+                command:
+                    DhtCommand::Find { join, .. }
+                    | DhtCommand::Provide { join, .. }
+                    | DhtCommand::Put { join, .. }
+                    | DhtCommand::Get { join, .. },
+            } => join.congestion.chosen,
             Self::Node(_) | Self::Packages(_) => None,
             Self::Id { .. } | Self::Key { .. } | Self::Control(_) | Self::Sim(_) | Self::Completions { .. } => None,
         }

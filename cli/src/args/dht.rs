@@ -46,6 +46,31 @@ pub(crate) enum DhtCommand {
         #[command(flatten)]
         port_map: PortMap,
     },
+    /// Store a value on the servers that are closest to its key, for up to 48 hours.
+    Put {
+        /// Any text, name:TEXT for its hash, or hex:BYTES.
+        #[arg(value_parser = value_key)]
+        key: Key,
+        /// The text to store, or - for standard input.
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+        #[command(flatten)]
+        join: DhtArgs,
+        /// Fail unless this number of servers have stored it.
+        #[arg(long, default_value_t = 1, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=20))]
+        quorum: u8,
+    },
+    /// Print the value of a key. Exits with 3 if there is none.
+    Get {
+        /// Any text, name:TEXT for its hash, or hex:BYTES.
+        #[arg(value_parser = value_key)]
+        key: Key,
+        #[command(flatten)]
+        join: DhtArgs,
+        /// Stop at this number of copies, and fail with fewer. Default: ask the 20 closest servers.
+        #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=20))]
+        quorum: Option<u8>,
+    },
 }
 
 /// How to join a network.
@@ -54,8 +79,8 @@ pub(crate) struct DhtArgs {
     /// The address of a server, as a multiaddr or HOST:PORT.
     #[arg(value_delimiter = ',', value_parser = address::of_peer)]
     pub(crate) address: Vec<Multiaddr>,
-    /// The network, whose protocol is /NAME/kad/1.0.0.
-    #[arg(long, value_name = "NAME", value_parser = Config::new)]
+    /// The network, whose protocol is /NAME/kad/1.0.0. For any other, write protocol:/ITS/NAME.
+    #[arg(long, value_name = "NAME", value_parser = network)]
     pub(crate) network: Config,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
@@ -72,6 +97,24 @@ pub(crate) struct DhtArgs {
 pub(crate) enum DhtTarget {
     Peer(PeerId),
     Providers(Key),
+}
+
+/// A whole protocol needs its prefix, because the name of a network can have slashes and a version too.
+pub(crate) fn network(text: &str) -> Result<Config, String> {
+    match text.strip_prefix("protocol:").filter(|protocol| protocol.starts_with('/')) {
+        Some(protocol) => Config::for_protocol(protocol).map_err(|error| error.to_string()),
+        None => Config::new(text).map_err(|error| error.to_string()),
+    }
+}
+
+/// Other implementations use text as it is.
+fn value_key(text: &str) -> Result<Key, String> {
+    match text.trim().split_once(':') {
+        Some(("name" | "hex", _)) => {
+            key(text).map_err(|_| "write text after name:, or pairs of digits after hex:".into())
+        }
+        _ => Key::new(text.trim().as_bytes()).map_err(|error| error.to_string()),
+    }
 }
 
 fn target(text: &str) -> Result<DhtTarget, String> {

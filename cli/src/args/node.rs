@@ -67,6 +67,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("no-mdns", SWITCH, "Neither search the local network for packages nor announce this node there"),
     one("dht", "NETWORK", "Serve this Kademlia DHT (of ipfs, be a client), and find registries through it"),
     one("dht-records", "COUNT", "Maximum number of provider records that the DHT stores for peers. Default: 100000"),
+    one("dht-memory", "BYTES", "Memory for the values that the DHT stores for peers; 0 refuses them. Default: 32M"),
     one("zone", "NAME", "The failure domain. The copies of a cache entry go to different zones"),
     list("meta", "KEY=VALUE", "A label for the other members to read; can be repeated"),
     one("cache-memory", "BYTES", "Memory for this node's share of the cache. Default: 64M"),

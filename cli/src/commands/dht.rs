@@ -11,12 +11,15 @@ use septa_driver::{
 };
 use serde_json::json;
 
+use super::dht_values;
 use crate::{
     args::{DhtArgs, DhtCommand, DhtTarget},
     context::{Context, FALLBACK},
     failure::Failure,
     output::{Output, untrusted, warn},
-    port_map, signals,
+    port_map,
+    settings::dht::DhtSettings,
+    signals,
 };
 
 /// Pause after the first announcement that no server has stored. It doubles up to [`LAST_RETRY`].
@@ -27,6 +30,15 @@ pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Fa
     match command {
         DhtCommand::Find { target, join, count } => {
             let work = async |_: &Node, dht: &Dht| find(dht, target, count, context.output).await;
+            super::unless_stopped(joined(context, join, Mode::Client, &[], |builder| builder, work)).await
+        }
+        DhtCommand::Put { key, value, join, quorum } => {
+            let value = dht_values::read(value)?;
+            let work = async |_: &Node, dht: &Dht| dht_values::put(dht, key, &value, quorum, context.output).await;
+            super::unless_stopped(joined(context, join, Mode::Client, &[], |builder| builder, work)).await
+        }
+        DhtCommand::Get { key, join, quorum } => {
+            let work = async |_: &Node, dht: &Dht| dht_values::get(dht, key, quorum, context.output).await;
             super::unless_stopped(joined(context, join, Mode::Client, &[], |builder| builder, work)).await
         }
         DhtCommand::Provide { key, join, listen, client, announce, relays, port_map } => {
@@ -66,7 +78,7 @@ async fn joined(
     let builder = context.node(context.identity(args.identity.as_deref())?, None)?.transport_fallback(FALLBACK);
     let node = context.build_node(configure(builder))?;
     let events = node.events();
-    let dht = Dht::with_config(&node, Config { mode, ..args.network }).map_err(|error| Failure::new(error, BUG))?;
+    let dht = DhtSettings::new(Config { mode, ..args.network }).join(&node)?;
     for address in listen {
         let bound =
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
@@ -162,7 +174,7 @@ async fn provide(dht: &Dht, key: Key, mode: Mode, output: Output) -> Result<(), 
     }
 }
 
-fn failure(error: Error) -> Failure {
+pub(super) fn failure(error: Error) -> Failure {
     let (cause, advice) = explain(error);
     Failure::new(cause, advice).with_code(error.classify())
 }
@@ -175,6 +187,18 @@ fn explain(error: Error) -> (String, &'static str) {
             "this node has no address at which peers of the DHT could reach it".to_owned(),
             "give its public address with --announce, or with --relay one that septa relay prints",
         ),
+        Error::ValueRefused => (
+            "no DHT server has accepted the value".to_owned(),
+            "add a server that runs septa node with --dht and enough --dht-memory, which takes all keys outside /pk/ \
+             and /ipns/; other servers can demand a key with a /NAMESPACE/, or a value of a certain form or size",
+        ),
+        Error::Superseded => {
+            ("the DHT servers keep another value for this key".to_owned(), "put it again, or use another key")
+        }
+        Error::NoQuorum { reached, needed } => {
+            (format!("the value is on only {reached} of {needed} servers"), "lower --quorum, or add servers")
+        }
+        Error::TooLong { max } => (format!("the value is longer than {max} bytes"), "share such data with septa send"),
         _ => (error.to_string(), "try again"),
     }
 }

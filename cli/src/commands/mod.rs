@@ -6,6 +6,7 @@ pub(crate) mod completions;
 pub(crate) mod control;
 pub(crate) mod demo;
 pub(crate) mod dht;
+mod dht_values;
 pub(crate) mod echo;
 mod hints;
 pub(crate) mod id;

@@ -91,8 +91,9 @@ async fn start(
         builder = builder.transport_fallback(FALLBACK);
     }
     let node = context.build_node(builder.announce(announced.to_vec()).port_mapping(settings.port_map))?;
-    let is_dialed = settings.cluster.is_some() || settings.dht.as_ref().is_some_and(|dht| dht.mode == Mode::Server);
-    let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
+    let is_dialed =
+        settings.cluster.is_some() || settings.dht.as_ref().is_some_and(|dht| dht.config.mode == Mode::Server);
+    let dht = settings.dht.map(|dht| dht.join(&node)).transpose()?;
 
     if settings.port_map && settings.listen.is_empty() {
         settings.listen.push(Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into()));

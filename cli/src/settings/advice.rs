@@ -25,6 +25,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("set `dnsaddr_scope` to allow private addresses in /dnsaddr records", "give private addresses without /dnsaddr"),
     ("read faster, or raise the topic's `capacity`", "read faster"),
     ("raise `max_records`", "raise --dht-records of septa node"),
+    ("raise `Values::max_bytes` or `max_bytes_per_peer`", "raise --dht-memory of septa node"),
     // The program has raised its soft limit as far as it can.
     ("check `ulimit -n`", "raise the hard limit of open files, which `ulimit -Hn` shows"),
     ("raise the limit, see `ulimit -n`", "raise the hard limit of open files, which `ulimit -Hn` shows"),

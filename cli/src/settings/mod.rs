@@ -1,6 +1,7 @@
 //! The settings of `septa node`, from a file, the environment and flags.
 
 mod advice;
+pub(crate) mod dht;
 mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -12,10 +13,7 @@ mod snapshots;
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
 use septa_core::{Identity, Multiaddr, connection::Congestion, group::Key, websocket};
-use septa_driver::{
-    cluster::{Config, septa_cluster::MAX_MEMBERS},
-    dht,
-};
+use septa_driver::cluster::{Config, septa_cluster::MAX_MEMBERS};
 
 use crate::{
     args::{
@@ -79,7 +77,7 @@ pub(crate) struct Stateless {
     pub(crate) port_map: bool,
     pub(crate) websocket: websocket::Config,
     pub(crate) identity: Option<Identity>,
-    pub(crate) dht: Option<dht::Config>,
+    pub(crate) dht: Option<dht::DhtSettings>,
 }
 
 /// The settings of a member of a cluster.
@@ -180,17 +178,8 @@ fn role(layers: &mut Layers) -> Role {
         port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
         websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),
-        dht: dht(layers),
+        dht: dht::read(layers),
     }))
-}
-
-fn dht(layers: &mut Layers) -> Option<dht::Config> {
-    if !layers.has("dht") {
-        layers.reject("dht-records", "this setting needs a DHT; add --dht NETWORK");
-    }
-    let max_records = layers.one("dht-records", count);
-    let config = layers.one("dht", |text| dht::Config::new(&name(text)?).map_err(|error| error.to_string()))?;
-    Some(dht::Config { max_records: max_records.unwrap_or(config.max_records), ..config })
 }
 
 fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {

@@ -34,7 +34,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         key: layers.path("key-file", key_file::load),
         second_key: layers.path("second-key-file", key_file::load),
         seeds: layers.list("seed", address::of_seed),
-        dht: super::dht(layers),
+        dht: super::dht::read(layers),
         mdns: !layers.one("no-mdns", switch).unwrap_or(is_local),
         keep: layers.one("keep", keep),
         mirror: layers.one("mirror", switch).unwrap_or_default(),

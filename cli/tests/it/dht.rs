@@ -89,3 +89,58 @@ async fn a_full_store_is_logged_once_with_its_setting() {
     assert_eq!(server.log().matches("the DHT store is full").count(), 1);
     assert!(server.after("the DHT store is full").contains("raise --dht-records"));
 }
+
+#[cfg(unix)]
+#[test]
+fn a_value_is_put_and_got_through_a_node() {
+    use std::fs::{self, File};
+
+    use crate::support::{Folder, node::Node};
+
+    const NETWORK: &str = "protocol:/test/kad/1.0.0";
+    let folder = Folder::for_sockets("dht-values");
+    let server = Node::start(&folder, "a", &["--dht", "test"]);
+    let dht =
+        |args: &[&str]| command(&[&["dht"], args, &["--no-mdns", "--network", NETWORK, &server.address]].concat());
+    let run = |args: &[&str]| dht(args).output().unwrap();
+    for value in ["grüß dich", "-1", ""] {
+        assert_eq!(stdout(&run(&["put", "k", value])), "servers that store it: 1\n");
+        assert_eq!(stdout(&run(&["get", "hex:6b"])), format!("{value}\n"));
+    }
+
+    fs::write(folder.file("binary"), [0xff, 0]).unwrap();
+    let piped = dht(&["put", "k", "-", "--json"]).stdin(File::open(folder.file("binary")).unwrap()).output().unwrap();
+    assert_eq!(json_lines(&stdout(&piped)), [json!({ "ok": true, "servers": 1 })]);
+    assert_eq!(json_lines(&stdout(&run(&["get", "k", "--json"]))), [json!({ "ok": true, "base64": "/wA=" })]);
+
+    for (args, code, text) in [
+        (&["get", "k"][..], 1, "--json"),
+        (&["get", "name:k"], 3, "no server has a value"),
+        (&["get", "hex:6"], 2, "pairs of digits"),
+        (&["get", "k", "--quorum", "2"], 1, "only 1 of 2"),
+        (&["put", "k", "v", "--quorum", "2"], 1, "only 1 of 2"),
+        (&["put", "/ipns/k", "v"], 1, "outside /pk/ and /ipns/"),
+        (&["put", "k", &"v".repeat(66_561)], 1, "longer than 66560"),
+    ] {
+        let output = run(args);
+        assert!(output.status.code() == Some(code) && stderr(&output).contains(text), "{output:?}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_put_fails_at_a_node_without_room() {
+    use crate::support::{Folder, node::Node};
+
+    let folder = Folder::for_sockets("dht-memory");
+    for (memory, warnings) in [("0", 0), ("64k", 1)] {
+        let mut server = Node::start(&folder, memory, &["--dht", "test", "--dht-memory", memory]);
+        for _ in 0..2 {
+            let output =
+                septa(&["dht", "put", "--no-mdns", "--network", "test", "k", &"v".repeat(65_000), &server.address]);
+            assert!(output.status.code() == Some(1) && stderr(&output).contains("--dht-memory"), "{output:?}");
+        }
+        server.stop();
+        assert_eq!(server.log().matches("raise --dht-memory").count(), warnings);
+    }
+}

@@ -16,7 +16,7 @@ use septa_core::{
 use septa_driver::{
     Node,
     content::{Content, ContentBuilder, ContentId},
-    dht::{self, Dht, Mode},
+    dht::Mode,
     mesh::{Mesh, exchange},
 };
 use tokio::{
@@ -32,6 +32,7 @@ use crate::{
     own_sockets::listen_preferably,
     packages::{Home, state::State},
     port_map,
+    settings::dht::DhtSettings,
 };
 
 /// The name of every closed group. It keeps a proof for packages from being one for a cluster with the same key.
@@ -54,7 +55,7 @@ pub(crate) struct Options {
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) port_map: bool,
     pub(crate) seeds: Vec<Multiaddr>,
-    pub(crate) dht: Option<dht::Config>,
+    pub(crate) dht: Option<DhtSettings>,
     pub(crate) mdns: bool,
     pub(crate) keep: Option<u64>,
     pub(crate) mirror: bool,
@@ -106,12 +107,12 @@ impl Service {
             (mesh, files) = (mesh.group(group.clone()), files.group(group));
         }
         let files = files.open().await.map_err(content_failure)?;
-        if let Some(mut config) = options.dht.clone() {
+        if let Some(mut dht) = options.dht.clone() {
             // A server that leaves at once would only be a dead entry in the tables of others.
             if options.is_temporary {
-                config.mode = Mode::Client;
+                dht.config.mode = Mode::Client;
             }
-            files.use_dht(&Dht::with_config(&node, config).map_err(Failure::bug)?);
+            files.use_dht(&dht.join(&node)?);
         }
         let service = Arc::new(Self {
             mesh: mesh.build().map_err(Failure::bug)?,
