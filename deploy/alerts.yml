@@ -179,7 +179,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} drops provider records of {{ $labels.protocol }}: {{ $labels.reason }}."
+          summary: "{{ $labels.instance }} drops records of {{ $labels.protocol }}: {{ $labels.reason }}."
           runbook: docs/cli/runbook.md#a-limit-is-near
 
       # Peers that the relay is told not to serve do not count.
