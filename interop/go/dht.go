@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -20,7 +22,7 @@ type kademlia struct{ *dht.IpfsDHT }
 func newKademlia(node host.Host, mode string) (kademlia, error) {
 	modes := map[string]dht.ModeOpt{"client": dht.ModeClient, "server": dht.ModeServer}
 	router, err := newDHT(node, dht.ProtocolPrefix("/septa-interop"), dht.Mode(modes[mode]),
-		dht.NamespacedValidator("any", anyValue{}))
+		dht.NamespacedValidator("any", anyValue{}), dht.NamespacedValidator("max", maxValue{}))
 	return kademlia{router}, err
 }
 
@@ -29,6 +31,26 @@ type anyValue struct{}
 func (anyValue) Validate(string, []byte) error { return nil }
 
 func (anyValue) Select(string, [][]byte) (int, error) { return 0, nil }
+
+// maxValue accepts every value but "bad", and selects the greatest.
+type maxValue struct{}
+
+func (maxValue) Validate(_ string, value []byte) error {
+	if string(value) == "bad" {
+		return errors.New("a bad value")
+	}
+	return nil
+}
+
+func (maxValue) Select(_ string, values [][]byte) (int, error) {
+	best := 0
+	for index, value := range values {
+		if bytes.Compare(value, values[best]) > 0 {
+			best = index
+		}
+	}
+	return best, nil
+}
 
 // invent stores count providers of key that do not exist, each with these addresses.
 func (k kademlia) invent(ctx context.Context, key cid.Cid, count string, addrs []string) error {
@@ -78,6 +100,11 @@ func (k kademlia) command(node host.Host, words []string) (string, error) {
 			return "", err
 		}
 		return "", k.PutValue(ctx, "/any/"+words[1], make([]byte, length))
+	case "put-value":
+		return "", k.PutValue(ctx, words[1], []byte(words[2]))
+	case "get-value":
+		value, err := k.GetValue(ctx, words[1])
+		return string(value), err
 	case "invent":
 		return "", k.invent(ctx, key, words[2], words[3:])
 	case "record":

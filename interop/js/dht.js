@@ -18,7 +18,15 @@ export const service = ([mode]) => kadDHT({
   // The default drops private addresses.
   peerInfoMapper: passthroughMapper,
   // By default a query waits until there is a second server.
-  allowQueryWithZeroPeers: true
+  allowQueryWithZeroPeers: true,
+  validators: {
+    max: async (_, value) => {
+      if (Buffer.from(value).toString() === 'bad') {
+        throw new Error('a bad value')
+      }
+    }
+  },
+  selectors: { max: (_, values) => values.findIndex(value => values.every(other => Buffer.compare(value, other) >= 0)) }
 })
 
 /** @param {string} name */
@@ -51,6 +59,15 @@ export function commands (started) {
     knows: async peer => await dht.routingTable.find(peerIdFromString(peer)) !== undefined,
     find: peer => addresses(dht.findPeer(peerIdFromString(peer))),
     provide: async name => addresses(dht.provide(await key(name))),
+    'put-value': (name, value) => addresses(dht.put(Buffer.from(name), Buffer.from(value))),
+    'get-value': async name => {
+      for await (const event of dht.get(Buffer.from(name))) {
+        if (event.name === 'VALUE') {
+          return Buffer.from(event.value).toString()
+        }
+      }
+      throw new Error('no value')
+    },
     holders: async name => addresses(dht.findProviders(await key(name)))
   }
 }

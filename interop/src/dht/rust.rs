@@ -4,7 +4,9 @@ use futures::StreamExt as _;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,
     identity::Keypair,
-    kad::{self, GetProvidersOk, Mode, QueryId, QueryResult, RecordKey, store::MemoryStore},
+    kad::{
+        self, GetProvidersOk, GetRecordOk, Mode, QueryId, QueryResult, Quorum, Record, RecordKey, store::MemoryStore,
+    },
     noise, ping,
     swarm::{NetworkBehaviour, SwarmEvent},
     tcp, yamux,
@@ -89,6 +91,11 @@ impl Peer {
             Some(("find", peer)) => kad.get_closest_peers(peer.parse::<PeerId>()?),
             Some(("provide", name)) => kad.start_providing(key(name))?,
             Some(("holders", name)) => kad.get_providers(key(name)),
+            Some(("put-value", rest)) => {
+                let (key, value) = rest.split_once(' ').ok_or("no value")?;
+                kad.put_record(Record::new(RecordKey::new(&key), value.into()), Quorum::One)?
+            }
+            Some(("get-value", key)) => kad.get_record(RecordKey::new(&key)),
             _ => return Err(format!("unknown command: {line}").into()),
         };
         self.finish(query).await
@@ -110,6 +117,12 @@ impl Peer {
                 QueryResult::GetProviders(holders) => {
                     if let GetProvidersOk::FoundProviders { providers, .. } = holders? {
                         found.extend(providers.iter().map(PeerId::to_string));
+                    }
+                }
+                QueryResult::PutRecord(outcome) => drop(outcome?),
+                QueryResult::GetRecord(outcome) => {
+                    if let GetRecordOk::FoundRecord(copy) = outcome? {
+                        return Ok(String::from_utf8(copy.record.value)?);
                     }
                 }
                 QueryResult::StartProviding(outcome) => drop(outcome?),

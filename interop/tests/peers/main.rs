@@ -12,6 +12,7 @@ mod chats;
 mod cli;
 mod dht;
 mod dht_edges;
+mod dht_values;
 mod failover;
 mod gossip;
 mod kubo;
