@@ -92,7 +92,7 @@ mod identities {
         }
     }
 
-    /// Only Ed25519 keys can be an [`Identity`].
+    /// Only Ed25519 and secp256k1 keys can be an [`Identity`].
     impl TryFrom<&Keypair> for Identity {
         type Error = Error;
 

@@ -134,6 +134,7 @@ pub mod node;
 #[doc(hidden)]
 pub mod noise;
 pub mod peer_record;
+pub mod pnet;
 #[doc(hidden)]
 pub mod progress;
 pub mod protobuf;
@@ -173,6 +174,7 @@ pub use identity::{Identity, InvalidPeerId, PeerId, PublicKey};
 pub use link::{ConnectionId, ExpectedPeer, Link, Role};
 pub use multiaddr::{AddressError, Multiaddr, ToMultiaddr};
 pub use peer_record::SignedPeerRecord;
+pub use pnet::SwarmKey;
 pub use protocol_id::{InvalidProtocolId, MAX_PROTOCOL_ID_LEN, ProtocolId, ProtocolSet};
 pub use seed::{Seed, SeedStream};
 pub use time::Instant;

@@ -134,7 +134,7 @@ pub fn seal(
 ) -> Result<Vec<u8>, SealError> {
     // Check before the cost of hashing and signing, and again once the envelope is complete.
     check_len(payload_type.len().saturating_add(payload.len()))?;
-    let signature = identity.sign(provider, &signing_input(domain, payload_type, payload));
+    let signature = identity.signature(provider, &signing_input(domain, payload_type, payload));
     let mut envelope = Vec::new();
     protobuf::Writer::new(&mut envelope)
         .bytes(PUBLIC_KEY, &identity.public_key().to_protobuf())

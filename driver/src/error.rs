@@ -51,11 +51,17 @@ pub enum ConfigError {
     #[error(transparent)]
     Relays(septa_nat::InvalidRelay),
     /// The dialer is to propose TLS, which is turned off.
-    #[error("dial_security asks for TLS, but tls(false) or a key log has turned it off; {}", self.advice())]
+    #[error("dial_security asks for TLS, but tls(false), noise_protocol or a key log has turned it off; {}", self.advice())]
     TlsIsOff,
     /// The agent version is longer than the 256 bytes that peers keep.
     #[error("the agent version has {len} bytes; at most 256 are kept by peers")]
     AgentVersionTooLong {
+        /// Its length in bytes.
+        len: usize,
+    },
+    /// The protocol version is longer than the 256 bytes that peers keep.
+    #[error("the protocol version has {len} bytes; at most 256 are kept by peers")]
+    ProtocolVersionTooLong {
         /// Its length in bytes.
         len: usize,
     },
@@ -67,11 +73,11 @@ septa_core::error_hints!(ConfigError {
 });
 
 /// Completes the advice for an address that is not supported.
-fn transport_advice(addr: &Multiaddr) -> &'static str {
+pub(crate) fn transport_advice(addr: &Multiaddr) -> &'static str {
     match (addr.location().map(|at| at.transport), cfg!(feature = "quic")) {
         (Some(Transport::Quic), false) => "; QUIC needs the feature `quic`",
         (Some(Transport::Quic), true) if addr.socket().is_some() => {
-            "; QUIC is off with `quic(false)`, `tls(false)` or a key log"
+            "; QUIC is off with `quic(false)`, `tls(false)`, a swarm key, another name for Noise or a key log"
         }
         (Some(Transport::SecureWebSocket), _) if !cfg!(feature = "wss") => "; /tls/ws needs the feature `wss`",
         (_, true) => ", also with /ws after it, or with /udp/<port>/quic-v1",

@@ -4,7 +4,7 @@
 //! such as `Config`, are in the modules: [`node`], [`channel`], [`requests`], [`storage`].
 
 pub use septa_core::{
-    ExpectedPeer, Identity, InvalidPeerId, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
+    ExpectedPeer, Identity, InvalidPeerId, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, SwarmKey,
     connection::{Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, Security},
     crypto::Provider,
     trace::{Propagator, TraceContext},

@@ -179,6 +179,14 @@ mod tests {
         hex::encode(token)
     }
 
+    #[test]
+    fn a_secp256k1_key_has_the_same_derivation() {
+        let identity = Identity::from_secp256k1_bytes([1; 32]).unwrap();
+        let mut token = [0; 32];
+        ResetKey::new(&identity, "192.0.2.1:4001".parse().unwrap()).sign(b"connection id", &mut token);
+        assert_eq!(hex::encode(token), "a6668bfbd4ca4ffe5e340f998f0d8fccecaed31e200d89b52c12224513dd19c5");
+    }
+
     /// With another derivation, peers would not notice the restart into that version. Python's `hmac` gives this value.
     #[test]
     fn the_reset_key_is_the_hkdf_of_the_private_key_and_the_socket() {

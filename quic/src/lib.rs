@@ -52,7 +52,8 @@ impl Quic {
 
     /// Accepts connections on the socket that is bound to `socket`, and dials from it.
     ///
-    /// Tell peers its address with [`Host::announce`].
+    /// Tell peers its address with [`Host::announce`]. A host with a swarm key or another name for Noise ignores the
+    /// socket, and reports [`Failing`](septa_core::node::Event::Failing).
     pub fn listen(&mut self, host: &mut Host, socket: SocketAddr) {
         host.add_udp_socket(self.endpoint(socket), true);
     }

@@ -55,7 +55,7 @@
 //! | `async` | the same types without a runtime, for libraries |
 //! | `sim`, `fuzz` | the simulator and the fuzzer, usually in `[dev-dependencies]` |
 //! | `aws-lc-rs` (default) | faster cryptography, which needs a C compiler |
-//! | `ecdsa`, `rsa`, `secp256k1` (default) | peers with such keys; Ed25519 always works |
+//! | `ecdsa`, `rsa`, `secp256k1` (default) | peers with such keys, and an own secp256k1 key; Ed25519 always works |
 //! | `quic`, `wss` | QUIC, and WebSocket over TLS; TCP and plain WebSocket always work |
 //! | `gossip`, `discovery`, `dns` | [`topics`], finding their peers, and `/dnsaddr` lists |
 //! | `dht` | Kademlia, in [`dht`] |
@@ -113,7 +113,8 @@ pub use points::hooks as __points;
 #[cfg(feature = "typed")]
 pub use septa_core::Format;
 pub use septa_core::{
-    AddressError, AnyError as Error, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, ToMultiaddr,
+    AddressError, AnyError as Error, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, SwarmKey,
+    ToMultiaddr,
     channel::{ChannelOptions, Received},
     connection::{
         CloseReason, Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, ReadError, WriteError,

@@ -4,6 +4,7 @@ mod bad_disk;
 mod contract;
 mod cross_runtime;
 mod port_map;
+mod private;
 mod tcp;
 mod txt;
 mod validator;

@@ -294,7 +294,9 @@ impl Connection {
 
     /// Records why the connection ends. Only the first reason counts.
     pub(super) fn record_reason(&mut self, reason: CloseReason) {
-        self.reason.get_or_insert_with(|| Box::new(reason));
+        if self.reason.is_none() {
+            self.reason = Some(Box::new(self.with_likely_cause(reason)));
+        }
     }
 
     /// Notes for the node whether an open connection that ends now may lose data of the application.

@@ -34,6 +34,11 @@ impl Connection {
         congestion: Option<Congestion>,
     ) -> Self {
         let (mut connection, expected, seed) = Self::without_phase(link, config, credentials, now);
+        if let Err(cause) = connection.credentials.check_quic() {
+            connection.end(CloseReason::Failed { cause: cause.to_string() });
+            return connection;
+        }
+
         let config = connection.config.yamux.clone();
         let started = pending.start(now, Setup { key, expected, seed, config: &config, congestion });
         match started.map(|quic| quic::boxed(Session::new(quic, config, now))) {

@@ -7,7 +7,7 @@ use super::{
     negotiation::Negotiation,
     phase::{Muxer, Phase},
 };
-use crate::{Instant, Role, multistream::Progress, websocket};
+use crate::{Instant, Role, multistream::Progress, pnet, websocket};
 
 impl Connection {
     /// Handles a reset of the transport by the other end (`ECONNRESET`). The connection is closed.
@@ -53,6 +53,21 @@ impl Connection {
             CloseReason::DeniedByRemote
         } else {
             CloseReason::Eof
+        }
+    }
+
+    /// Names the swarm key or the name of Noise, if that can explain why the upgrade has failed.
+    pub(super) fn with_likely_cause(&self, reason: CloseReason) -> CloseReason {
+        let is_unanswered = self.pnet.as_ref().is_some_and(|cipher| cipher.awaits_response());
+        match (reason, self.credentials.renamed_noise()) {
+            (CloseReason::Eof | CloseReason::Io, _) if is_unanswered => {
+                CloseReason::Protocol(pnet::Error::Ended.into())
+            }
+            (CloseReason::UpgradeTimeout, _) if is_unanswered => CloseReason::Protocol(pnet::Error::TimedOut.into()),
+            (CloseReason::NothingInCommon(Layer::Security), Some(own)) => {
+                CloseReason::NoiseProtocolMismatch { own: own.clone() }
+            }
+            (reason, _) => reason,
         }
     }
 

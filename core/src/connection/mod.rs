@@ -19,6 +19,7 @@ mod mux;
 mod negotiation;
 mod open_retry;
 mod phase;
+mod private;
 mod receive;
 mod records;
 mod reporting;
@@ -61,7 +62,7 @@ use crate::{
     ExpectedPeer, Instant, Link, ProtocolId, ProtocolSet, Role, Seed,
     buf::SpareBlocks,
     multistream::FirstBytes,
-    noise,
+    noise, pnet,
     sync::Arc,
     time::{TimerKey, TimerTable, earlier},
     websocket::Framing,
@@ -83,7 +84,7 @@ use stats::Counters;
 use streams::{Context, Streams};
 use watchdog::Watchdog;
 
-/// `/noise`, the security protocol that every connection offers (noise-libp2p).
+/// `/noise`, the security protocol that connections offer by default (noise-libp2p).
 pub const NOISE: ProtocolId = noise::PROTOCOL;
 
 /// Shortest output buffer that [`Connection::poll_transmit`] accepts, in bytes.
@@ -136,6 +137,8 @@ pub struct Connection {
     sealed_output: Vec<u8>,
     records: Records,
     websocket: Option<Box<Framing>>,
+    /// `None` outside a private network.
+    pnet: Option<Box<pnet::Cipher>>,
     secured: Option<Box<Secured>>,
     /// `None` if the handshake is automatic.
     handshake: Option<Box<ApplicationHandshake>>,
@@ -182,8 +185,15 @@ impl TimerKey for Timer {
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
     pub fn new(mut link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
-        let framing = link.websocket.take().map(|setup| Framing::new(*setup, &mut link.seed).map(Box::new));
+        let mut framing = link.websocket.take().map(|setup| Framing::new(*setup, &mut link.seed).map(Box::new));
         let (mut connection, expected, mut seed) = Self::without_phase(link, config, credentials, now);
+        if let Some(key) = connection.credentials.swarm_key() {
+            connection.pnet = Some(key.start(connection.role, &mut seed, &mut connection.clear_output));
+            if let Some(Ok(framing)) = &mut framing {
+                framing.is_private = true;
+            }
+        }
+
         let local = Local { role: connection.role, config: &connection.config, credentials: &connection.credentials };
         let (negotiation, handshake) =
             Prepared::new(local, expected, seed.child("noise handshake"), &mut connection.clear_output);
@@ -221,6 +231,7 @@ impl Connection {
             sealed_output: Vec::new(),
             records: Records::None,
             websocket: None,
+            pnet: None,
             secured: None,
             handshake,
             timers,

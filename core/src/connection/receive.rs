@@ -65,7 +65,7 @@ impl Connection {
     /// Takes bytes of the upgrade or of records.
     #[inline]
     pub(super) fn recv_bytes(&mut self, data: &mut [u8]) {
-        let mut rest = data;
+        let mut rest = if self.pnet.is_none() { data } else { self.decrypt_private(data) };
         while !rest.is_empty() {
             let consumed = match &self.phase {
                 Phase::Negotiating(_) => self.recv_negotiation(rest),

@@ -39,7 +39,7 @@ pub enum Security {
 }
 
 impl Security {
-    /// The protocol's name in multistream-select. For QUIC, which needs none, it is that of TLS.
+    /// The protocol's standard name in multistream-select. For QUIC, which needs none, it is that of TLS.
     pub fn protocol(self) -> ProtocolId {
         match self {
             Self::Noise => noise::PROTOCOL,
@@ -105,8 +105,9 @@ pub(super) struct Local<'c> {
 impl Prepared {
     /// Starts to negotiate the security protocol, and appends the first output to `out`.
     pub(super) fn new(local: Local<'_>, expected: ExpectedPeer, seed: Seed, out: &mut Vec<u8>) -> (Negotiation, Self) {
+        let only_noise = [local.credentials.renamed_noise().cloned().unwrap_or(noise::PROTOCOL)];
         let protocols: &[ProtocolId] = match (local.credentials.tls(), local.role, local.config.dial_security) {
-            (None, ..) | (_, Role::Dialer, DialSecurity::Noise) => &[noise::PROTOCOL],
+            (None, ..) | (_, Role::Dialer, DialSecurity::Noise) => &only_noise,
             (_, Role::Dialer, DialSecurity::Tls) => &[tls::PROTOCOL],
             (_, Role::Dialer, DialSecurity::TlsOrNoise) | (_, Role::Listener, _) => &[tls::PROTOCOL, noise::PROTOCOL],
         };

@@ -116,6 +116,7 @@ impl Connection {
             self.streams().map_or(0, Streams::memory_used),
             self.records.memory_used(),
             self.websocket.as_deref().map_or(0, Framing::memory_used),
+            self.pnet.as_deref().map_or(0, size_of_val),
             self.clear_output.capacity(),
             self.sealed_output.capacity(),
             self.events.memory_used(),

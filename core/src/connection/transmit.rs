@@ -152,19 +152,29 @@ impl Connection {
                 Err(_) => self.closed(CloseReason::Local),
             }
         }
+
+        if let Some(cipher) = &mut self.pnet {
+            cipher.encrypt(out.get_mut(..written).unwrap_or_default());
+        }
         written
+    }
+
+    /// Whether records pass through another layer of the connection, so that they cannot be detached.
+    #[doc(hidden)]
+    pub fn wraps_records(&self) -> bool {
+        self.websocket.is_some() || self.pnet.is_some()
     }
 
     /// Detaches the record side, so that cryptography can run without a lock on the connection.
     ///
-    /// Returns `None` if the connection is not open, still has unencrypted output, frames a WebSocket, or was
-    /// detached before.
+    /// Returns `None` if the connection is not open, still has unencrypted output, frames a WebSocket, is in a private
+    /// network, or was detached before.
     ///
     /// Afterwards, take output from [`poll_frames`](Self::poll_frames) and seal it with the [`RecordSealer`]. Open
     /// input with the [`RecordOpener`] and pass it to [`handle_opened`](Self::handle_opened). All other calls are
     /// unaffected.
     pub fn detach_records(&mut self) -> Option<(RecordSealer, RecordOpener)> {
-        if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() || self.websocket.is_some() {
+        if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() || self.wraps_records() {
             return None;
         }
 

@@ -53,11 +53,17 @@ impl Key {
         }
     }
 
-    fn from_text(text: &[u8]) -> Result<Self, InvalidKey> {
+    /// Returns ASCII text without its byte order mark, white space and quotes.
+    pub(crate) fn significant(text: &[u8]) -> Zeroizing<Vec<u8>> {
         // Allocated once, because growing would leave a copy behind.
         let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
         // Dropping zeros turns UTF-16, which PowerShell writes, into ASCII.
         digits.extend(without_mark(text).iter().copied().filter(|byte| !b"\0\t\n\r \"'".contains(byte)));
+        digits
+    }
+
+    fn from_text(text: &[u8]) -> Result<Self, InvalidKey> {
+        let digits = Self::significant(text);
         match (digits.len(), digits.as_slice()) {
             (64, hex) | (66, [b'0', b'x' | b'X', hex @ ..]) => Self::decode(hex, 4, hex_digit),
             (43, base64) | (44, [base64 @ .., b'=']) => Self::decode(base64, 6, base64_digit),
@@ -90,7 +96,7 @@ impl Key {
         text
     }
 
-    pub(super) fn as_bytes(&self) -> &[u8; KEY_LEN] {
+    pub(crate) fn as_bytes(&self) -> &[u8; KEY_LEN] {
         &self.0
     }
 }

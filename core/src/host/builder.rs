@@ -1,6 +1,6 @@
 //! Creates a host from one identity and one seed.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use core::fmt;
 
 use super::{Heap, Host};
@@ -9,11 +9,12 @@ use crate::crypto::{AwsLc as DefaultForNoise, AwsLc as DefaultForTls};
 #[cfg(not(feature = "aws-lc-rs"))]
 use crate::crypto::{NoiseOnly as DefaultForNoise, RustCrypto as DefaultForTls};
 use crate::{
-    Identity, Instant, ProtocolId, Seed,
+    Identity, Instant, ProtocolId, Seed, SwarmKey,
     connection::{self, ConfigErrors, Congestion},
     crypto::Provider,
     node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
     noise::Credentials,
+    protocol::identify::MAX_TEXT_LEN,
     sync::Arc,
     tls::Handshaker,
 };
@@ -29,6 +30,9 @@ pub struct HostBuilder {
     provider: Option<Arc<dyn Provider>>,
     tls: Option<Arc<dyn Handshaker>>,
     congestion: Option<Congestion>,
+    protocol_version: Option<String>,
+    noise_protocol: ProtocolId,
+    swarm_key: Option<SwarmKey>,
     /// The error is the heap that would do.
     heap: Option<Result<Heap, usize>>,
 }
@@ -55,6 +59,12 @@ pub enum BuildError {
         /// The setting.
         setting: &'static str,
     },
+    /// The protocol version is longer than the 256 bytes that peers keep.
+    #[error("the protocol version has {len} bytes; at most 256 are kept by peers")]
+    ProtocolVersionTooLong {
+        /// Its length in bytes.
+        len: usize,
+    },
 }
 
 impl Host {
@@ -71,6 +81,9 @@ impl Host {
             provider: None,
             tls: None,
             congestion: None,
+            protocol_version: None,
+            noise_protocol: connection::NOISE,
+            swarm_key: None,
             heap: None,
         }
     }
@@ -110,6 +123,30 @@ impl HostBuilder {
         self
     }
 
+    /// Sets the protocol version that identify reports, unless [`Host::announce`] names another. Default: none.
+    pub fn protocol_version(mut self, version: &str) -> Self {
+        self.protocol_version = Some(version.into());
+        self
+    }
+
+    /// Sets the name under which Noise is negotiated, for a network that has its own.
+    ///
+    /// Any other name than `/noise` turns TLS and QUIC off, which would let in the nodes of other networks. The name is
+    /// no secret. Default: `/noise`.
+    pub fn noise_protocol(mut self, name: ProtocolId) -> Self {
+        self.noise_protocol = name;
+        self
+    }
+
+    /// Joins a private network: every connection, also a relayed one, is encrypted with `key` before its handshake.
+    ///
+    /// That turns QUIC off, which cannot use such a key. Default: none.
+    #[doc(alias("pnet", "psk", "PrivateNetwork"))]
+    pub fn swarm_key(mut self, key: SwarmKey) -> Self {
+        self.swarm_key = Some(key);
+        self
+    }
+
     /// Chooses the congestion control. The host applies it to QUIC.
     ///
     /// TCP sockets belong to the event loop, which reads the choice from [`Host::congestion`]. Default: none.
@@ -141,8 +178,8 @@ impl HostBuilder {
     /// * other machines, and the state of zstd;
     /// * QUIC, WebSocket and relays, none of which a peer can turn on.
     ///
-    /// [`build`](Self::build) fails if `bytes` is too small, and with [`tls`](Self::tls) or an
-    /// [application handshake](connection::HandshakeMode::Application). Default: none.
+    /// [`build`](Self::build) fails if `bytes` is too small, and with [`tls`](Self::tls), a
+    /// [swarm key](Self::swarm_key) or an [application handshake](connection::HandshakeMode::Application). Default: none.
     #[doc(alias("memory", "max_memory", "RAM"))]
     pub fn max_heap(mut self, bytes: usize) -> Self {
         self.heap = Some(Heap::new(bytes));
@@ -184,9 +221,19 @@ impl HostBuilder {
         if heap.is_some() && self.connection_config.handshake != connection::HandshakeMode::Automatic {
             return Err(BuildError::UnboundedSetting { setting: "an application handshake" });
         }
+        if heap.is_some() && self.swarm_key.is_some() {
+            return Err(BuildError::UnboundedSetting { setting: "swarm_key" });
+        }
+        if let Some(version) = self.protocol_version.as_ref().filter(|version| version.len() > MAX_TEXT_LEN) {
+            return Err(BuildError::ProtocolVersionTooLong { len: version.len() });
+        }
 
         let provider = self.provider.unwrap_or_else(|| shared(DefaultForNoise));
-        let mut credentials = Credentials::new(&self.identity, provider, self.seed.child("noise"));
+        let mut credentials = Credentials::new(&self.identity, provider, self.seed.child("noise"))
+            .with_noise_protocol(self.noise_protocol);
+        if let Some(key) = self.swarm_key {
+            credentials = credentials.with_swarm_key(key);
+        }
         if let Some(tls) = self.tls {
             credentials = credentials.with_tls(tls);
         }
@@ -195,6 +242,10 @@ impl HostBuilder {
         config.protocols = config.protocols.iter().chain(&self.served).cloned().collect();
         let mut host = Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))?;
         host.congestion = self.congestion;
+        if let (Some(builtins), Some(version)) = (&mut host.builtins, self.protocol_version) {
+            builtins.info.protocol_version = Some(version.clone());
+            builtins.protocol_version = Some(version);
+        }
         if let Some(heap) = heap {
             host.bound_heap(heap);
         }
@@ -216,6 +267,9 @@ impl fmt::Debug for HostBuilder {
             .field("connection_config", &self.connection_config)
             .field("serve", &self.served)
             .field("congestion", &self.congestion)
+            .field("protocol_version", &self.protocol_version)
+            .field("noise_protocol", &self.noise_protocol)
+            .field("swarm_key", &self.swarm_key)
             .finish_non_exhaustive()
     }
 }

@@ -1,6 +1,6 @@
 //! Schedules the [`Services`] of each connection.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, string::String};
 use core::{net::IpAddr, time::Duration};
 
 use super::{Event, Host, Output, PingError, slots::index_of};
@@ -23,6 +23,8 @@ pub(super) struct Builtins {
     pub(super) seeds: Seed,
     /// The information that identify sends, with the addresses of the listeners.
     pub(super) info: Info,
+    /// The protocol version of information that has none.
+    pub(super) protocol_version: Option<String>,
     pub(super) profile: Profile,
     /// `None` if perf is not served.
     perf: Option<Perf>,
@@ -44,6 +46,7 @@ impl Builtins {
         Self {
             seeds,
             info: Info::default(),
+            protocol_version: None,
             profile: Profile::default(),
             perf: None,
             clock: (Instant::EPOCH, Duration::ZERO),
@@ -91,7 +94,12 @@ impl Host {
     /// # Errors
     /// The versions are too long. Nothing has changed.
     #[doc(alias = "identify_push")]
-    pub fn announce(&mut self, info: Info) -> Result<Omitted, EncodeError> {
+    pub fn announce(&mut self, mut info: Info) -> Result<Omitted, EncodeError> {
+        if let Some(builtins) = &self.builtins {
+            info.protocol_version = info.protocol_version.or_else(|| builtins.protocol_version.clone());
+            info.listen_addrs.retain(|addr| !builtins.profile.hides(addr));
+        }
+
         let public_key = Some(self.credentials.public_key().clone());
         let info = Info { public_key, protocols: self.config.protocols.iter().cloned().collect(), ..info };
         let (_, omitted) = Listener::with_omissions(&info)?;

@@ -167,7 +167,10 @@ impl Host {
         config.protocols = with_services(&config.protocols);
         let mut host = Self::bare(node, config, credentials, now);
         host.node.report_failed_handshakes();
-        host.builtins = Some(Box::new(Builtins::new(seed)));
+        let builtins = host.builtins.insert(Box::new(Builtins::new(seed)));
+        if host.credentials.check_quic().is_err() {
+            builtins.profile.hide_quic();
+        }
         // Without versions it is never too long.
         let _ = host.announce(Info::default());
         Ok(host)

@@ -195,8 +195,13 @@ impl Host {
         if matches!(route, Route::Circuit { .. }) && self.traversing.is_some() {
             return self.request(Request::Dial(attempt, addr, route));
         }
-        if let Some((Transport::Quic, remote)) = addr.socket().filter(|_| self.udp.is_some()) {
-            return self.dial_quic(attempt, remote);
+        if let Some((Transport::Quic, remote)) = addr.socket() {
+            if let Err(cause) = self.check_quic() {
+                return self.node.handle_dial_failed(self.now, attempt, DialFailure::System { cause: cause.into() });
+            }
+            if self.udp.is_some() {
+                return self.dial_quic(attempt, remote);
+            }
         }
         let Some(id) = self.slots.reserve(Some(attempt)) else {
             return self.node.handle_dial_failed(self.now, attempt, DialFailure::Other);
@@ -231,7 +236,8 @@ impl Host {
         let mut seed = self.builtins.as_mut()?.seeds.child("guest");
         let identity = Identity::generate(seed.child("identity"));
         let provider = self.credentials.provider().clone();
-        let credentials = Arc::new(Credentials::new(&identity, provider, seed.child("credentials")));
+        let credentials = Credentials::new(&identity, provider, seed.child("credentials"));
+        let credentials = Arc::new(credentials.in_network_of(&self.credentials));
         Some((identity, Link::dialer(ExpectedPeer::Exactly(peer), seed), (Arc::new(Config::default()), credentials)))
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     Connection, ConnectionId, Identity, Instant, Link,
     connection::Config,
     multiaddr::Transport,
-    node::{AttemptId, DialFailure, Endpoints},
+    node::{AttemptId, Component, DialFailure, Endpoints, Event},
     noise::Credentials,
     quic::{Datagrams, Endpoint, EndpointEvent, Pending, boxed, closeness, destination},
     sync::Arc,
@@ -31,9 +31,23 @@ pub(super) struct Udp {
 }
 
 impl Host {
+    /// Fails with the cause if the host refuses QUIC.
+    #[doc(hidden)]
+    pub fn check_quic(&self) -> Result<(), &'static str> {
+        self.credentials.check_quic()
+    }
+
     /// Adds a UDP socket. One that was added before keeps its connections, and only starts or stops listening.
     #[doc(hidden)]
     pub fn add_udp_socket(&mut self, endpoint: Box<dyn Endpoint>, listens: bool) {
+        if let Err(cause) = self.check_quic() {
+            if listens {
+                let component = Component::Listener(Transport::Quic.at(endpoint.socket()));
+                self.report(Event::Failing { component, cause: cause.into() });
+            }
+            return;
+        }
+
         let Some(udp) = self.udp.take().or_else(|| boxed(Udp::default())) else { return };
         self.node_mut().enable_quic();
 

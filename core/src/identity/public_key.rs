@@ -60,7 +60,7 @@ impl PublicKey {
             #[cfg(feature = "secp256k1")]
             SECP256K1 => Secp256k1Key::from_bytes(data).map(Key::Secp256k1).map(Self),
             #[cfg(not(feature = "secp256k1"))]
-            SECP256K1 => Err(Error::FeatureDisabled { key_type: "secp256k1", feature: "secp256k1" }),
+            SECP256K1 => Err(super::NO_SECP256K1),
             other => Err(Error::UnsupportedType(other)),
         }
     }
@@ -80,6 +80,11 @@ impl PublicKey {
 
     pub(super) fn from_verifying_key(key: VerifyingKey) -> Self {
         Self(Key::Ed25519(key))
+    }
+
+    #[cfg(feature = "secp256k1")]
+    pub(super) fn from_secp256k1_key(key: Secp256k1Key) -> Self {
+        Self(Key::Secp256k1(key))
     }
 
     /// Returns the 32 bytes of an Ed25519 key, or `None` for other key types.

@@ -1,8 +1,15 @@
-//! ECDSA public keys on secp256k1, over SHA-256.
+//! ECDSA keys on secp256k1, over SHA-256.
 
-use k256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
+use alloc::boxed::Box;
+
+use k256::ecdsa::{
+    Signature, SigningKey, VerifyingKey,
+    signature::{Signer, Verifier},
+};
+use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use super::{BadSignature, Error};
+use crate::entry_point::EntryPoint;
 
 /// A validated key, stored as a compressed point.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,6 +38,40 @@ impl Secp256k1Key {
         let signature = Signature::from_der(signature).map_err(|_| BadSignature)?;
         key.verify(message, &signature).map_err(|_| BadSignature)
     }
+}
+
+/// A private key.
+pub(super) struct Secp256k1Secret {
+    /// Boxed, so that moving it leaves no copy behind.
+    key: Box<SigningKey>,
+    sign: EntryPoint<fn(&SigningKey, &[u8]) -> super::Signature>,
+}
+
+impl Secp256k1Secret {
+    pub(super) fn from_bytes(bytes: &[u8; 32]) -> Result<Self, Error> {
+        let key = SigningKey::from_bytes(bytes.into()).map_err(|_| Error::InvalidScalar)?;
+        Ok(Self { key: Box::new(key), sign: EntryPoint(sign) })
+    }
+
+    pub(super) fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(self.key.to_bytes().into())
+    }
+
+    pub(super) fn public_key(&self) -> Result<Secp256k1Key, Error> {
+        Secp256k1Key::from_bytes(self.key.verifying_key().to_sec1_point(true).as_bytes())
+    }
+
+    pub(super) fn sign(&self, message: &[u8]) -> super::Signature {
+        (self.sign.0)(&self.key, message)
+    }
+}
+
+impl ZeroizeOnDrop for Secp256k1Secret where SigningKey: ZeroizeOnDrop {}
+
+/// The library derives the nonce by RFC 6979, so it needs no randomness, and it chooses the low S.
+fn sign(key: &SigningKey, message: &[u8]) -> super::Signature {
+    let signature: Signature = key.sign(message);
+    super::Signature::new(signature.to_der().as_bytes())
 }
 
 const COMPRESSED_LEN: usize = 33;

@@ -1,4 +1,5 @@
 mod key_types;
+mod own_secp256k1;
 mod small_order;
 
 use super::*;
@@ -80,12 +81,14 @@ fn every_key_of_the_spec_is_read_and_written_and_names_its_peer() {
             Ok(identity) => {
                 assert_eq!(*identity.to_protobuf(), private);
                 assert_eq!(identity.public_key(), &public_key);
-                assert_eq!(identity.public_key().ed25519_bytes().unwrap().as_slice(), &public[4..]);
+                assert_eq!(public_key.verify(b"message", &identity.signature(&RustCrypto, b"message")), Ok(()));
+                assert!(public_key.ed25519_bytes().is_none_or(|key| key == &public[4..]));
             }
             // Others verify, but do not sign.
             Err(error) => {
                 assert_eq!(error, Error::UnsupportedType(private[1].into()));
                 assert_eq!(public_key.ed25519_bytes(), None);
+                assert_ne!(field(&key, "type"), "secp256k1");
             }
         }
         types.push(field(&key, "type").to_string());

@@ -22,7 +22,7 @@ impl fmt::Display for Foreign {
             Self::Http => "not libp2p: the other end speaks HTTP",
             Self::Tls => "not libp2p: the other end speaks TLS",
             Self::Ssh => "not libp2p: the other end speaks SSH",
-            Self::Unknown => "not libp2p, or a private network (swarm.key), which this node cannot join",
+            Self::Unknown => "not libp2p, or a private network whose swarm key this node lacks",
         })?;
         if let Some(hint) = self.hint() {
             write!(f, "; {hint}")?;
@@ -35,6 +35,7 @@ crate::error_hints!(Foreign {
     Self::Http => "check the port, or use /ws for a WebSocket",
     Self::Tls => "check the port, or use /tls/ws for a WebSocket",
     Self::Ssh => "check the port",
+    Self::Unknown => "check the port, or give both ends the same swarm.key",
 });
 
 /// The start of multistream-select, and therefore of everything that libp2p sends over TCP.

@@ -4,7 +4,7 @@ use super::stats::increase;
 use crate::{
     connection::{CloseReason, ProtocolError},
     metrics::Metrics,
-    noise, tls,
+    noise, pnet, tls,
 };
 
 /// The value of the label `reason`. It holds nothing that a peer chooses, such as a code.
@@ -52,7 +52,7 @@ impl Kind {
             CloseReason::Denied(_) | CloseReason::HeapLimit { .. } => Self::Denied,
             CloseReason::DeniedByRemote => Self::DeniedByPeer,
             CloseReason::HandshakeRejected { .. } | CloseReason::HandshakeRefused(_) => Self::Rejected,
-            CloseReason::NothingInCommon(_) => Self::Unsupported,
+            CloseReason::NothingInCommon(_) | CloseReason::NoiseProtocolMismatch { .. } => Self::Unsupported,
             CloseReason::Protocol(error) => Self::of_protocol_error(error),
         }
     }
@@ -66,6 +66,9 @@ impl Kind {
             // The header of a record is not encrypted, so damage to it is found before the tag is checked.
             ProtocolError::Noise(noise::Error::Decrypt | noise::Error::RecordTooShort)
             | ProtocolError::Tls(tls::Error::Decrypt | tls::Error::InvalidRecord) => Self::DecryptionFailed,
+            ProtocolError::PrivateNetwork(pnet::Error::WrongKey | pnet::Error::NoKey) => Self::Rejected,
+            ProtocolError::PrivateNetwork(pnet::Error::Ended) => Self::Remote,
+            ProtocolError::PrivateNetwork(pnet::Error::TimedOut) => Self::TimedOut,
             _ => Self::ProtocolViolation,
         }
     }

@@ -90,6 +90,7 @@ impl Misbehaviour {
             | CloseReason::WriteStall
             | CloseReason::HeapLimit { .. }
             | CloseReason::NothingInCommon(_)
+            | CloseReason::NoiseProtocolMismatch { .. }
             | CloseReason::Denied(_)
             | CloseReason::DeniedByRemote
             | CloseReason::HandshakeRejected { by: Party::Remote, .. }
@@ -117,6 +118,8 @@ fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
         ProtocolError::Quic(_) => None,
         // Its frames are outside the encryption, so a proxy or the network can be the cause.
         ProtocolError::WebSocket(_) => None,
+        // Another key is a mistake in the settings, and these bytes are not authenticated either.
+        ProtocolError::PrivateNetwork(_) => None,
     }
 }
 

@@ -5,8 +5,8 @@ use core::fmt;
 
 use zeroize::ZeroizeOnDrop;
 
-use super::{Error, KeyLog, keys::KeyPair, payload};
-use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider, sync::Arc, tls};
+use super::{Error, KeyLog, PROTOCOL, keys::KeyPair, payload};
+use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, SwarmKey, crypto::Provider, sync::Arc, tls};
 
 /// Length of the message that an identity signs to claim a static key, in bytes.
 pub const STATIC_KEY_SIGNING_LEN: usize = 56;
@@ -44,6 +44,9 @@ pub struct Credentials {
     signature: Vec<u8>,
     key_log: Option<Arc<dyn KeyLog>>,
     tls: Option<Arc<dyn tls::Handshaker>>,
+    /// `None` for `/noise`.
+    renamed_noise: Option<ProtocolId>,
+    swarm_key: Option<SwarmKey>,
 }
 
 impl Credentials {
@@ -60,8 +63,7 @@ impl Credentials {
     /// [`Error::BadSignature`] if the signature does not verify with `public_key`. The static key is dropped.
     pub fn from_signature(static_key: StaticKey, public_key: PublicKey, signature: &[u8]) -> Result<Self, Error> {
         public_key.verify(&static_key.signing_input(), signature).map_err(|_| Error::BadSignature)?;
-        let peer_id = public_key.peer_id();
-        Ok(Self { static_key, public_key, peer_id, signature: signature.to_vec(), key_log: None, tls: None })
+        Ok(Self::assemble(static_key, public_key, signature))
     }
 
     /// Passes the keys of every connection that uses these credentials to `log`.
@@ -86,6 +88,49 @@ impl Credentials {
         self
     }
 
+    /// Negotiates Noise under this name; see [`HostBuilder::noise_protocol`](crate::host::HostBuilder::noise_protocol).
+    #[must_use]
+    pub fn with_noise_protocol(mut self, name: ProtocolId) -> Self {
+        self.renamed_noise = (name != PROTOCOL).then_some(name);
+        self
+    }
+
+    /// Puts connections into a private network; see [`HostBuilder::swarm_key`](crate::host::HostBuilder::swarm_key).
+    #[must_use]
+    pub fn with_swarm_key(mut self, key: SwarmKey) -> Self {
+        self.swarm_key = Some(key);
+        self
+    }
+
+    /// Takes the swarm key and the name of Noise from `other`.
+    pub(crate) fn in_network_of(mut self, other: &Self) -> Self {
+        self.renamed_noise.clone_from(&other.renamed_noise);
+        self.swarm_key.clone_from(&other.swarm_key);
+        self
+    }
+
+    /// Returns the name of Noise, unless it is `/noise`.
+    #[doc(hidden)]
+    pub fn renamed_noise(&self) -> Option<&ProtocolId> {
+        self.renamed_noise.as_ref()
+    }
+
+    /// Returns the key of the private network.
+    #[doc(hidden)]
+    pub fn swarm_key(&self) -> Option<&SwarmKey> {
+        self.swarm_key.as_ref()
+    }
+
+    /// Fails with the cause if QUIC would let in the nodes of other networks.
+    #[doc(hidden)]
+    pub fn check_quic(&self) -> Result<(), &'static str> {
+        match (&self.swarm_key, &self.renamed_noise) {
+            (Some(_), _) => Err("QUIC is off with a swarm key; use TCP or WebSocket"),
+            (None, Some(_)) => Err("QUIC is off with another name for Noise; use TCP or WebSocket"),
+            (None, None) => Ok(()),
+        }
+    }
+
     /// Returns the peer id that these credentials authenticate.
     pub fn peer_id(&self) -> PeerId {
         self.peer_id
@@ -102,14 +147,26 @@ impl Credentials {
     }
 
     pub(super) fn sign(static_key: StaticKey, identity: &Identity) -> Self {
-        let signature = identity.sign(&*static_key.provider, &static_key.signing_input()).to_vec();
-        let public_key = identity.public_key().clone();
-        Self { static_key, public_key, peer_id: identity.peer_id(), signature, key_log: None, tls: None }
+        let signature = identity.signature(&*static_key.provider, &static_key.signing_input());
+        Self::assemble(static_key, identity.public_key().clone(), &signature)
+    }
+
+    fn assemble(static_key: StaticKey, public_key: PublicKey, signature: &[u8]) -> Self {
+        Self {
+            static_key,
+            peer_id: public_key.peer_id(),
+            public_key,
+            signature: signature.to_vec(),
+            key_log: None,
+            tls: None,
+            renamed_noise: None,
+            swarm_key: None,
+        }
     }
 
     /// Returns what runs TLS handshakes, if connections offer TLS.
     pub(crate) fn tls(&self) -> Option<&dyn tls::Handshaker> {
-        self.tls.as_deref().filter(|_| self.key_log.is_none())
+        self.tls.as_deref().filter(|_| self.key_log.is_none() && self.renamed_noise.is_none())
     }
 
     pub(super) fn key_log(&self) -> Option<&dyn KeyLog> {
@@ -136,9 +193,14 @@ impl Credentials {
     }
 }
 
-// Their only secret is the key pair.
+// Their only secrets are the key pair and the swarm key.
 impl ZeroizeOnDrop for StaticKey where KeyPair: ZeroizeOnDrop {}
-impl ZeroizeOnDrop for Credentials where StaticKey: ZeroizeOnDrop {}
+impl ZeroizeOnDrop for Credentials
+where
+    StaticKey: ZeroizeOnDrop,
+    SwarmKey: ZeroizeOnDrop,
+{
+}
 
 impl fmt::Debug for StaticKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -12,6 +12,7 @@ use crate::{
     Identity, Instant, Multiaddr, SignedPeerRecord,
     collections::{OrdSet, sort_by_key},
     crypto::Provider,
+    multiaddr::Transport,
     node::Scope,
     peer_record::{Format, MAX_ADDRS},
     protocol::identify::{Info, Listener},
@@ -46,12 +47,24 @@ pub struct Profile {
     /// The same as `record`, for peers that are not near. Boxed, because most nodes have no NAT traversal.
     far_record: Option<Box<Option<SignedPeerRecord>>>,
     last_seq: u64,
+    hides_quic: bool,
 }
 
 impl Profile {
     /// Signs the addresses from now on. Peer exchange passes on only nodes with a signed record.
     pub fn sign_with(&mut self, identity: Arc<Identity>, provider: Arc<dyn Provider>) {
         self.signer = Some((identity, provider));
+    }
+
+    /// Leaves out the addresses of QUIC, even those that the application or a relay names.
+    #[doc(hidden)]
+    pub fn hide_quic(&mut self) {
+        self.hides_quic = true;
+    }
+
+    /// Whether the node refuses the transport of `addr`.
+    pub(crate) fn hides(&self, addr: &Multiaddr) -> bool {
+        self.hides_quic && addr.transport() == Some(Transport::Quic)
     }
 
     /// Lets NAT traversal choose the addresses.
@@ -67,9 +80,9 @@ impl Profile {
     /// The addresses for a peer in this node's network, in an order that does not depend on connections.
     pub fn addrs(&self, listening: &[Multiaddr]) -> Vec<Multiaddr> {
         if let Some(traversal) = &self.traversal {
-            return self.without_lost(traversal.addrs(true));
+            return self.usable(traversal.addrs(true));
         }
-        let mut addrs = self.without_lost(listening.iter().flat_map(|addr| concrete(addr, self.interfaces.iter())));
+        let mut addrs = self.usable(listening.iter().flat_map(|addr| concrete(addr, self.interfaces.iter())));
         sort_by_key(&mut addrs, Multiaddr::socket);
         addrs.dedup();
         addrs
@@ -127,7 +140,7 @@ impl Profile {
         let interfaces = &self.interfaces;
         if let Some(traversal) = &self.traversal {
             let is_near = remote.and_then(ip).is_some_and(|remote| traversal.is_near(remote));
-            let mut addrs = self.without_lost(traversal.addrs(is_near));
+            let mut addrs = self.usable(traversal.addrs(is_near));
             if traversal.allows_spare_addrs() {
                 add_served(&mut addrs, listening, &interfaces.spare(is_near));
             }
@@ -139,7 +152,7 @@ impl Profile {
         add_served(&mut signed, listening, &spare);
 
         // The peer knows that this end of its connection is reachable.
-        let mut told = self.without_lost(listening.iter().flat_map(|addr| concrete(addr, local)));
+        let mut told = self.usable(listening.iter().flat_map(|addr| concrete(addr, local)));
         for public in interfaces.public() {
             add_served(&mut told, listening, &[public]);
         }
@@ -160,9 +173,9 @@ impl Profile {
         record.as_ref()
     }
 
-    fn without_lost(&self, addrs: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
+    fn usable(&self, addrs: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
         let is_lost = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| self.interfaces.is_lost(addr.ip()));
-        addrs.into_iter().filter(|addr| !is_lost(addr)).collect()
+        addrs.into_iter().filter(|addr| !is_lost(addr) && !self.hides(addr)).collect()
     }
 }
 

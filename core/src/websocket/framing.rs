@@ -15,6 +15,7 @@ use crate::{
     buf::take_front,
     entry_point::EntryPoint,
     multiaddr::{Transport, Transports},
+    multistream::{FirstBytes, Foreign},
     node::Scope,
 };
 
@@ -23,6 +24,8 @@ const NORMAL_CLOSURE: u16 = 1000;
 const PROTOCOL_ERROR: u16 = 1002;
 /// First byte of a TLS handshake. That of HTTP is a capital letter, and that of multistream-select 0x13.
 const TLS_FIRST_BYTE: u8 = 0x16;
+/// Bytes that tell HTTP and TLS from the nonce of a private network. About 3 nonces in 10^9 are taken for one of them.
+const PRIVATE_SNIFF_LEN: usize = 6;
 /// Maximum number of characters of a refused origin that its error repeats.
 const QUOTED_ORIGIN: usize = 100;
 
@@ -106,6 +109,8 @@ impl Default for EntryPoints {
 pub(crate) struct Framing {
     config: Config,
     is_proxy: bool,
+    /// Whether a dialer over plain TCP begins with the random nonce of a private network.
+    pub(crate) is_private: bool,
     pub(crate) remote: Remote,
     state: State,
     tls: Option<Box<dyn TlsSession>>,
@@ -135,6 +140,7 @@ impl Framing {
         let mut framing = Self {
             config,
             is_proxy,
+            is_private: false,
             remote: Remote { transport: Transport::Tcp, forwarded_for: None, min_scope: Scope::Machine },
             state: State::Sniffing(served),
             tls: None,
@@ -181,8 +187,11 @@ impl Framing {
     }
 
     fn decode<'d>(&mut self, now: Instant, mut data: &'d mut [u8], plaintext: &'d mut Vec<u8>) -> Received<'d> {
+        if let (State::Sniffing(served), true) = (&self.state, self.is_private) {
+            return self.sniff_private(now, *served, data, plaintext);
+        }
         if let (State::Sniffing(served), Some(first)) = (&self.state, data.first())
-            && let Err(error) = self.choose_transport(now, *served, *first)
+            && let Err(error) = self.choose_transport(now, *served, transport_of(*first))
         {
             return (&mut [], Some(self.fail(error)));
         }
@@ -213,14 +222,30 @@ impl Framing {
         (payload, Some(end))
     }
 
+    /// Collects input until it shows the transport, and then decodes all of it.
+    fn sniff_private<'d>(
+        &mut self,
+        now: Instant,
+        served: Transports,
+        data: &[u8],
+        payload: &'d mut Vec<u8>,
+    ) -> Received<'d> {
+        self.head.extend_from_slice(data);
+        let Some(spoken) = self.head.first_chunk().map(private_transport_of) else { return (&mut [], None) };
+        let mut input = mem::take(&mut self.head);
+        if let Err(error) = self.choose_transport(now, served, spoken) {
+            return (&mut [], Some(self.fail(error)));
+        }
+
+        let mut plaintext = Vec::new();
+        let (decoded, end) = self.decode(now, &mut input, &mut plaintext);
+        payload.extend_from_slice(decoded);
+        (payload, end)
+    }
+
     /// A dialer of a transport that is not served gets the error of one that is.
-    fn choose_transport(&mut self, now: Instant, served: Transports, first: u8) -> Result<(), Error> {
+    fn choose_transport(&mut self, now: Instant, served: Transports, spoken: Transport) -> Result<(), Error> {
         use Transport::{SecureWebSocket, Tcp, WebSocket};
-        let spoken = match first {
-            TLS_FIRST_BYTE => SecureWebSocket,
-            b'A'..=b'Z' => WebSocket,
-            _ => Tcp,
-        };
         let transport = [spoken, WebSocket].into_iter().find(|it| served.contains(*it)).unwrap_or(SecureWebSocket);
         self.state = State::Request;
         if transport == Tcp {
@@ -396,6 +421,27 @@ impl Framing {
     /// Excludes TLS.
     pub(crate) fn memory_used(&self) -> usize {
         size_of::<Self>().saturating_add(self.head.capacity()).saturating_add(self.output.capacity())
+    }
+}
+
+/// The transport of a dialer that begins with this byte.
+fn transport_of(first: u8) -> Transport {
+    match first {
+        TLS_FIRST_BYTE => Transport::SecureWebSocket,
+        b'A'..=b'Z' => Transport::WebSocket,
+        _ => Transport::Tcp,
+    }
+}
+
+/// The transport of a dialer in a private network. By its first byte, every tenth nonce would pass for HTTP or TLS.
+fn private_transport_of(start: &[u8; PRIVATE_SNIFF_LEN]) -> Transport {
+    const CLIENT_HELLO: u8 = 1;
+    let mut first = FirstBytes::default();
+    first.take(start);
+    match (first.foreign(), start) {
+        (Some(Foreign::Http), _) => Transport::WebSocket,
+        (Some(Foreign::Tls), [TLS_FIRST_BYTE, .., CLIENT_HELLO]) => Transport::SecureWebSocket,
+        _ => Transport::Tcp,
     }
 }
 

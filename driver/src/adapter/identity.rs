@@ -48,7 +48,7 @@ pub enum IdentityError {
         /// The file.
         path: PathBuf,
     },
-    /// The file does not hold a libp2p private key of type Ed25519.
+    /// The file does not hold a libp2p private key of type Ed25519 or secp256k1.
     #[error("{} holds no usable identity: {error}", path.display())]
     Invalid {
         /// The file.

@@ -30,8 +30,8 @@ pub(super) struct Output {
     writer: Option<Box<dyn SocketWriter>>,
     /// Set once the record layer is detached; until then the core encrypts.
     sealer: Option<RecordSealer>,
-    /// The connection is an open WebSocket, whose core goes on encrypting.
-    is_websocket: bool,
+    /// The connection is open over a WebSocket or in a private network, where its core goes on encrypting.
+    wraps_records: bool,
     /// The rest of the last buffer that the socket did not accept; usually empty and without memory.
     unsent: Vec<u8>,
     /// How much of `unsent` was written since. A buffer is far shorter than 4 GiB.
@@ -57,7 +57,7 @@ impl Output {
         Self {
             writer,
             sealer: None,
-            is_websocket: false,
+            wraps_records: false,
             unsent: Vec::new(),
             sent: 0,
             stalled: false,
@@ -93,18 +93,18 @@ impl Output {
 
     /// Whether a handle can transmit: the connection is open, and the socket is not known to be full.
     pub(super) fn can_flush(&self) -> bool {
-        (self.sealer.is_some() || self.is_websocket) && self.state == State::Open && self.unsent.is_empty()
+        (self.sealer.is_some() || self.wraps_records) && self.state == State::Open && self.unsent.is_empty()
     }
 
     /// Takes the encrypting half of the record layer once the core provides it, and returns the other.
     pub(super) fn detach_records(&mut self, shared: &Arc<Shared>) -> Option<RecordOpener> {
-        if self.sealer.is_some() || self.is_websocket {
+        if self.sealer.is_some() || self.wraps_records {
             return None;
         }
 
         let (sealer, opener) = shared.update(|inner| {
             let core = inner.core().ok()?;
-            self.is_websocket = core.is_open() && core.websocket().is_some();
+            self.wraps_records = core.is_open() && core.wraps_records();
             core.detach_records()
         })?;
         self.sealer = Some(sealer);

@@ -22,6 +22,7 @@ use septa_nat::Nat;
 use septa_quic::Quic;
 use septa_tls::Tls;
 
+use super::network::Network;
 use crate::{EventLoop, Runtime, mio::Sockets};
 
 /// A handle to the loop of a host. Cheap to clone.
@@ -47,11 +48,18 @@ enum Io {
 impl Embedded {
     /// Starts a host that listens on `port` of every address, and lets sockets share that. For the simulator.
     pub async fn start(runtime: Arc<dyn Runtime>, identity: Identity, port: u16) -> Self {
+        Self::start_in(Network::default(), runtime, identity, port).await
+    }
+
+    /// Works like [`start`](Self::start), with the key and the names of `network`.
+    pub async fn start_in(network: Network, runtime: Arc<dyn Runtime>, identity: Identity, port: u16) -> Self {
         let node = node::Node::new(node::Config::default(), identity.peer_id(), runtime.now(), runtime.seed()).unwrap();
         let mut config = connection::Config::default();
         // Less than a full record, so that the stream of a circuit is often full.
         Arc::make_mut(&mut config.yamux).send_quota = 16 * 1024;
-        Self::start_with(runtime, identity, node, config, (Transport::Tcp, ([0; 4], port).into())).await.unwrap()
+        Self::start_with(runtime, identity, node, config, network, (Transport::Tcp, ([0; 4], port).into()))
+            .await
+            .unwrap()
     }
 
     /// Starts a host for `node` that listens on `addr`.
@@ -60,6 +68,7 @@ impl Embedded {
         identity: Identity,
         node: node::Node,
         config: connection::Config,
+        network: Network,
         (transport, addr): (Transport, SocketAddr),
     ) -> io::Result<Self> {
         let mut sockets = EventLoop::new(runtime.clone());
@@ -70,13 +79,15 @@ impl Embedded {
         let tls = Tls::new(identity.clone(), runtime.provider(), runtime.seed());
         let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time()));
         let credentials = Credentials::new(&identity, runtime.provider(), runtime.seed()).with_tls(tls.clone());
+        let protocol_version = network.protocol_version.map(str::to_owned);
+        let credentials = network.configure_credentials(credentials);
         let mut host = Host::new(node, config, Arc::new(credentials), now, runtime.seed()).unwrap();
         if is_quic {
             Quic::new(tls, runtime.seed()).listen(&mut host, bound);
         }
         host.node_mut().enable_websocket(Default::default());
         host.node_mut().set_listeners(std::slice::from_ref(&local));
-        host.announce(Info { listen_addrs: vec![local.clone()], ..Info::default() }).unwrap();
+        host.announce(Info { listen_addrs: vec![local.clone()], protocol_version, ..Info::default() }).unwrap();
         assert!(host.sign_addrs(now, runtime.unix_time(), identity));
         let embedded = Self::new(host, local, Io::Runtime(runtime.clone(), Box::new(sockets)));
         let running = embedded.clone();

@@ -19,6 +19,7 @@ mod descriptors;
 pub mod dht;
 mod embedded;
 mod ends;
+mod network;
 pub mod nodes;
 pub mod panics;
 mod polled;
@@ -39,6 +40,7 @@ pub mod world;
 pub use descriptors::descriptors_run_out;
 pub use embedded::Embedded;
 pub use ends::Ends;
+pub use network::Network;
 
 /// Generates a test for each case of the [contract], in submodules of the caller.
 ///
@@ -54,11 +56,22 @@ macro_rules! contract {
         $crate::contract! { @any_transport $ends.over_quic(), quic, [] [a_relayed_connection_becomes_direct] }
     };
     (nodes $ends:expr) => {
+        $crate::contract! { @byte_streams $ends, tcp_networks, a_private_network_punches_holes }
         $crate::contract! { @any_transport $ends, nodes, [the_dialer_chooses_the_security] [a_relayed_connection_becomes_direct] }
     };
     // WebSockets punch no holes.
     (websocket $ends:expr) => {
+        $crate::contract! { @byte_streams $ends.over_websocket(), websocket_networks, }
         $crate::contract! { @any_transport $ends.over_websocket(), websocket, [the_dialer_chooses_the_security] [] }
+    };
+    (@byte_streams $ends:expr, $outer:ident, $($punching:ident)*) => {
+        $crate::contract! { @nodes $ends, $outer,
+            networks {
+                a_private_network_has_relays_and_reports_its_version
+                both_ends_name_the_setting_that_differs
+                $($punching)*
+            }
+        }
     };
     (@any_transport $ends:expr, $outer:ident, [$($more:ident)*] [$($punching:ident)*]) => {
         $crate::contract! { @nodes $ends, $outer,
@@ -86,6 +99,9 @@ macro_rules! contract {
                 each_half_ends_by_itself
                 a_reset_reaches_the_other_end
                 a_protocol_that_is_not_served_is_refused
+            }
+            networks {
+                secp256k1_keys_sign_handshakes_and_records
             }
             book {
                 a_restart_keeps_peers_and_bans

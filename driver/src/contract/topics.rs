@@ -34,6 +34,9 @@ macro_rules! mesh_contract {
                 a_message_published_just_before_a_shutdown_arrives
                 a_shutdown_reports_a_message_without_a_subscriber
             }
+            networks {
+                secp256k1_keys_sign_messages
+            }
         }
     };
     (@cases $ends:expr) => {

@@ -130,7 +130,13 @@ fn builder(seed: u8) -> EndpointBuilder {
     Endpoint::builder(identity(seed)).serve([ECHO])
 }
 
+/// The seeds whose [`identity`] has a secp256k1 key.
+pub(super) const SECP256K1: [u8; 2] = [251, 252];
+
 pub(super) fn identity(seed: u8) -> Identity {
+    if SECP256K1.contains(&seed) {
+        return Identity::from_secp256k1_bytes([seed; 32]).unwrap();
+    }
     Identity::from_ed25519_seed([seed; 32])
 }
 

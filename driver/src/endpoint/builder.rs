@@ -3,8 +3,8 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use septa_core::{
-    Identity, ProtocolId,
-    connection::{Admission, Config, Congestion, DialSecurity, OwnHandshake},
+    Identity, ProtocolId, SwarmKey,
+    connection::{Admission, Config, Congestion, DialSecurity, NOISE, OwnHandshake},
     crypto::Provider,
     noise::{Credentials, KeyLog},
     protocol::identify,
@@ -12,7 +12,12 @@ use septa_core::{
 };
 use septa_tls::Tls;
 
-use super::{Endpoint, inner::EndpointInner, ports::Ports, profile::Profile};
+use super::{
+    Endpoint,
+    inner::EndpointInner,
+    ports::Ports,
+    profile::{PROTOCOL_VERSION, Profile},
+};
 use crate::{
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
@@ -63,6 +68,9 @@ pub struct EndpointBuilder {
     system_tls: websocket::SystemTls,
     protocols: Vec<ProtocolId>,
     agent_version: String,
+    protocol_version: String,
+    noise_protocol: ProtocolId,
+    swarm_key: Option<SwarmKey>,
     max_perf_download: Option<u64>,
     key_log: Option<Arc<dyn KeyLog>>,
     limits: Limits,
@@ -84,6 +92,9 @@ impl EndpointBuilder {
             system_tls: websocket::SystemTls::default(),
             protocols: Vec::new(),
             agent_version: concat!("septa/", env!("CARGO_PKG_VERSION")).to_owned(),
+            protocol_version: PROTOCOL_VERSION.to_owned(),
+            noise_protocol: NOISE,
+            swarm_key: None,
             max_perf_download: None,
             key_log: None,
             limits: Limits::default(),
@@ -170,6 +181,42 @@ impl EndpointBuilder {
         self
     }
 
+    /// Sets the protocol version that identify reports. Some networks ignore peers with another. Default: `ipfs/0.1.0`.
+    #[must_use]
+    pub fn protocol_version(mut self, version: &str) -> Self {
+        version.clone_into(&mut self.protocol_version);
+        self
+    }
+
+    /// Sets the name under which Noise is negotiated, for a network that has its own.
+    ///
+    /// Any other name than `/noise` turns TLS and QUIC off, which would let in the nodes of other networks. The name is
+    /// no secret. Default: `/noise`.
+    #[must_use]
+    pub fn noise_protocol(mut self, name: ProtocolId) -> Self {
+        self.noise_protocol = name;
+        self
+    }
+
+    /// Joins a private network: every connection, also a relayed one, is encrypted with `key` before its handshake.
+    ///
+    /// That turns QUIC off, which cannot use such a key. Default: none.
+    #[must_use]
+    #[doc(alias("pnet", "psk", "PrivateNetwork"))]
+    pub fn swarm_key(mut self, key: SwarmKey) -> Self {
+        self.swarm_key = Some(key);
+        self
+    }
+
+    /// Takes the swarm key and the names of `other`, to reach the same peers.
+    #[must_use]
+    pub(crate) fn in_network_of(mut self, other: &EndpointInner) -> Self {
+        self.protocol_version.clone_from(&other.profile.protocol_version);
+        self.noise_protocol = other.credentials.renamed_noise().cloned().unwrap_or(NOISE);
+        self.swarm_key = other.credentials.swarm_key().cloned();
+        self
+    }
+
     /// Sets the allowed origins of WebSocket listeners. Only a node uses trusted proxies.
     /// Default: [`websocket::Config::default`].
     #[must_use]
@@ -225,12 +272,18 @@ impl EndpointBuilder {
         let identity = Arc::new(self.identity);
         let mut seed = runtime.seed();
         let tls = Tls::new(identity.clone(), provider.clone(), seed.child("tls"));
-        let mut credentials = Credentials::new(&identity, provider.clone(), seed);
+        let mut credentials =
+            Credentials::new(&identity, provider.clone(), seed).with_noise_protocol(self.noise_protocol);
+        if let Some(key) = self.swarm_key {
+            credentials = credentials.with_swarm_key(key);
+        }
+
+        let allows_quic = credentials.check_quic().is_ok();
         let mut ports = None;
         if self.has_tls {
             let clock = runtime.clone();
             let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time()));
-            ports = Ports::new(tls.clone()).filter(|_| self.has_quic && self.key_log.is_none());
+            ports = Ports::new(tls.clone()).filter(|_| self.has_quic && allows_quic && self.key_log.is_none());
             credentials = credentials.with_tls(tls);
         }
 
@@ -238,7 +291,11 @@ impl EndpointBuilder {
             Some(log) => credentials.dangerous_key_log(log),
             None => credentials,
         };
-        let profile = Profile::new(identity, provider, self.agent_version, self.max_perf_download);
+        let profile =
+            Profile::new(identity, provider, self.agent_version, self.protocol_version, self.max_perf_download);
+        if !allows_quic {
+            profile.addrs().hide_quic();
+        }
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
 
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
@@ -274,10 +331,12 @@ impl EndpointBuilder {
 
         let config = self.effective_config();
         check.include(config.validate().map_err(ConfigError::Connection).err());
-        let speaks_tls = self.has_tls && self.key_log.is_none();
+        let speaks_tls = self.has_tls && self.key_log.is_none() && self.noise_protocol == NOISE;
         check.require(speaks_tls || config.dial_security == DialSecurity::Noise, ConfigError::TlsIsOff);
         let len = self.agent_version.len();
         check.require(len <= identify::MAX_TEXT_LEN, ConfigError::AgentVersionTooLong { len });
+        let len = self.protocol_version.len();
+        check.require(len <= identify::MAX_TEXT_LEN, ConfigError::ProtocolVersionTooLong { len });
         check
     }
 }
@@ -296,6 +355,9 @@ impl fmt::Debug for EndpointBuilder {
             .field("serve", &self.protocols)
             .field("serve_perf", &self.max_perf_download)
             .field("agent_version", &self.agent_version)
+            .field("protocol_version", &self.protocol_version)
+            .field("noise_protocol", &self.noise_protocol)
+            .field("swarm_key", &self.swarm_key)
             .field("provider", &self.provider.as_ref().map(|_| ..))
             .field("dangerous_key_log", &self.key_log.as_ref().map(|_| ..))
             .field("limits", &self.limits)

@@ -9,13 +9,14 @@ use septa_core::{
     services,
 };
 
-/// The protocol version that identify reports: the family of protocols that this node belongs to.
+/// The protocol version that identify reports by default: the family of protocols that this node belongs to.
 pub const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
 
 /// The identity, protocols and addresses that identify reports.
 pub(crate) struct Profile {
     pub(crate) identity: Arc<Identity>,
     agent_version: String,
+    pub(super) protocol_version: String,
     /// `None` if perf is not served.
     pub(super) max_perf_download: Option<u64>,
     protocols: Mutex<ProtocolSet>,
@@ -27,11 +28,19 @@ impl Profile {
         identity: Arc<Identity>,
         provider: Arc<dyn Provider>,
         agent_version: String,
+        protocol_version: String,
         max_perf_download: Option<u64>,
     ) -> Self {
         let mut addrs = services::Profile::default();
         addrs.sign_with(identity.clone(), provider);
-        Self { identity, agent_version, max_perf_download, protocols: Mutex::default(), addrs: addrs.into() }
+        Self {
+            identity,
+            agent_version,
+            protocol_version,
+            max_perf_download,
+            protocols: Mutex::default(),
+            addrs: addrs.into(),
+        }
     }
 
     /// All served protocols.
@@ -61,7 +70,7 @@ impl Profile {
         Info {
             public_key: Some(self.identity.public_key().clone()),
             protocols: self.protocols().iter().cloned().collect(),
-            protocol_version: Some(PROTOCOL_VERSION.to_owned()),
+            protocol_version: Some(self.protocol_version.clone()),
             agent_version: Some(self.agent_version.clone()),
             listen_addrs,
             ..Info::default()

@@ -36,6 +36,10 @@ impl Listeners {
     #[cfg(feature = "quic")]
     pub(super) fn new(event_loop: &mut EventLoop, host: &mut Host, tls: Arc<Tls>, seed: Seed) -> io::Result<Self> {
         let mut quic = septa_quic::Quic::new(tls, seed);
+        if host.check_quic().is_err() {
+            return Ok(Self { bound: Vec::new(), quic });
+        }
+
         for any in [SocketAddr::from(([0_u8; 4], 0)), SocketAddr::from(([0_u16; 8], 0))] {
             match at_once(event_loop.bind_udp(any)) {
                 Ok(local) => {
@@ -62,7 +66,7 @@ impl Listeners {
             return Err(ListenError::ShutDown);
         }
 
-        let mut binder = Binder::new(&[binding], cfg!(feature = "quic"));
+        let mut binder = Binder::new(&[binding], cfg!(feature = "quic") && host.check_quic().is_ok());
         while let Some(address) = binder.next_address() {
             match self.listen(event_loop, host, &address) {
                 Ok(listener) => binder.handle_bound(listener),
@@ -99,8 +103,7 @@ impl Listeners {
 
         let bound = match transport {
             #[cfg(feature = "quic")]
-            Transport::Quic => self.listen_on_udp(event_loop, host, socket),
-            #[cfg(not(feature = "quic"))]
+            Transport::Quic if host.check_quic().is_ok() => self.listen_on_udp(event_loop, host, socket),
             Transport::Quic => return Err(unsupported()),
             Transport::SecureWebSocket => {
                 let cause = "these sockets have no certificate; listen on /ws behind a proxy that has one".to_owned();

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, Identity, node::DialFailure};
+use septa_core::{ExpectedPeer, node::DialFailure};
 use septa_nat::{DialBack, DialBackOutcome, Nat, autonat::DialBackRun};
 
 use crate::{endpoint::Endpoint, error::ConnectError, machine::Running, node::Node, time::within};
@@ -25,7 +25,7 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
         Ok(run) => run,
         Err(outcome) => return report(outcome),
     };
-    let builder = Endpoint::builder(Identity::generate(runtime.seed()));
+    let builder = node.guest_endpoint();
     let Ok(endpoint) = builder.build(runtime.clone()) else { return report(DialBackOutcome::NotDialed) };
 
     let mut delivery = pin!(deliver(&endpoint, run));

@@ -3,7 +3,7 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
-    Identity, Multiaddr,
+    Identity, Multiaddr, ProtocolId, SwarmKey,
     connection::{Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake},
     crypto::Provider,
     multiaddr::Transport,
@@ -200,6 +200,33 @@ impl NodeBuilder {
     #[must_use]
     pub fn agent_version(mut self, agent_version: &str) -> Self {
         self.endpoint = self.endpoint.agent_version(agent_version);
+        self
+    }
+
+    /// Sets the protocol version that identify reports. Some networks ignore peers with another. Default: `ipfs/0.1.0`.
+    #[must_use]
+    pub fn protocol_version(mut self, version: &str) -> Self {
+        self.endpoint = self.endpoint.protocol_version(version);
+        self
+    }
+
+    /// Sets the name under which Noise is negotiated, for a network that has its own.
+    ///
+    /// Any other name than `/noise` turns TLS and QUIC off, which would let in the nodes of other networks. The name is
+    /// no secret. Default: `/noise`.
+    #[must_use]
+    pub fn noise_protocol(mut self, name: ProtocolId) -> Self {
+        self.endpoint = self.endpoint.noise_protocol(name);
+        self
+    }
+
+    /// Joins a private network: every connection, also a relayed one, is encrypted with `key` before its handshake.
+    ///
+    /// That turns QUIC off, which cannot use such a key. Default: none.
+    #[must_use]
+    #[doc(alias("pnet", "psk", "PrivateNetwork"))]
+    pub fn swarm_key(mut self, key: SwarmKey) -> Self {
+        self.endpoint = self.endpoint.swarm_key(key);
         self
     }
 

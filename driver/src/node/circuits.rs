@@ -1,15 +1,20 @@
 //! What NAT traversal needs of a node: connections over circuits, shared ports and the announced addresses.
 
 use septa_core::{
-    PeerId,
+    Identity, PeerId,
     node::{AttemptId, Circuit, DialFailure},
     services::Traversal,
 };
 
 use super::Node;
-use crate::connection::Wire;
+use crate::{connection::Wire, endpoint::EndpointBuilder};
 
 impl Node {
+    /// Configures an endpoint with a new identity in the network of this node, for a dial-back.
+    pub(crate) fn guest_endpoint(&self) -> EndpointBuilder {
+        EndpointBuilder::new(Identity::generate(self.runtime().seed())).in_network_of(&self.shared.endpoint)
+    }
+
     /// Sets up a connection on a circuit that an attempt has asked for, if it is still wanted.
     pub(crate) fn circuit_dialed(&self, id: AttemptId, socket: Wire, circuit: Circuit) {
         self.shared.adopt(socket, Some(circuit), |core, now, endpoints| {

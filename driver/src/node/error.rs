@@ -5,11 +5,12 @@ use std::{fmt, time::Duration};
 use septa_core::{
     AddressError, InvalidProtocolId, Multiaddr, PeerId,
     connection::CloseReason,
+    multiaddr::Transport,
     node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
 };
 
 use crate::{
-    error::{ConfigErrors, OpenStreamError},
+    error::{ConfigErrors, OpenStreamError, transport_advice},
     storage::StorageError,
 };
 
@@ -133,6 +134,9 @@ septa_core::error_hints!(ReachError {
     Self::Lost { reason, .. } => reason.hint()?,
     Self::OnlyLimitedRelay { .. } => "use a relay without limits",
     Self::NoPeer { .. } => "add /p2p/<peer id>",
+    Self::Unsupported { addr } if matches!(addr.socket(), Some((Transport::Quic, _))) => format_args!(
+        "use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}", transport_advice(addr)
+    ),
     Self::Unsupported { .. } => "use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>",
     Self::Failed { attempts, .. } => attempts.iter().find_map(|attempt| attempt.why.hint())?,
 });

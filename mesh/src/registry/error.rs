@@ -17,7 +17,7 @@ use super::{
 pub struct InvalidKey(pub PeerId);
 
 septa_core::error_hints!(InvalidKey {
-    _ => "those begin with 12D3KooW",
+    _ => "a registry takes only those, which begin with 12D3KooW",
 });
 
 septa_core::error_codes!(InvalidKey {
@@ -68,7 +68,7 @@ pub enum PublishError {
     /// The key to admit has another name.
     #[error("this key is already admitted as {0}")]
     AlreadyAdmitted(Name),
-    /// The key to admit cannot sign.
+    /// The key to admit, or this node's own, cannot sign.
     #[error(transparent)]
     InvalidKey(#[from] InvalidKey),
     /// The registry has [`MAX_PUBLISHERS`].

@@ -110,6 +110,7 @@ impl Ledger {
 
     /// Checks that this node can sign `record`. False if it would change nothing.
     pub(super) fn check(&self, record: &Record) -> Result<bool, PublishError> {
+        signing_key(&self.own_key())?;
         record.validate()?;
         index::entries(&record.encode()).map_err(|_| PublishError::TooLong)?;
         if let Record::Admit(_, key) = record {
@@ -165,6 +166,7 @@ impl Ledger {
     }
 
     fn sign(&mut self, time: u64, index: Vec<u8>) -> Option<()> {
+        signing_key(&self.own_key()).ok()?;
         let number = self.get(&self.own_key()).map_or(0, |own| own.head.number).checked_add(1)?;
         let head = Head::sign((&self.identity, &*self.provider), &self.catalogue.owner(), number, time, &index);
         self.adopt(head, index.into()).ok()

@@ -23,7 +23,7 @@ error_codes!(CloseReason {
     Self::Remote { code: connection::RATE_LIMITED } => ("rate_limited", true),
     Self::Remote { code: connection::RESOURCE_LIMIT } | Self::HeapLimit { .. } => ("overloaded", true),
     Self::UpgradeTimeout | Self::HandshakeTimeout => ("timed_out", true),
-    Self::NothingInCommon(_) => ("unsupported", false),
+    Self::NothingInCommon(_) | Self::NoiseProtocolMismatch { .. } => ("unsupported", false),
     Self::HandshakeRejected { .. } | Self::HandshakeRefused(_) => ("rejected", false),
     Self::Protocol(
         ProtocolError::Noise(noise::Error::WrongPeer { .. }) | ProtocolError::Tls(tls::Error::WrongPeer { .. }),
@@ -33,6 +33,7 @@ error_codes!(CloseReason {
         ("lost", true)
     },
     Self::Protocol(ProtocolError::WebSocket(error)) => error.classify(),
+    Self::Protocol(ProtocolError::PrivateNetwork(error)) => error.classify(),
     Self::Protocol(_) => ("protocol_violation", false),
     Self::Local
     | Self::DrainTimeout

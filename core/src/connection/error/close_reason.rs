@@ -4,9 +4,10 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::{
+    ProtocolId,
     channel::handshake::{self, Party},
     connection::{codes::Named, error::RefuseReason},
-    multistream, noise, tls, websocket, yamux,
+    multistream, noise, pnet, tls, websocket, yamux,
 };
 
 /// Why a connection ended. Every handle to the connection reports the same reason.
@@ -88,6 +89,12 @@ pub enum CloseReason {
         /// What did not fit, in words.
         cause: &'static str,
     },
+    /// This end has [renamed Noise](crate::host::HostBuilder::noise_protocol), and the peer does not use that name.
+    #[error("the peer does not support Noise under the name {own}; {}", self.advice())]
+    NoiseProtocolMismatch {
+        /// The name at this end.
+        own: ProtocolId,
+    },
 }
 
 crate::error_hints!(CloseReason {
@@ -96,6 +103,7 @@ crate::error_hints!(CloseReason {
     Self::Protocol(error) => error.hint()?,
     Self::Remote { code } => crate::connection::codes::connection::hint(*code)?,
     Self::NothingInCommon(layer) => layer.hint(),
+    Self::NoiseProtocolMismatch { .. } => "both ends need the same noise_protocol",
 });
 
 impl CloseReason {
@@ -137,7 +145,7 @@ impl Layer {
     /// What the two ends need at the layer.
     fn hint(self) -> &'static str {
         match self {
-            Self::Security => "both must allow /noise, or both /tls/1.0.0",
+            Self::Security => "both must allow Noise under the same name, usually /noise, or both /tls/1.0.0",
             Self::Muxer => "it must support /yamux/1.0.0",
         }
     }
@@ -178,12 +186,16 @@ pub enum ProtocolError {
     /// A WebSocket did not open, or broke.
     #[error(transparent)]
     WebSocket(#[from] websocket::Error),
+    /// The peer does not seem to be in the private network of this end.
+    #[error(transparent)]
+    PrivateNetwork(#[from] pnet::Error),
 }
 
 crate::error_hints!(ProtocolError {
     Self::Multistream(error) => error.hint()?,
     Self::Tls(error) => error.hint()?,
     Self::WebSocket(error) => error.hint()?,
+    Self::PrivateNetwork(error) => error.hint()?,
 });
 
 /// Displays the error, and blames the peer only if it broke the protocol.
@@ -199,6 +211,7 @@ impl fmt::Display for InWords<'_> {
             ) => refusal.fmt(f),
             ProtocolError::Multistream(foreign @ multistream::Error::NotLibp2p(_)) => foreign.fmt(f),
             ProtocolError::WebSocket(error) => error.fmt(f),
+            ProtocolError::PrivateNetwork(error) => error.fmt(f),
             broken => write!(f, "the peer broke the protocol: {broken}"),
         }
     }

@@ -90,7 +90,8 @@ fn a_listener_that_has_refused_every_security_protocol_says_so() {
         end(&mut connection, Instant::EPOCH);
         let reason = connection.close_reason().unwrap();
         assert_eq!(reason, &CloseReason::NothingInCommon(Layer::Security));
-        let words = "no security protocol in common with the peer: both must allow /noise, or both /tls/1.0.0";
+        let words = "no security protocol in common with the peer: \
+            both must allow Noise under the same name, usually /noise, or both /tls/1.0.0";
         assert_eq!(alloc::format!("{reason}"), words);
     }
 }

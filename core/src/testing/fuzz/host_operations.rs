@@ -14,7 +14,7 @@ use crate::{
     testing::hosts::{Net, Trouble, addr, peer},
 };
 
-const SERVED: ProtocolId = ProtocolId::from_static("/fuzz/1");
+pub(super) const SERVED: ProtocolId = ProtocolId::from_static("/fuzz/1");
 
 /// Input: the failure rates of sockets, then a list of operations on either host: commands, streams, pings, faults of sockets, injected
 /// bytes, calls about sockets that do not exist, and time.
@@ -39,6 +39,8 @@ pub(super) struct World {
     /// Open connections, as the hosts have reported them.
     open: Vec<(usize, ConnectionId)>,
     has_shut_down: [bool; 2],
+    /// Whether the hosts are in different networks, so that no connection may open.
+    pub(super) are_strangers: bool,
 }
 
 impl World {
@@ -51,7 +53,7 @@ impl World {
         let provider: Arc<dyn Provider> = Arc::new(FastCrypto);
         let mut net = Net::new(2, input.byte(), &limits, &connection, &provider);
         net.trouble = Trouble { full: input.below(8) as u64, reset: input.below(64) as u64 };
-        Self { net, streams: Vec::new(), open: Vec::new(), has_shut_down: [false; 2] }
+        Self { net, streams: Vec::new(), open: Vec::new(), has_shut_down: [false; 2], are_strangers: false }
     }
 
     pub(super) fn step(&mut self, input: &mut Input<'_>) {
@@ -155,6 +157,7 @@ impl World {
                 match event {
                     Event::Node(node::Event::Opened { connection, .. }) => {
                         assert!(!self.open.contains(&(host, connection)), "opened twice");
+                        assert!(!self.are_strangers, "hosts of different networks have connected");
                         self.open.push((host, connection));
                     }
                     Event::Node(node::Event::Closed { connection, was_open, .. }) => {

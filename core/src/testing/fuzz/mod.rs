@@ -35,6 +35,7 @@ mod node_operations;
 mod noise_handshake;
 mod noise_record;
 mod parsers;
+mod private_hosts;
 pub(crate) mod scripted_node;
 mod signed_record;
 #[cfg(feature = "tls")]
@@ -97,6 +98,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "tls_record", run: tls_record, max_heap: 128 * KIB },
     Target { name: "websocket", run: websocket::websocket, max_heap: 256 * KIB },
     Target { name: "websocket_hosts", run: websocket_hosts::websocket_hosts, max_heap: 16 * 1024 * KIB },
+    Target { name: "private_hosts", run: private_hosts::private_hosts, max_heap: 16 * 1024 * KIB },
     Target { name: "yamux_header", run: yamux_header, max_heap: 256 * KIB },
     Target { name: "yamux_session", run: yamux_session, max_heap: 16 * 1024 * KIB },
     Target { name: "connection_bytes", run: connection_bytes, max_heap: 4 * 1024 * KIB },

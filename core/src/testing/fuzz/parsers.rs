@@ -167,7 +167,7 @@ fn check_address(address: &Multiaddr) {
 
 /// Fuzzes the parsers of peer ids and public keys.
 ///
-/// Input: a peer id, a public key, or the text of a peer id.
+/// Input: a peer id, a public or private key, or the text of a peer id.
 ///
 /// Asserts that an id can be parsed from its bytes and its texts, that an id that contains a key is the id of that key,
 /// and that a key has one encoding and one id, however it was encoded.
@@ -178,6 +178,9 @@ pub fn peer_id(data: &[u8]) {
     }
     if let Some(id) = core::str::from_utf8(data).ok().and_then(|text| PeerId::from_str(text).ok()) {
         check_peer_id(id);
+    }
+    if let Ok(identity) = crate::Identity::from_protobuf(data) {
+        assert_eq!(crate::Identity::from_protobuf(&identity.to_protobuf()).unwrap().peer_id(), identity.peer_id());
     }
     if let Ok(key) = PublicKey::from_protobuf(data) {
         let canonical = key.to_protobuf();

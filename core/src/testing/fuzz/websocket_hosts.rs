@@ -23,7 +23,12 @@ const CLOSE: u8 = 0x15;
 /// that send any headers. It asserts what that target does.
 pub(super) fn websocket_hosts(data: &[u8]) {
     let mut input = Input::new(data);
-    let mut world = World::new(&mut input);
+    let world = World::new(&mut input);
+    run(world, input);
+}
+
+/// Sets up the listeners, and carries out the rest of the input.
+pub(super) fn run(mut world: World, mut input: Input<'_>) {
     for host in 0..2 {
         listen(&mut world.net, host, &mut input);
     }

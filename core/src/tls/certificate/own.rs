@@ -39,7 +39,7 @@ impl Certificate {
         let key_info = element(SEQUENCE, &[&element(SEQUENCE, &[P256_KEY]), &bits(point.as_bytes())]);
         let signed_key = [
             element(OCTET_STRING, &[&identity.public_key().to_protobuf()]),
-            element(OCTET_STRING, &[&identity.sign(provider, &signing_input(&key_info))]),
+            element(OCTET_STRING, &[&identity.signature(provider, &signing_input(&key_info))]),
         ];
         let value = element(OCTET_STRING, &[&element(SEQUENCE, &[&signed_key.concat()])]);
         let extension = element(SEQUENCE, &[&element(OID, &[LIBP2P_EXTENSION]), &value]);

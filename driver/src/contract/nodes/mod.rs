@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod connections;
 #[cfg(feature = "mesh")]
 pub mod dht;
+pub mod networks;
 mod pair;
 pub mod pressure;
 pub mod relays;

@@ -22,7 +22,8 @@ use crate::{
 /// Streams and channels work through a relay that has no limits.
 pub fn streams_and_channels_pass_through_a_relay(ends: &Ends) {
     each_pair(ends, async |pair| {
-        let [relay, alice, bob] = meet(pair, RelayConfig::allowing([identity(2).peer_id()]), false).await;
+        let [relay, alice, bob] =
+            meet(pair, Setup::default(), RelayConfig::allowing([identity(2).peer_id()]), false).await;
         let path = alice.link(&bob).unwrap().path;
         assert_eq!(path.circuit().map(|circuit| (circuit.relay, circuit.limit)), Some((relay.id, None)));
         let [near, far] = [&alice, &bob].map(|node| node.channel(Form::Named, Default::default()));
@@ -36,7 +37,7 @@ pub fn streams_and_channels_pass_through_a_relay(ends: &Ends) {
 /// Behind a limited relay, streams wait until the connection is direct.
 pub fn a_relayed_connection_becomes_direct(ends: &Ends) {
     each_pair(ends, async |pair| {
-        let [relay, alice, bob] = meet(pair, RelayConfig::default(), true).await;
+        let [relay, alice, bob] = meet(pair, Setup::default(), RelayConfig::default(), true).await;
         for (from, to, role) in [(&alice, &bob, Role::Dialer), (&bob, &alice, Role::Listener)] {
             pair.eventually(|| from.link(to).is_some_and(|link| (link.path, link.role) == (Path::Direct, role))).await;
         }
@@ -47,8 +48,8 @@ pub fn a_relayed_connection_becomes_direct(ends: &Ends) {
 }
 
 /// Returns a relay, a node that has dialed through it, and the node that has echoed a stream of the dialer.
-async fn meet(pair: &Pair<'_>, config: RelayConfig, hole_punching: bool) -> [Subject; 3] {
-    let with = |nat| Setup { nat: Some(nat), ..Setup::default() };
+pub(super) async fn meet(pair: &Pair<'_>, setup: Setup, config: RelayConfig, hole_punching: bool) -> [Subject; 3] {
+    let with = |nat| Setup { nat: Some(nat), ..setup.clone() };
     let relay = pair.start_dialer(3, with(Config { serve_relay: Some(config), ..Config::default() })).await;
     let alice = pair.start_dialer(1, with(Config::default())).await;
     let relays = Some(vec![relay.addr.clone()]);

@@ -10,7 +10,7 @@ use septa_core::{
     node::{self, Component, Intent, Path},
 };
 use septa_driver::{
-    contract::{Embedded, world::ECHO},
+    contract::{Embedded, Network, world::ECHO},
     nat::{Reachability, Reason, RelayConfig},
 };
 use septa_nat::{Config, Nat};
@@ -39,12 +39,25 @@ enum Peer {
 impl Peer {
     /// Starts a peer behind `router`, or a public one.
     async fn start(internet: &Internet, scheduler: Scheduler, router: Option<NatOptions>, config: Config) -> Self {
+        Self::start_in(Network::default(), internet, scheduler, router, config).await
+    }
+
+    async fn start_in(
+        network: Network,
+        internet: &Internet,
+        scheduler: Scheduler,
+        router: Option<NatOptions>,
+        config: Config,
+    ) -> Self {
         let number = internet.next_host();
         let ip = router.map_or_else(|| internet.make_public(number), |it| internet.add_router(it, &[number]).ip());
         if scheduler == Async {
-            let node = internet.start(ip, |node| match config.serve_relay {
-                Some(relay) => node.serve_relay(relay),
-                None => node.relays(config.relays.unwrap()).allow_limited_relays(config.allow_limited_relays),
+            let node = internet.start(ip, |node| {
+                let node = network.configure_node(node);
+                match config.serve_relay {
+                    Some(relay) => node.serve_relay(relay),
+                    None => node.relays(config.relays.unwrap()).allow_limited_relays(config.allow_limited_relays),
+                }
             });
             return Self::Async(node.await);
         }
@@ -52,7 +65,7 @@ impl Peer {
         let identity = Identity::generate(runtime.seed());
         let id = identity.peer_id();
         let nat = Nat::new(config, id, runtime.seed(), runtime.now(), runtime.unix_time()).unwrap();
-        let embedded = Embedded::start(runtime, identity, PORT).await;
+        let embedded = Embedded::start_in(network, runtime, identity, PORT).await;
         let nat = embedded.with(|host, now, _| {
             host.share_ports();
             host.serve(now, &[ECHO].into_iter().collect());
@@ -264,6 +277,20 @@ fn a_relay_dials_back() {
             let known = home.reachability(internet).await;
             assert!(matches!(known, Reachability::BehindNat { reason: Reason::DialBackFailed, .. }), "{known:?}");
             end(internet, [open, home, relay]).await;
+        });
+    }
+}
+
+#[test]
+fn a_dial_back_has_the_swarm_key_and_the_name_of_noise() {
+    for (client, server) in [(Async, Host), (Host, Async)] {
+        Internet::run(async |internet| {
+            let config = Config { serve_relay: Some(RelayConfig::default()), ..Config::default() };
+            let relay = Peer::start_in(Network::private(), internet, server, None, config).await;
+            let open = Peer::start_in(Network::private(), internet, client, Some(FORWARDED), relay.as_relay()).await;
+            let expected = Reachability::Public { addrs: vec![open.addr()], reason: Reason::DialedBack };
+            assert_eq!(open.reachability(internet).await, expected, "{client:?} at {server:?}");
+            end(internet, [open, relay]).await;
         });
     }
 }

@@ -12,8 +12,8 @@ use super::{Origin, field_len, schema};
 
 /// Precedes the signed fields (libp2p pubsub spec, "Message Signing").
 const SIGNING_PREFIX: &[u8] = b"libp2p-pubsub:";
-/// Room for all but topic and data in a message signed with Ed25519, the signing prefix included.
-const OVERHEAD: usize = SIGNING_PREFIX.len() + field_len(38) + field_len(8) + field_len(64);
+/// Room for all but topic and data in a message signed with an own key, the signing prefix included.
+const OVERHEAD: usize = SIGNING_PREFIX.len() + field_len(39) + field_len(8) + field_len(72);
 
 /// A published message, borrowed from its frame. Nothing in it has been verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,10 +78,10 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Encodes a message and signs it. The key is left out, because an Ed25519 peer id contains it.
+/// Encodes a message and signs it. The key is left out, because the peer id of an own key contains it.
 pub fn signed(author: &Identity, provider: &dyn Provider, seqno: u64, topic: &[u8], data: &[u8]) -> Vec<u8> {
     let mut out = bytes_to_sign(&Origin { author: author.peer_id(), seqno }, topic, Some(data));
-    let signature = author.sign(provider, &out);
+    let signature = author.signature(provider, &out);
     out.drain(..SIGNING_PREFIX.len());
     Writer::new(&mut out).bytes(schema::SIGNATURE, &signature);
     out

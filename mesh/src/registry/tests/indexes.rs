@@ -193,3 +193,17 @@ proptest! {
         prop_assert_eq!(catalogue_after(shuffled.into_iter().map(|(_, head)| head)), catalogue_after(heads.iter()));
     }
 }
+
+#[test]
+fn a_secp256k1_key_neither_owns_a_registry_nor_signs_in_one() {
+    use septa_core::{Identity, Seed, crypto::RustCrypto, sync::Arc};
+
+    let identity = Arc::new(Identity::from_secp256k1_bytes([7; 32]).unwrap());
+    let refusal = InvalidKey(identity.peer_id());
+    let follow = |owner| {
+        Follower::new(unpaced(), owner, identity.clone(), Arc::new(RustCrypto), Seed::from_bytes([1; 32]), Vec::new())
+    };
+
+    assert_eq!(follow(identity.peer_id()).err(), Some(refusal));
+    assert_eq!(append(&mut follow(key(0)).unwrap(), &release("t@1.0.0", "a")), Err(refusal.into()));
+}

@@ -15,6 +15,7 @@ use crate::{
     contract::{
         embedded::Embedded,
         ends::any_addr,
+        network::Network,
         world::{ECHO, LONG, identity},
     },
     node::{IncomingStreams, Node, ReachError, Subscription},
@@ -38,6 +39,7 @@ pub(in crate::contract::nodes) struct Setup {
     pub(in crate::contract::nodes) config: node::Config,
     pub(in crate::contract::nodes) connections: connection::Config,
     pub(in crate::contract::nodes) nat: Option<septa_nat::Config>,
+    pub(in crate::contract::nodes) network: Network,
     pub(in crate::contract::nodes) listen: Multiaddr,
     /// The protocol whose streams the case accepts.
     pub(in crate::contract::nodes) serves: ProtocolId,
@@ -59,6 +61,7 @@ impl Default for Setup {
             config,
             connections: Default::default(),
             nat: None,
+            network: Network::default(),
             listen: any_addr(),
             serves: ECHO,
             book: None,
@@ -324,6 +327,7 @@ impl Subject {
 
 async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<(Inner, Multiaddr)> {
     let mut builder = Node::builder(identity(number)).config(setup.config).connection_config(setup.connections);
+    builder = setup.network.configure_node(builder);
     let nat = setup.nat.unwrap_or_default();
     if let Some(relays) = nat.relays {
         builder = builder.relays(relays).hole_punching(nat.hole_punching);
@@ -347,7 +351,7 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
 }
 
 async fn start_host(kind: Kind, runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<(Inner, Multiaddr)> {
-    let Setup { config, connections, nat, listen, serves, book, perf } = setup;
+    let Setup { config, connections, nat, network, listen, serves, book, perf } = setup;
     let id = identity(number).peer_id();
     let file = book.as_ref().and_then(|path| fs::read(path).ok());
     let snapshot = file.map_or_else(Snapshot::default, |file| Snapshot::from_json(&file).unwrap());
@@ -355,12 +359,18 @@ async fn start_host(kind: Kind, runtime: &Arc<dyn Runtime>, number: u8, setup: S
     let connections = connection::Config { protocols: [serves].into_iter().collect(), ..connections };
     let embedded = if kind == Kind::Mio {
         let build = |builder: host::HostBuilder, now| {
-            Ok(builder.config(config).connection_config(connections).restore(now, snapshot, wall)?.0)
+            Ok(network
+                .configure_host(builder)
+                .config(config)
+                .connection_config(connections)
+                .restore(now, snapshot, wall)?
+                .0)
         };
         Embedded::start_on_mio(identity(number), build, &listen)?
     } else {
         let (node, _) = node::Node::restored(config, id, runtime.now(), runtime.seed(), snapshot, wall).unwrap();
-        let embedded = Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket()?);
+        let embedded =
+            Embedded::start_with(runtime.clone(), identity(number), node, connections, network, listen.socket()?);
         let embedded = embedded.await.ok()?;
         #[cfg(feature = "gossip")]
         embedded.serve_discovery();
