@@ -41,6 +41,9 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := saveKey(key); err != nil {
+		return err
+	}
 	options := []libp2p.Option{
 		libp2p.ListenAddrStrings(listenAddr("127.0.0.1", args[2])),
 		libp2p.ConnectionGater(loopbackOnly{}),
@@ -57,11 +60,14 @@ func run(args []string) error {
 	if hasTLS {
 		security = tlsOption(args[4:])
 	}
-	node, err := libp2p.New(append(options, libp2p.Identity(key), security, transportOption)...)
+	node, err := libp2p.New(append(options, libp2p.Identity(key), security, transportOption, privateOption)...)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
+	if err := watchIdentify(node); err != nil {
+		return err
+	}
 	serve(node)
 	execute := command
 	if hasTLS {
@@ -177,5 +183,6 @@ func identified(node host.Host, id peer.ID) (string, error) {
 		return "", err
 	}
 	protocols, err := node.Peerstore().GetProtocols(id)
-	return fmt.Sprintf("%s %v", agent, protocols), err
+	details, _ := identifyDetails.Load(id)
+	return fmt.Sprintf("%s %v %v", agent, protocols, details), err
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // noiseOnly replaces the default, with which a dialer chooses TLS and no test of a Septa listener would use Noise.
-var noiseOnly = libp2p.Security(noise.ID, noise.New)
+var noiseOnly = libp2p.Security(noiseName, noise.New)
 
 // tlsOption chooses the security protocols of the mode `tls`.
 func tlsOption(options []string) libp2p.Option {

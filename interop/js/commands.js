@@ -96,7 +96,8 @@ export function identified (node) {
   /** @type {Map<string, string>} */
   const peers = new Map()
   node.addEventListener('peer:identify', ({ detail }) => {
-    peers.set(detail.peerId.toString(), `${detail.agentVersion} ${detail.protocols.join(' ')}`)
+    const details = `${detail.protocolVersion} ${detail.signedPeerRecord ? 'signed' : ''}`
+    peers.set(detail.peerId.toString(), `${detail.agentVersion} ${detail.protocols.join(' ')} ${details}`)
   })
   return async (/** @type {string} */ peer) => {
     for (let tries = 0; tries < 100 && !peers.has(peer); tries++) {

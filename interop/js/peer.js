@@ -2,7 +2,6 @@
 import './node20.js'
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { identify } from '@libp2p/identify'
-import { noise } from '@libp2p/noise'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { ping } from '@libp2p/ping'
 import { tcp } from '@libp2p/tcp'
@@ -10,6 +9,7 @@ import { yamux } from '@libp2p/yamux'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { handlers, identified, obey } from './commands.js'
+import { connectionProtector, namedNoise, saveKey } from './network.js'
 
 const [keyType, seed, port, mode, ...options] = process.argv.slice(2)
 const isWebSocket = process.env.INTEROP_TRANSPORT === 'tcp/PORT/ws'
@@ -21,12 +21,14 @@ const types = /** @type {const} */ ({ rsa: 'RSA', secp256k1: 'secp256k1' })
 const privateKey = keyType === 'ed25519'
   ? await generateKeyPairFromSeed('Ed25519', new Uint8Array(32).fill(Number(seed)))
   : await generateKeyPair(types[/** @type {keyof types} */ (keyType)])
+saveKey(privateKey)
 
 const node = await createLibp2p({
   privateKey,
   addresses: { listen: [`/ip4/127.0.0.1/tcp/${port}${isWebSocket ? '/ws' : ''}`] },
   transports: [isWebSocket ? (await import('@libp2p/websockets')).webSockets() : tcp()],
-  connectionEncrypters: [tls?.encrypter(options) ?? noise()],
+  connectionEncrypters: [tls?.encrypter(options) ?? namedNoise],
+  connectionProtector,
   streamMuxers: [yamux()],
   // The monitor and the DHT both ping, but only one ping stream is allowed. When they coincide, js-libp2p forgets the
   // new server or aborts the connection, whatever its peer does.

@@ -8,6 +8,7 @@ pub mod dht;
 pub mod exchange;
 pub mod gossip;
 pub mod nat;
+pub mod network;
 mod rsa_key;
 mod rust_peer;
 mod serve;

@@ -48,7 +48,7 @@ use libp2p::{
     core::transport::ListenerId,
     identify,
     identity::Keypair,
-    noise, ping,
+    ping,
     swarm::{
         ConnectionId, DialError, NetworkBehaviour, SwarmEvent,
         dial_opts::{DialOpts, PeerCondition},
@@ -62,7 +62,11 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{TlsConfig, serve, tls};
+use crate::{
+    TlsConfig,
+    network::{self, NamedNoise},
+    serve, tls,
+};
 
 /// The time limit of every wait in this crate; far above what loopback needs on a busy machine.
 pub const WAIT: Duration = Duration::from_secs(30);
@@ -384,8 +388,12 @@ fn build(keypair: Keypair, config: &RustPeerConfig, events: EventLog) -> Swarm<B
     let builder = SwarmBuilder::with_existing_identity(keypair).with_tokio();
     // The security protocol is part of the builder's type until `build`.
     match config.tls {
+        None if network::is_private() => {
+            let Ok(builder) = builder.with_other_transport(network::private_transport);
+            builder.with_behaviour(behaviour).expect("no behaviour fails").with_swarm_config(limits).build()
+        }
         None => {
-            let builder = builder.with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default);
+            let builder = builder.with_tcp(tcp::Config::default(), NamedNoise::new, yamux::Config::default);
             let builder = builder.expect("a fresh key signs").with_quic();
             let Ok(builder) = builder.with_other_transport(crate::websocket::transport);
             let builder = builder.with_behaviour(behaviour);

@@ -24,6 +24,9 @@ async fn main() -> Result<(), Failure> {
         "rsa" => Keypair::rsa_from_pkcs8(&mut rsa_key())?,
         _ => return Err(format!("{key_type} is no type of key").into()),
     };
+    if let Some(file) = std::env::var_os("INTEROP_SAVE_KEY") {
+        std::fs::write(file, keypair.to_protobuf_encoding()?)?;
+    }
     let addr = listen_addr("127.0.0.1", port).parse()?;
     let tls = match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::rust::run(keypair, addr, options).await,
@@ -87,7 +90,7 @@ impl Peer {
             _ => None,
         });
         let info = identified.await?;
-        Ok(format!("{} {:?}", info.agent_version, info.protocols))
+        Ok(format!("{} {:?} {}", info.agent_version, info.protocols, info.protocol_version))
     }
 
     async fn muxer(&self, peer: &str) -> Result<String, Failure> {

@@ -12,7 +12,7 @@ use septa_interop::{
     commands::{Failure, Node, listen_addr, obey},
     dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
-    gossip, nat,
+    gossip, nat, network,
 };
 use tokio::sync::Mutex;
 
@@ -28,9 +28,12 @@ async fn main() -> Result<(), Failure> {
         return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]".into());
     };
     if key_type != "ed25519" {
-        return Err(format!("Septa has no keys of the type {key_type}").into());
+        return Err(format!("a key of the type {key_type} needs INTEROP_IDENTITY").into());
     }
-    let identity = Identity::generate(Seed::from_bytes([seed.parse()?; 32]));
+    let identity = match std::env::var_os("INTEROP_IDENTITY") {
+        Some(file) => septa_driver::adapter::load_identity(file)?,
+        None => Identity::generate(Seed::from_bytes([seed.parse()?; 32])),
+    };
     let (mut builder, ip) = match rest {
         [layer, options @ ..] if layer == "nat" => {
             (nat::septa::configure(Septa::builder(identity), &nat::Options::new(options))?, "0.0.0.0")
@@ -44,7 +47,7 @@ async fn main() -> Result<(), Failure> {
         // These cases close right after 16 MiB, and a reader on a busy machine can need more than the default second.
         builder = builder.connection_config(Config { drain_timeout: MAX_DRAIN_TIMEOUT, ..Config::default() });
     }
-    let node = septa_tokio::build_node(builder)?;
+    let node = septa_tokio::build_node(network::configure(builder)?)?;
     let addr = listen_addr(ip, port).parse()?;
     match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::septa::run(node, &addr, options).await,

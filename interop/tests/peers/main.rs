@@ -18,6 +18,7 @@ mod kubo;
 mod mdns;
 mod nat;
 mod netns;
+mod networks;
 mod peer;
 mod quic;
 mod request_response;

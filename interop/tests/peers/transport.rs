@@ -1,6 +1,12 @@
 //! The transport on which the peers of a test listen.
 
-use std::{cell::Cell, ffi::OsString, fs, path::PathBuf};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    ffi::OsString,
+    fs,
+    path::PathBuf,
+};
 
 pub(crate) use septa_core::multiaddr::Transport;
 use tempfile::NamedTempFile;
@@ -8,6 +14,7 @@ use tempfile::NamedTempFile;
 // Each test has its own thread.
 thread_local! {
     pub(crate) static TRANSPORT: Cell<Transport> = const { Cell::new(Transport::Tcp) };
+    static VARIABLES: RefCell<BTreeMap<&'static str, OsString>> = const { RefCell::new(BTreeMap::new()) };
     static CERTIFICATE: NamedTempFile = new_certificate();
 }
 
@@ -49,7 +56,16 @@ pub(crate) fn variables() -> Vec<(&'static str, OsString)> {
     if TRANSPORT.get() == Transport::SecureWebSocket {
         variables.extend(["INTEROP_CERTIFICATE", "SSL_CERT_FILE"].map(|name| (name, certificate().into())));
     }
+    variables.extend(VARIABLES.with_borrow(Clone::clone));
     variables
+}
+
+/// Sets or removes a variable for the peers that the current test starts from now on.
+pub(crate) fn set_variable(name: &'static str, value: Option<&str>) {
+    VARIABLES.with_borrow_mut(|variables| match value {
+        Some(value) => variables.insert(name, value.into()),
+        None => variables.remove(name),
+    });
 }
 
 /// A PEM file with a self-signed certificate and its key, for loopback and the test's own addresses under `netns`.

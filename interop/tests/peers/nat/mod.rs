@@ -1,5 +1,6 @@
 //! Relays, hole punching and AutoNAT through real NATs. Each case runs in a network of its own; see `lab/run`.
 
+mod private;
 mod program;
 mod quic;
 mod routers;

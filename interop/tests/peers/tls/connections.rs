@@ -1,14 +1,14 @@
 //! How a TLS connection starts and ends.
 
 use septa_core::{
-    Role,
-    connection::{CloseReason, Security, codes},
+    Identity, Role,
+    connection::{CloseReason, DialSecurity, Security, codes},
     tls::CipherSuite,
 };
-use septa_driver::adapter::has_aes_instructions;
+use septa_driver::{Endpoint, adapter::has_aes_instructions};
 
 use super::{
-    pair::{Pair, septa_with_tls, stock},
+    pair::{Pair, echo_protocol, septa_with_tls, stock},
     tap::Tap,
 };
 use crate::{
@@ -20,6 +20,13 @@ use crate::{
 pub(super) fn expected_security(program: Program, role: Role) -> Security {
     let is_aes_first = has_aes_instructions() && (role == Role::Dialer || program == Program::Go);
     Security::Tls(if is_aes_first { CipherSuite::Aes128Gcm } else { CipherSuite::ChaCha20Poly1305 })
+}
+
+pub(super) async fn septa_has_a_secp256k1_key(program: Program, role: Role) {
+    let identity = Identity::from_secp256k1_bytes([7; 32]).unwrap();
+    let septa = Endpoint::builder(identity).serve([echo_protocol()]).dial_security(DialSecurity::Tls);
+    let mut peer = stock(program, "tls").await;
+    assert_eq!(Pair::new(septa, role, &mut peer).await.security().await, expected_security(program, role));
 }
 
 pub(super) async fn every_key_type(program: Program, role: Role) {

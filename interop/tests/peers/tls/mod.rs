@@ -43,6 +43,7 @@ macro_rules! common {
     ($program:ident) => {
         both_roles! { $program:
             connections::every_key_type
+            connections::septa_has_a_secp256k1_key
             connections::the_muxer_is_agreed_early_if_the_peer_can
             connections::a_graceful_close_is_no_error
             renewal::septa_renews_its_key_during_a_transfer
