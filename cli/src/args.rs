@@ -18,6 +18,7 @@ mod relay;
 mod sim;
 mod ssh;
 mod transfer;
+mod transport;
 pub(crate) mod websocket;
 
 use std::{
@@ -27,15 +28,14 @@ use std::{
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use septa_core::{ProtocolId, connection::Congestion};
+use septa_core::ProtocolId;
 
 use crate::escape;
 pub(crate) use chat::{CHAT_TOPIC, ChatArgs};
-use congestion::CongestionArgs;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use dial::{DialArgs, Security};
-pub(crate) use keys::{IdCommand, KeyCommand};
+pub(crate) use keys::{IdCommand, KeyCommand, KeyType};
 pub(crate) use listen::ListenArgs;
 pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;
@@ -48,6 +48,7 @@ pub(crate) use relay::{PortMap, RelayArgs, Relays};
 pub(crate) use sim::SimArgs;
 pub(crate) use ssh::SshArgs;
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
+use transport::TransportArgs;
 
 const AFTER_HELP: &str = "\
 septa help COMMAND describes a command and its options.
@@ -91,7 +92,7 @@ pub(crate) enum Command {
         #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
         timeout: Duration,
         #[command(flatten)]
-        congestion: CongestionArgs,
+        transport: TransportArgs,
     },
     /// Create, import or show an identity file.
     Id {
@@ -108,7 +109,7 @@ pub(crate) enum Command {
     Chat(ChatArgs),
     #[command(flatten)]
     Packages(PackageCommand),
-    /// Create the key of a cluster or of a closed team.
+    /// Create the key of a cluster, a closed team or a private network.
     Key {
         #[command(subcommand)]
         command: KeyCommand,
@@ -182,20 +183,20 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// Returns the value of `--congestion`, unless the command reads it with its other settings.
-    pub(crate) fn congestion(&self) -> Option<Congestion> {
+    /// Returns the options for connections, unless the command reads them with its other settings.
+    pub(crate) fn transport(&self) -> Option<&TransportArgs> {
         match self {
-            Self::Send(args) => args.network.congestion.chosen,
-            Self::Recv(args) => args.network.congestion.chosen,
-            Self::Demo { congestion, .. } => congestion.chosen,
-            Self::Listen(args) => args.congestion.chosen,
-            Self::Relay(args) => args.congestion.chosen,
-            Self::Chat(args) => args.congestion.chosen,
+            Self::Send(args) => Some(&args.network.transport),
+            Self::Recv(args) => Some(&args.network.transport),
+            Self::Demo { transport, .. } => Some(transport),
+            Self::Listen(args) => Some(&args.transport),
+            Self::Relay(args) => Some(&args.transport),
+            Self::Chat(args) => Some(&args.transport),
             Self::Ping { dial, .. } | Self::Identify { dial } | Self::Echo { dial, .. } | Self::Perf { dial, .. } => {
-                dial.congestion.chosen
+                Some(&dial.transport)
             }
             Self::Dht { command: DhtCommand::Find { join, .. } | DhtCommand::Provide { join, .. } } => {
-                join.congestion.chosen
+                Some(&join.transport)
             }
             Self::Node(_) | Self::Packages(_) => None,
             Self::Id { .. } | Self::Key { .. } | Self::Control(_) | Self::Sim(_) | Self::Completions { .. } => None,

@@ -9,7 +9,7 @@ use std::{
 
 use futures_util::future::join_all;
 use septa_core::{
-    Identity, Seed,
+    Identity, Seed, SwarmKey,
     connection::{Congestion, DialSecurity},
 };
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
@@ -34,6 +34,7 @@ pub(crate) struct Context {
     runtime: Arc<TokioRuntime>,
     pub(crate) output: Output,
     congestion: Cell<Option<Congestion>>,
+    swarm_key: RefCell<Option<SwarmKey>>,
     ends: RefCell<Vec<End>>,
 }
 
@@ -48,7 +49,13 @@ impl Context {
     pub(crate) fn new(output: Output) -> Result<Self, Failure> {
         let runtime = TokioRuntime::current()
             .map_err(|error| Failure::new(format_args!("cannot start: {error}"), "check the limits of this process"))?;
-        Ok(Self { runtime: Arc::new(runtime), output, congestion: Cell::new(None), ends: RefCell::default() })
+        Ok(Self {
+            runtime: Arc::new(runtime),
+            output,
+            congestion: Cell::new(None),
+            swarm_key: RefCell::default(),
+            ends: RefCell::default(),
+        })
     }
 
     /// Chooses the congestion control of the nodes and endpoints that are configured afterwards.
@@ -61,6 +68,15 @@ impl Context {
         let congestion = self.congestion.get()?;
         log::show_warnings();
         Some(congestion)
+    }
+
+    /// Chooses the private network of the nodes and endpoints that are configured afterwards.
+    pub(crate) fn set_swarm_key(&self, key: Option<SwarmKey>) {
+        self.swarm_key.replace(key);
+    }
+
+    pub(crate) fn swarm_key(&self) -> Option<SwarmKey> {
+        self.swarm_key.borrow().clone()
     }
 
     /// A seed from the operating system.
@@ -86,6 +102,9 @@ impl Context {
         let mut builder = otlp::configure(Node::builder(identity).agent_version(AGENT));
         if let Some(congestion) = self.congestion() {
             builder = builder.congestion(congestion);
+        }
+        if let Some(key) = self.swarm_key() {
+            builder = builder.swarm_key(key);
         }
         Ok(match keylog {
             Some(file) => builder.dangerous_key_log(KeyLogFile::open(file)?),
@@ -123,6 +142,9 @@ impl Context {
         let mut builder = Endpoint::builder(identity).agent_version(AGENT).dial_security(security);
         if let Some(congestion) = self.congestion() {
             builder = builder.congestion(congestion);
+        }
+        if let Some(key) = self.swarm_key() {
+            builder = builder.swarm_key(key);
         }
         if let Some(file) = keylog {
             builder = builder.dangerous_key_log(KeyLogFile::open(file)?);

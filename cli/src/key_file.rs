@@ -1,4 +1,4 @@
-//! Files with the key of a cluster.
+//! Files with the key of a cluster or of a private network.
 
 use std::{
     fs::{self, File},
@@ -6,30 +6,53 @@ use std::{
     path::Path,
 };
 
-use septa_core::group::Key;
+use septa_core::{SwarmKey, group::Key};
 
 use crate::{failure::Failure, small_file};
 
 /// Maximum length of a key file, in bytes.
 const MAX_LEN: usize = 4096;
 
-/// Reads the key in `file`, and warns if every user can read it.
+/// Reads the key of a cluster or a team.
 pub(crate) fn load(file: &Path) -> Result<Key, Failure> {
-    // The usual error quotes the path, which would put the key into a log.
-    let is_key = |text: Option<&str>| text.is_some_and(|text| text.len() == 64 && text.parse::<Key>().is_ok());
-    if is_key(file.file_name().and_then(|name| name.to_str())) && !file.exists() {
-        return Err(Failure::new("this is a key, not a path", "save it in a file and name that"));
-    }
-    let name = file.display();
-    let key = Key::from_saved(&small_file::read(file, MAX_LEN)?).map_err(|_| {
+    let invalid = |_| {
         Failure::new(
-            format_args!("{name} holds no cluster key, which is 32 random bytes in hex or base64"),
+            format_args!("{} holds no cluster key, which is 32 random bytes in hex or base64", file.display()),
             "copy the key again, or create another file with septa key new --out FILE",
         )
-    })?;
+    };
+    load_with(file, |content| Key::from_saved(content).map_err(invalid))
+}
+
+/// Reads the key of a private network.
+pub(crate) fn load_swarm_key(file: &Path) -> Result<SwarmKey, Failure> {
+    let invalid = |_| {
+        Failure::new(
+            format_args!(
+                "{} holds no swarm key, which is /key/swarm/psk/1.0.0/, /base16/ and 64 digits",
+                file.display()
+            ),
+            "copy the whole swarm.key again, or start a new network with septa key new --swarm --out FILE",
+        )
+    };
+    load_with(file, |content| SwarmKey::from_saved(content).map_err(invalid))
+}
+
+/// Reads the key in `file`, and warns if every user can read it.
+fn load_with<K>(file: &Path, parse: impl FnOnce(&[u8]) -> Result<K, Failure>) -> Result<K, Failure> {
+    // The usual error quotes the path, which would put the key into a log.
+    let is_key = |text: Option<&str>| text.is_some_and(|text| text.len() == 64 && text.parse::<Key>().is_ok());
+    let is_content = file.to_string_lossy().contains("/key/swarm/psk/");
+    if (is_content || is_key(file.file_name().and_then(|name| name.to_str()))) && !file.exists() {
+        return Err(Failure::new("this is a key, not a path", "save it in a file and name that"));
+    }
+
+    let key = parse(&small_file::read(file, MAX_LEN)?)?;
+
     // The group is allowed, because Kubernetes gives a secret to a pod's user that way.
     #[cfg(unix)]
     if fs::metadata(file).is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o004 != 0) {
+        let name = file.display();
         let file = crate::shell::path(file);
         crate::output::warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {file}"));
     }
@@ -38,7 +61,16 @@ pub(crate) fn load(file: &Path) -> Result<Key, Failure> {
 
 /// Writes a key to `file`, which must not exist. Only this user can read it.
 pub(crate) fn save(file: &Path, key: &Key) -> Result<(), Failure> {
-    create(file, key).map_err(|error| {
+    save_text(file, &key.to_hex())
+}
+
+/// Works like [`save`], for the key of a private network.
+pub(crate) fn save_swarm_key(file: &Path, key: &SwarmKey) -> Result<(), Failure> {
+    save_text(file, key.to_saved().trim_end())
+}
+
+fn save_text(file: &Path, text: &str) -> Result<(), Failure> {
+    create(file, text).map_err(|error| {
         let hint = match error.kind() {
             ErrorKind::AlreadyExists => "choose another name; keys are never overwritten",
             _ => "check the path, its permissions and the free space of the disk",
@@ -47,10 +79,10 @@ pub(crate) fn save(file: &Path, key: &Key) -> Result<(), Failure> {
     })
 }
 
-fn create(path: &Path, key: &Key) -> io::Result<()> {
+fn create(path: &Path, text: &str) -> io::Result<()> {
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path)?;
-    writeln!(file, "{}", *key.to_hex()).and_then(|()| file.sync_all()).inspect_err(|_| _ = fs::remove_file(path))
+    writeln!(file, "{text}").and_then(|()| file.sync_all()).inspect_err(|_| _ = fs::remove_file(path))
 }

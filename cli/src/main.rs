@@ -107,18 +107,25 @@ fn begin(has_node: bool, output: Output) -> Result<(Runtime, Context), Failure> 
 }
 
 async fn run(command: Command, context: &Context) -> Result<(), Failure> {
-    context.set_congestion(command.congestion());
+    if let Some(transport) = command.transport() {
+        context.set_congestion(transport.congestion);
+        context.set_swarm_key(transport.swarm_key.as_deref().map(key_file::load_swarm_key).transpose()?);
+    }
+
     match command {
         Command::Demo { timeout, .. } => commands::demo::run(context, timeout).await,
-        Command::Id { command: IdCommand::New { out } } => commands::id::new(context, &out),
-        Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(context, &file, &out),
+        Command::Id { command: IdCommand::New { out, key_type } } => commands::id::new(context, &out, key_type),
+        Command::Id { command: IdCommand::Import { file, out, key_type } } => {
+            commands::id::import(context, &file, &out, key_type)
+        }
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(context, &file),
         Command::Send(args) => commands::transfer::send::run(context, args).await,
         Command::Recv(args) => commands::transfer::recv::run(context, args).await,
         Command::Listen(args) => commands::listen::run(context, args).await,
         Command::Relay(args) => commands::relay::run(context, args).await,
         Command::Chat(args) => commands::chat::run(context, args).await,
-        Command::Key { command: KeyCommand::New { out } } => commands::key::new(context, &out),
+        Command::Key { command: KeyCommand::New { out, swarm: false } } => commands::key::new(context, &out),
+        Command::Key { command: KeyCommand::New { out, swarm: true } } => commands::key::new_swarm_key(context, &out),
         Command::Node(flags) => commands::node::run(context, flags).await,
         Command::Packages(command) => commands::packages::run(context, command).await,
         Command::Control(command) => commands::control::run(command, context.output).await,

@@ -19,6 +19,11 @@ pub(crate) fn has_option(option: &str) -> bool {
     words().any(|word| word.split('=').next() == Some(option))
 }
 
+/// The option that a command at the other end needs to reach this process. Empty outside a private network.
+pub(crate) fn swarm_key_option() -> &'static str {
+    if has_option("--swarm-key") { " --swarm-key FILE" } else { "" }
+}
+
 /// Returns the command line of this process with `added`, and without the `removed` options and their values.
 pub(crate) fn rerun(removed: &[&str], added: &str) -> String {
     edited(words(), removed, added)

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::Multiaddr;
 
-use super::{CongestionArgs, PortMap, Relays, SshArgs, address, nick, quantity, websocket};
+use super::{PortMap, Relays, SshArgs, TransportArgs, address, nick, quantity, websocket};
 
 /// The topic of `chat` without `--topic`.
 pub(crate) const CHAT_TOPIC: &str = "septa-chat";
@@ -49,7 +49,7 @@ pub(crate) struct ChatArgs {
     #[command(flatten)]
     pub(crate) ssh: SshArgs,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }
 
 /// Parses the topic of a chat. The limit leaves room for the suffix of its second topic.

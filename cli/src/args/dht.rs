@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::dht::{Config, Key};
 
-use super::{CongestionArgs, PortMap, Relays, address};
+use super::{PortMap, Relays, TransportArgs, address};
 
 const KEY_FORMS: &str = "a content ID of 64 hex digits, name:TEXT, registry:KEY or hex:BYTES";
 
@@ -64,7 +64,7 @@ pub(crate) struct DhtArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) identity: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }
 
 /// The goal of `dht find`.

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, connection::DialSecurity};
 
-use super::{CongestionArgs, address, quantity};
+use super::{TransportArgs, address, quantity};
 
 /// Arguments of every command that dials.
 #[derive(Args, Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct DialArgs {
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }
 
 /// The values of `--security`.

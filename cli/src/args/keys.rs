@@ -7,19 +7,25 @@ use clap::Subcommand;
 /// Commands for identity files.
 #[derive(Subcommand, Debug)]
 pub(crate) enum IdCommand {
-    /// Create an Ed25519 identity; an existing file is never overwritten.
+    /// Create an identity; an existing file is never overwritten.
     New {
         /// File to write, readable by its owner only.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+        /// The type of the key. Only Ed25519 can publish packages.
+        #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t, ignore_case = true)]
+        key_type: KeyType,
     },
-    /// Import an Ed25519 private key: libp2p, IPFS, PKCS#8, OpenSSH, or a 32-byte seed (raw or hex).
+    /// Import a private key: libp2p, IPFS, 32 bytes (raw or hex), or for Ed25519 also PKCS#8 and OpenSSH.
     Import {
         /// File with the key, or - for standard input. It is not changed.
         file: PathBuf,
         /// Identity file to write, readable by its owner only.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+        /// The type of a key of 32 bytes, which does not name its own. Default: ed25519.
+        #[arg(long = "type", value_name = "TYPE", value_enum, ignore_case = true)]
+        key_type: Option<KeyType>,
     },
     /// Print the peer ID of an identity file.
     Show {
@@ -28,7 +34,15 @@ pub(crate) enum IdCommand {
     },
 }
 
-/// Commands for cluster keys.
+/// The values of `--type`.
+#[derive(Clone, Copy, PartialEq, Debug, Default, clap::ValueEnum)]
+pub(crate) enum KeyType {
+    #[default]
+    Ed25519,
+    Secp256k1,
+}
+
+/// Commands for shared keys.
 #[derive(Subcommand, Debug)]
 pub(crate) enum KeyCommand {
     /// Create a random key; an existing file is never overwritten.
@@ -36,5 +50,8 @@ pub(crate) enum KeyCommand {
         /// File to write, readable by its owner only.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+        /// Write the swarm.key of a private network, for --swarm-key and for other libp2p programs.
+        #[arg(long)]
+        swarm: bool,
     },
 }

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, ProtocolId};
 
-use super::{CongestionArgs, MonitorArgs, PortMap, Relays, address, quantity, websocket};
+use super::{MonitorArgs, PortMap, Relays, TransportArgs, address, quantity, websocket};
 
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
@@ -48,5 +48,5 @@ pub(crate) struct ListenArgs {
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }

@@ -18,6 +18,7 @@ const SWITCH: &str = "BOOL";
 
 pub(super) const CONGESTION_HELP: &str =
     "Congestion control for sending: bbr, which fills a lossy line, or cubic. Default: cubic; over TCP, the system's";
+pub(super) const SWARM_KEY_HELP: &str = "Connect only with the private network of this swarm.key. It turns QUIC off";
 
 impl Setting {
     pub(crate) fn is_switch(&self) -> bool {
@@ -53,6 +54,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("tls-cert", "FILE", "The certificate chain for listening on wss://, in PEM. A renewed one is picked up"),
     one("tls-key", "FILE", "The private key of --tls-cert, in PEM. Default: the same file"),
     one("congestion", "NAME", CONGESTION_HELP),
+    one("swarm-key", "FILE", SWARM_KEY_HELP),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one(
         "socket",

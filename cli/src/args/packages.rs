@@ -62,6 +62,9 @@ pub(crate) struct HomeArgs {
     config: Option<OsString>,
     #[arg(long, value_name = "NAME", help = super::node::CONGESTION_HELP)]
     congestion: Option<OsString>,
+    /// Connect only with the private network of this swarm.key. The home folder remembers it.
+    #[arg(long, value_name = "FILE")]
+    swarm_key: Option<OsString>,
     /// Give up after waiting this long for other nodes.
     #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
@@ -75,6 +78,7 @@ impl HomeArgs {
             ("key-file", &self.key_file),
             ("config", &self.config),
             ("congestion", &self.congestion),
+            ("swarm-key", &self.swarm_key),
         ])
     }
 }

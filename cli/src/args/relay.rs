@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, PeerId};
 
-use super::{CongestionArgs, MonitorArgs, address, quantity, websocket::WebSocketArgs};
+use super::{MonitorArgs, TransportArgs, address, quantity, websocket::WebSocketArgs};
 
 /// Arguments of `relay`.
 #[derive(Args, Debug)]
@@ -38,7 +38,7 @@ pub(crate) struct RelayArgs {
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }
 
 /// The relays through which a command is reached.

@@ -6,7 +6,7 @@ use clap::Args;
 use septa_core::Multiaddr;
 use septa_driver::offer::Code;
 
-use super::{CongestionArgs, PortMap, Relays, address, quantity};
+use super::{PortMap, Relays, TransportArgs, address, quantity};
 
 /// Arguments of `send`.
 #[derive(Args, Debug)]
@@ -65,7 +65,7 @@ pub(crate) struct NetworkArgs {
     #[arg(long)]
     pub(crate) no_mdns: bool,
     #[command(flatten)]
-    pub(crate) congestion: CongestionArgs,
+    pub(crate) transport: TransportArgs,
 }
 
 impl RecvArgs {

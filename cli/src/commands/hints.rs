@@ -5,6 +5,7 @@ use std::{borrow::Cow, error::Error};
 use septa_core::{
     connection::{CloseReason, Layer, ProtocolError},
     multiaddr::Transport,
+    multistream::{self, Foreign},
     node::{DialFailure, FailedAttempt},
 };
 
@@ -39,8 +40,23 @@ pub(super) fn of_attempts(attempts: &[FailedAttempt], args: &DialArgs) -> Cow<'s
     reached.unwrap_or(OTHERWISE.into())
 }
 
+/// The hint for a connection that has probably failed for a wrong or missing swarm key.
+pub(super) fn of_swarm_key(reason: &CloseReason) -> Option<&'static str> {
+    match reason {
+        CloseReason::Protocol(ProtocolError::PrivateNetwork(_)) => Some("compare --swarm-key with the peer's"),
+        CloseReason::Protocol(ProtocolError::Multistream(multistream::Error::NotLibp2p(Foreign::Unknown))) => {
+            Some("if the port is right, add --swarm-key FILE")
+        }
+        _ => None,
+    }
+}
+
 /// The hint for a connection that has closed for this reason.
 pub(super) fn of_close(reason: &CloseReason, args: &DialArgs) -> Cow<'static, str> {
+    if let Some(hint) = of_swarm_key(reason) {
+        return hint.into();
+    }
+
     let (security, is_quic) = (args.security, args.address.transport() == Some(Transport::Quic));
     // A key log works only with Noise, and cannot be combined with the option.
     let retry = |added| format!("the peer is running; try: {}", shell::rerun(&["--security", "--keylog"], added));

@@ -10,22 +10,33 @@ use septa_core::Identity;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::{context::Context, failure::Failure, identity_file, key_import, output::Output, shell, small_file};
+use crate::{
+    args::KeyType, context::Context, failure::Failure, identity_file, key_import, output::Output, shell, small_file,
+};
 
 /// `septa id new`.
-pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
-    let identity = Identity::generate(context.seed());
+pub(crate) fn new(context: &Context, out: &Path, key_type: KeyType) -> Result<(), Failure> {
+    let identity = match key_type {
+        KeyType::Ed25519 => Identity::generate(context.seed()),
+        KeyType::Secp256k1 => Identity::from_secp256k1_bytes(context.seed().secret_stream().next_key())
+            .map_err(|error| Failure::new(error, "build septa with its default features"))?,
+    };
     identity_file::save(out, &identity)?;
     print(&identity, context.output);
     Ok(())
 }
 
 /// `septa id import`.
-pub(crate) fn import(context: &Context, file: &Path, out: &Path) -> Result<(), Failure> {
+pub(crate) fn import(context: &Context, file: &Path, out: &Path, key_type: Option<KeyType>) -> Result<(), Failure> {
     let name = if file == Path::new("-") { "standard input".to_owned() } else { file.display().to_string() };
     let key = read_key(file).map_err(|error| small_file::cannot_read(&name, &error))?;
-    let identity = key_import::read(&key)
+    let identity = key_import::read_as(&key, key_type.unwrap_or_default())
         .map_err(|refusal| Failure::new(format_args!("{name} {refusal}"), with_paths(refusal.hint(), file, out)))?;
+    if key_type.is_some_and(|wanted| wanted != type_of(&identity)) {
+        let found = type_of(&identity);
+        return Err(Failure::new(format_args!("{name} holds a key of type {found:?}"), "leave out --type"));
+    }
+
     identity_file::save(out, &identity)?;
     print(&identity, context.output);
     Ok(())
@@ -54,7 +65,11 @@ pub(crate) fn show(context: &Context, file: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
+fn type_of(identity: &Identity) -> KeyType {
+    if identity.public_key().ed25519_bytes().is_some() { KeyType::Ed25519 } else { KeyType::Secp256k1 }
+}
+
 fn print(identity: &Identity, output: Output) {
     let peer = identity.peer_id();
-    output.result(peer, json!({ "peer_id": peer.to_string(), "key_type": "Ed25519" }));
+    output.result(peer, json!({ "peer_id": peer.to_string(), "key_type": format!("{:?}", type_of(identity)) }));
 }

@@ -16,6 +16,7 @@ pub(super) struct Invitation {
 impl Invitation {
     /// Returns the text for these addresses, which end in the peer ID.
     pub(super) fn text(&self, addresses: &[Multiaddr]) -> String {
+        let key = shell::swarm_key_option();
         let mut text = String::new();
         for address in addresses {
             let ip = ip_of(address);
@@ -27,19 +28,20 @@ impl Invitation {
                 _ if address.is_circuit() || ip.is_some_and(is_public) => "on a machine anywhere, type".to_owned(),
                 _ => "on another machine, type".to_owned(),
             };
-            let _ = writeln!(text, "Listening. To talk to this node, {place}:\n\n  septa ping {address}");
+            let _ = writeln!(text, "Listening. To talk to this node, {place}:\n\n  septa ping {address}{key}");
             if let Some(protocol) = &self.echo {
                 let protocol = shell::quoted(&untrusted(protocol.as_str()));
-                let _ = writeln!(text, "  septa echo {address} --protocol {protocol} --bytes 16M");
+                let _ = writeln!(text, "  septa echo {address} --protocol {protocol} --bytes 16M{key}");
             }
             if self.perf {
-                let _ = writeln!(text, "  septa perf {address} --upload 1G --download 1G");
+                let _ = writeln!(text, "  septa perf {address} --upload 1G --download 1G{key}");
             }
             text.push('\n');
         }
         if !addresses.is_empty() && addresses.iter().all(is_loopback) {
-            // A key log cannot be combined with QUIC.
-            let quic = if shell::has_option("--keylog") { "" } else { " --listen quic://0.0.0.0:4001" };
+            // Neither a key log nor a swarm key can be combined with QUIC.
+            let quic =
+                if shell::has_option("--keylog") || !key.is_empty() { "" } else { " --listen quic://0.0.0.0:4001" };
             let _ = write!(text, "To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001{quic}. ");
         }
         text + "Ctrl-C ends it."

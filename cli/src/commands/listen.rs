@@ -34,7 +34,11 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     start_log(&args.monitor, log::Filter::off())?;
     let timeout = args.timeout;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
-    super::check_keylog(args.keylog.as_deref(), [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten())?;
+    super::check_quic(
+        context,
+        args.keylog.as_deref(),
+        [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten(),
+    )?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
     builder = args.port_map.configure(builder);

@@ -113,7 +113,7 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
         let hint = address::for_quic(address).unwrap_or(hints::OTHERWISE.into());
         return Err(Failure::new(&error, hint).with_code(error.classify()));
     }
-    check_keylog(keylog, [address])?;
+    check_quic(context, keylog, [address])?;
     if names_peer {
         let builder = context.node(identity, keylog)?.transport_fallback(FALLBACK);
         let node = context.build_node(builder.dial_security(args.security.into()))?;
@@ -152,9 +152,17 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     }
 }
 
-/// Refuses an address of QUIC together with `--keylog`, which turns that off.
-fn check_keylog<'a>(keylog: Option<&Path>, addresses: impl IntoIterator<Item = &'a Multiaddr>) -> Result<(), Failure> {
-    if keylog.is_some() && addresses.into_iter().any(|address| address.transport() == Some(Transport::Quic)) {
+/// Refuses an address of QUIC together with `--swarm-key` or `--keylog`, which turn that off.
+fn check_quic<'a>(
+    context: &Context,
+    keylog: Option<&Path>,
+    addresses: impl IntoIterator<Item = &'a Multiaddr>,
+) -> Result<(), Failure> {
+    let has_quic = addresses.into_iter().any(|address| address.transport() == Some(Transport::Quic));
+    if has_quic && context.swarm_key().is_some() {
+        return Err(Failure::usage("--swarm-key cannot protect QUIC").with_hint("use addresses of TCP"));
+    }
+    if has_quic && keylog.is_some() {
         return Err(Failure::usage("--keylog cannot log the keys of QUIC").with_hint("use addresses of TCP"));
     }
     Ok(())

@@ -84,6 +84,7 @@ async fn start(
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
     let limits = node::Config::for_cluster(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
+    context.set_swarm_key(settings.swarm_key);
     let mut builder = context.node(identity, None)?.config(limits).websocket(settings.websocket);
     // Members are set up alike, so a seed has only the transports that this member has.
     let listens_on = |transport| settings.listen.iter().any(|address| address.transport() == Some(transport));

@@ -49,7 +49,7 @@ async fn ping_relayed(
     pace: (u64, Duration),
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
-    super::check_keylog(args.keylog.as_deref(), [&args.address])?;
+    super::check_quic(context, args.keylog.as_deref(), [&args.address])?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let node = context.build_node(builder.transport_fallback(FALLBACK).dial_security(args.security.into()))?;
     let mut events = relays::path_events(&node);

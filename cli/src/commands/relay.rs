@@ -60,8 +60,11 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
         let (web, others): (Vec<_>, Vec<_>) =
             addresses.partition(|it| it.transport().is_some_and(Transport::is_websocket));
         let (tcp, quic): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| it.transport() == Some(Transport::Tcp));
+        let key = crate::shell::swarm_key_option();
         let list = |addresses: &[Multiaddr]| {
-            String::from_iter(addresses.iter().map(|address| format!("  septa listen --relay {address}{option}\n")))
+            String::from_iter(
+                addresses.iter().map(|address| format!("  septa listen --relay {address}{option}{key}\n")),
+            )
         };
         let between = if tcp.is_empty() || quic.is_empty() { "" } else { "\nOr over QUIC, if UDP gets here:\n\n" };
         let mut commands = format!("{}{between}{}", list(&tcp), list(&quic));

@@ -11,13 +11,15 @@ use septa_core::{Identity, identity};
 use septa_driver::text_file;
 use zeroize::Zeroizing;
 
+use crate::args::KeyType;
+
 /// Largest file that is read, in bytes. The configuration of an IPFS node, which contains a key, takes some kilobytes.
 pub(crate) const MAX_LEN: usize = 1024 * 1024;
 
 /// Why a file contains no usable identity.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Refusal {
-    /// The key is of another type than Ed25519.
+    /// An identity cannot have this type of key, or not from this format.
     KeyType(String),
     /// The key is encrypted with a password. Holds the command that removes it.
     Encrypted(&'static str),
@@ -34,7 +36,10 @@ pub(crate) enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::KeyType(name) => write!(f, "holds a key of type {name}; an identity must be Ed25519"),
+            Self::KeyType(name) => write!(
+                f,
+                "holds a key of type {name}; an identity must be Ed25519, or secp256k1 in libp2p's format or as 32 bytes"
+            ),
             Self::Encrypted(_) => f.write_str("holds a key that is protected by a password"),
             Self::Public => f.write_str("holds a public key, not the private one"),
             Self::Convertible(_) => f.write_str("holds a key in an unsupported format"),
@@ -61,8 +66,13 @@ impl Refusal {
 
 /// Reads a private key in any known format.
 pub(crate) fn read(file: &[u8]) -> Result<Identity, Refusal> {
+    read_as(file, KeyType::Ed25519)
+}
+
+/// Works like [`read`]. A key of 32 bytes has the type `raw`.
+pub(crate) fn read_as(file: &[u8], raw: KeyType) -> Result<Identity, Refusal> {
     let is_text = file.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
-    if !is_text && let Some(found) = binary(file) {
+    if !is_text && let Some(found) = binary(file, raw) {
         return found;
     }
     let text = text_file::decode(file).map_err(|_| Refusal::Unknown)?;
@@ -70,23 +80,26 @@ pub(crate) fn read(file: &[u8]) -> Result<Identity, Refusal> {
     if text.contains("-----BEGIN ") {
         pem::read(&text)
     } else if text.starts_with('{') {
-        json(&text)
+        json(&text, raw)
     } else if text.starts_with("PuTTY-User-Key-File") {
         Err(Refusal::Convertible("import a converted copy: puttygen KEY -O private-openssh -o COPY"))
     } else if text.starts_with("ssh-") || text.starts_with("ecdsa-sha2-") {
         Err(Refusal::Public)
     } else {
-        encoded(&text)
+        encoded(&text, raw)
     }
 }
 
 /// Reads a binary key. `None` if the bytes are not one.
-fn binary(bytes: &[u8]) -> Option<Result<Identity, Refusal>> {
+fn binary(bytes: &[u8], raw: KeyType) -> Option<Result<Identity, Refusal>> {
     match bytes.len() {
-        32 => <[u8; 32]>::try_from(bytes).ok().map(|seed| Ok(Identity::from_ed25519_seed(seed))),
+        32 => <[u8; 32]>::try_from(bytes).ok().map(|key| match raw {
+            KeyType::Ed25519 => Ok(Identity::from_ed25519_seed(key)),
+            KeyType::Secp256k1 => Identity::from_secp256k1_bytes(key).map_err(refusal_of),
+        }),
         64 => Some(pair(bytes)),
         // A libp2p key begins with the field for its type.
-        _ if bytes.first() == Some(&0x08) => Some(protobuf(bytes)),
+        _ if bytes.first() == Some(&0x08) => Some(Identity::from_protobuf(bytes).map_err(refusal_of)),
         _ => pem::pkcs8(bytes),
     }
 }
@@ -103,26 +116,28 @@ fn pair(bytes: &[u8]) -> Result<Identity, Refusal> {
     }
 }
 
-fn protobuf(bytes: &[u8]) -> Result<Identity, Refusal> {
-    Identity::from_protobuf(bytes).map_err(|error| match error {
+fn refusal_of(error: identity::Error) -> Refusal {
+    match error {
         identity::Error::UnsupportedType(0) => Refusal::KeyType("RSA".to_owned()),
-        identity::Error::UnsupportedType(2) => Refusal::KeyType("secp256k1".to_owned()),
+        identity::Error::FeatureDisabled { key_type, .. } => {
+            Refusal::KeyType(format!("{key_type}, which this build lacks"))
+        }
         identity::Error::UnsupportedType(3) => Refusal::KeyType("ECDSA".to_owned()),
-        // A public key has the same form and half the length.
-        identity::Error::Length { actual: 32 } => Refusal::Public,
+        // A public key has the same form and another length.
+        identity::Error::Length { actual: 32 | 33 } => Refusal::Public,
         error => Refusal::Damaged(error.to_string()),
-    })
+    }
 }
 
 /// Reads the key in the configuration of an IPFS node, or in the JSON of js-libp2p.
-fn json(text: &str) -> Result<Identity, Refusal> {
+fn json(text: &str, raw: KeyType) -> Result<Identity, Refusal> {
     let parsed: serde_json::Value = serde_json::from_str(text).map_err(|error| Refusal::Damaged(error.to_string()))?;
     let key = ["/Identity/PrivKey", "/PrivKey", "/privKey"].into_iter().find_map(|path| parsed.pointer(path)?.as_str());
-    encoded(key.ok_or(Refusal::Unknown)?)
+    encoded(key.ok_or(Refusal::Unknown)?, raw)
 }
 
 /// Reads a key in hex or base64.
-fn encoded(text: &str) -> Result<Identity, Refusal> {
+fn encoded(text: &str, raw: KeyType) -> Result<Identity, Refusal> {
     let text: Zeroizing<String> = Zeroizing::new(text.split_whitespace().collect());
     let digits = text.strip_prefix("0x").unwrap_or(&text);
     let bytes = hex(digits).or_else(|| {
@@ -130,7 +145,7 @@ fn encoded(text: &str) -> Result<Identity, Refusal> {
             Zeroizing::new(text.trim_end_matches('=').replace('-', "+").replace('_', "/"));
         Base64Unpadded::decode_vec(&standard).ok().map(Zeroizing::new)
     });
-    bytes.and_then(|bytes| binary(&bytes)).unwrap_or(Err(Refusal::Unknown))
+    bytes.and_then(|bytes| binary(&bytes, raw)).unwrap_or(Err(Refusal::Unknown))
 }
 
 fn hex(digits: &str) -> Option<Zeroizing<Vec<u8>>> {

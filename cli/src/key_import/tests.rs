@@ -58,7 +58,6 @@ fn keys_of_other_types_are_named() {
         (include_bytes!("../../tests/keys/rsa.openssh").to_vec(), "ssh-rsa"),
         (include_bytes!("../../tests/keys/ecdsa.openssh").to_vec(), "ecdsa-sha2-nistp256"),
         (libp2p(0), "RSA"),
-        (libp2p(2), "secp256k1"),
         (libp2p(3), "ECDSA"),
     ] {
         assert_eq!(peer(&file), Err(Refusal::KeyType(name.to_owned())));

@@ -20,6 +20,9 @@ pub(crate) struct Call {
     pub(crate) registry: Option<PeerId>,
     /// The hash of the command's `--key-file`, which the node must have, too.
     pub(crate) group: Option<String>,
+    /// The hash of its `--swarm-key`, which the node must have, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) swarm: Option<String>,
     /// How long to wait for other nodes.
     pub(crate) timeout: Duration,
 }

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use septa_core::{Identity, group::Key};
+use septa_core::{Identity, SwarmKey, group::Key};
 
 use crate::{failure::Failure, identity_file, key_file, output::warn, whole_file};
 
@@ -79,6 +79,28 @@ impl Home {
         }
         warn(format_args!("from now on, packages are shared only with nodes that have the key in {path}"));
         Ok(Some(given.clone()))
+    }
+
+    /// Returns the key of the private network. It is remembered for the same reason as that of the group.
+    pub(super) fn swarm_key(&self, given: Option<SwarmKey>) -> Result<Option<SwarmKey>, Failure> {
+        let path = self.0.join("swarm.key");
+        let name = path.display();
+        whole_file::remove_leftover(&path);
+
+        if path.symlink_metadata().is_ok() {
+            let saved = key_file::load_swarm_key(&path)?;
+            if given.is_some_and(|given| given.to_saved() != saved.to_saved()) {
+                let hint = "move that file away to change the network, or choose another --home";
+                return Err(Failure::new(format_args!("--swarm-key differs from the key in {name}"), hint));
+            }
+            return Ok(Some(saved));
+        }
+
+        if let Some(given) = &given {
+            whole_file::replace_with(&path, |temporary| key_file::save_swarm_key(temporary, given))?;
+            warn(format_args!("from now on, packages are shared only in the private network of {name}"));
+        }
+        Ok(given)
     }
 
     /// Fails if publishing `path`, which is canonical, would give away a file of this folder.

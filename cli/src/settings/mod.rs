@@ -11,7 +11,7 @@ mod snapshots;
 
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use septa_core::{Identity, Multiaddr, connection::Congestion, group::Key, websocket};
+use septa_core::{Identity, Multiaddr, SwarmKey, connection::Congestion, group::Key, websocket};
 use septa_driver::{
     cluster::{Config, septa_cluster::MAX_MEMBERS},
     dht,
@@ -79,6 +79,7 @@ pub(crate) struct Stateless {
     pub(crate) port_map: bool,
     pub(crate) websocket: websocket::Config,
     pub(crate) identity: Option<Identity>,
+    pub(crate) swarm_key: Option<SwarmKey>,
     pub(crate) dht: Option<dht::Config>,
 }
 
@@ -180,6 +181,7 @@ fn role(layers: &mut Layers) -> Role {
         port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
         websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),
+        swarm_key: layers.path("swarm-key", key_file::load_swarm_key),
         dht: dht(layers),
     }))
 }

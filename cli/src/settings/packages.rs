@@ -33,6 +33,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         identity: layers.path("identity", |path| identity_file::check(path).map(|()| path.to_owned())),
         key: layers.path("key-file", key_file::load),
         second_key: layers.path("second-key-file", key_file::load),
+        swarm_key: layers.path("swarm-key", key_file::load_swarm_key),
         seeds: layers.list("seed", address::of_seed),
         dht: super::dht(layers),
         mdns: !layers.one("no-mdns", switch).unwrap_or(is_local),

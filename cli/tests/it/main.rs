@@ -37,6 +37,7 @@ mod people;
 #[cfg(target_os = "linux")]
 mod port_map;
 #[cfg(target_os = "linux")]
+mod private;
 mod process;
 mod quic;
 #[cfg(unix)]

@@ -63,7 +63,7 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
     }
     let listeners = args.listen.iter().map(|listen| &listen.address);
     let websocket = crate::websocket::config(&args.websocket, listeners.clone())?;
-    super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
+    super::check_quic(context, args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
     if args.ssh.guests_only {
         args.address.clear();

@@ -86,7 +86,13 @@ impl<'a> ServiceClient<'a> {
     }
 
     fn call_for(&self, action: Action) -> Call {
-        Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout }
+        Call {
+            action,
+            registry: self.registry,
+            group: self.options.group(),
+            swarm: self.options.swarm(),
+            timeout: self.timeout,
+        }
     }
 
     /// Works like [`call`](Self::call), and hands the other events to `hear`.

@@ -10,6 +10,7 @@ use septa_driver::{
 use crate::{commands::hints, failure::Failure, shell};
 
 pub(super) const RESUME: &str = "run the same command again to resume";
+const UNREACHABLE: &str = "check that septa send still runs, and that no firewall or NAT is in the way";
 
 /// Returns the text of an error without the advice at its end.
 fn cause(error: &OfferError) -> String {
@@ -43,9 +44,10 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
     let hint = match &error {
         OfferError::WrongCode => "compare the code with the sender's screen, and type the address that it shows, too",
         OfferError::Sender(SenderError::Unreachable(DialFailure::Relay { .. })) => hints::RELAYED,
-        OfferError::Sender(SenderError::Unreachable(_)) => {
-            "check that septa send still runs, and that no firewall or NAT is in the way"
+        OfferError::Sender(SenderError::Unreachable(DialFailure::Closed(reason))) => {
+            hints::of_swarm_key(reason).unwrap_or(UNREACHABLE)
         }
+        OfferError::Sender(SenderError::Unreachable(_)) => UNREACHABLE,
         OfferError::Sender(SenderError::NoOffer(_)) => "compare the address with the sender's screen",
         OfferError::Sender(SenderError::Lost | SenderError::Withdrawn) => {
             "to resume, run septa recv here again with the code of a running septa send"

@@ -138,7 +138,7 @@ fn recognise(head: &[u8], is_named_as_key: bool) -> Option<Secret> {
     let text = small_file::lossy_text(head);
     let text = text.trim_start();
     // The libp2p encoding in base64 or hex, alone or in the settings of an IPFS node.
-    let is_encoded = ["CAESQ", "CAESY", "08011240"].iter().any(|start| text.starts_with(start));
+    let is_encoded = ["CAESQ", "CAESY", "CAISI", "08011240", "08021220"].iter().any(|start| text.starts_with(start));
     let is_in_json = text.starts_with('{') && ["\"PrivKey\"", "\"privKey\""].iter().any(|name| text.contains(name));
 
     if Identity::from_protobuf(head).is_ok()

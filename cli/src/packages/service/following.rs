@@ -77,6 +77,9 @@ impl Service {
             let short = address.socket_addr().filter(|socket| socket.is_ipv4());
             line += &short.map_or_else(|| format!(" {address}"), |socket| format!(" {socket}"));
         }
+        if self.options.swarm_key.is_some() {
+            line += " --swarm-key FILE";
+        }
         line + if self.options.key.is_some() { " --key-file FILE" } else { "" }
     }
 

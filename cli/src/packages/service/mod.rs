@@ -66,6 +66,9 @@ impl Service {
         if call.group.is_some() && call.group != self.options.group() {
             return Err(Failure::new("the running node does not use this --key-file", "restart it with the same one"));
         }
+        if call.swarm.is_some() && call.swarm != self.options.swarm() {
+            return Err(Failure::new("the running node does not use this --swarm-key", "restart it with the same one"));
+        }
         let job = Job { service: self, call, events };
         let mut response = match &call.action {
             Action::Publish(publication) => job.publish(publication).await,

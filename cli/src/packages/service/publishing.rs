@@ -27,6 +27,7 @@ const MIRROR_HINT: &str = "run septa node --mirror on a follower that stays on";
 
 impl Job<'_> {
     pub(super) async fn publish(&self, publication: &Publication) -> Result<Value, Failure> {
+        self.check_key()?;
         let (service, path) = (self.service, Path::new(&publication.path));
         service.options.home.keep_private(path)?;
         let registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
@@ -46,6 +47,7 @@ impl Job<'_> {
 
     /// Checks what [`publish`](Self::publish) would, and changes nothing.
     pub(super) async fn dry_run(&self, publication: &Publication) -> Result<Value, Failure> {
+        self.check_key()?;
         let (service, path) = (self.service, Path::new(&publication.path));
         service.options.home.keep_private(path)?;
         let id = service.files.id_of(path).await.map_err(RegistryError::from)?;
@@ -196,8 +198,19 @@ impl Job<'_> {
         Ok(registry)
     }
 
+    /// Fails if no registry could admit this node's key.
+    fn check_key(&self) -> Result<(), Failure> {
+        let key = self.service.node.peer_id();
+        if key.public_key().is_some_and(|key| key.ed25519_bytes().is_some()) {
+            return Ok(());
+        }
+        let what = format!("your identity {key} is not an Ed25519 key, so it cannot publish");
+        Err(Failure::new(what, "use another --home, which gets such a key").with_code(("invalid_argument", false)))
+    }
+
     /// Returns the only registry of the call in which this node can publish.
     async fn writable_registry(&self) -> Result<Registry, Failure> {
+        self.check_key()?;
         let (all, key) = (self.current_registries().await?, self.service.node.peer_id());
         let writable: Vec<_> =
             all.iter().filter(|registry| registry.owner() == key || registry.name().is_some()).collect();

@@ -9,7 +9,7 @@ use std::{
 
 use futures_util::future::join_all;
 use septa_core::{
-    Multiaddr,
+    Multiaddr, SwarmKey,
     group::{Group, Key},
     multiaddr::Transport,
 };
@@ -49,6 +49,7 @@ pub(crate) struct Options {
     pub(crate) key: Option<Key>,
     /// Another valid key, which is not remembered.
     pub(crate) second_key: Option<Key>,
+    pub(crate) swarm_key: Option<SwarmKey>,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) websocket: septa_core::websocket::Config,
     pub(crate) announce: Vec<Multiaddr>,
@@ -68,6 +69,11 @@ impl Options {
         self.key.as_ref().map(|key| ContentId::of(key.to_hex().as_bytes()).to_string())
     }
 
+    /// The hash of the private network's key.
+    pub(crate) fn swarm(&self) -> Option<String> {
+        self.swarm_key.as_ref().map(|key| ContentId::of(key.to_saved().as_bytes()).to_string())
+    }
+
     fn closed_group(&self) -> Result<Option<Group>, Failure> {
         match (self.key.clone().map(|key| Group::new(GROUP, key)), self.second_key.clone()) {
             (Some(group), Some(second)) => Ok(Some(group.with_second_key(second))),
@@ -84,6 +90,8 @@ impl Service {
         let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
         let mut state = State::read(home)?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
+        options.swarm_key = home.swarm_key(options.swarm_key.take())?;
+        context.set_swarm_key(options.swarm_key.clone());
         let builder = context
             .node(identity, None)?
             .transport_fallback(QUICK_FALLBACK)

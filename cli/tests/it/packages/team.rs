@@ -117,6 +117,40 @@ fn a_closed_team_stays_closed_without_the_flag() {
 }
 
 #[test]
+fn a_private_network_stays_private_without_the_flag() {
+    let [alice, bob] = ["alice", "bob"].map(Person::new);
+    for file in ["FILE", "other"] {
+        alice.obeys(&format!("septa key new --swarm --out {file}"));
+    }
+    let published = alice.publish("secret@1.0.0", "--swarm-key FILE");
+    alice.fails("search --swarm-key other", "differs from the key in");
+
+    let _node = alice.node("");
+    alice.fails("search --swarm-key other", "the running node does not use this --swarm-key");
+    bob.fails(&format!("identify {} --any-peer", alice.address), "add --swarm-key");
+    fs::copy(alice.path("FILE"), bob.path("FILE")).unwrap();
+    bob.follow(&published);
+    assert_eq!(bob.list("get secret"), ["alice/secret@1.0.0"]);
+}
+
+#[test]
+#[cfg(feature = "secp256k1")]
+fn a_secp256k1_key_gets_packages_and_cannot_publish() {
+    let [alice, bob] = ["alice", "bob"].map(Person::new);
+    fs::create_dir(bob.path(".septa")).unwrap();
+    bob.obeys("septa id new --type secp256k1 --out .septa/identity.key");
+    bob.write("own/file", "content");
+    let publish = "publish ./own --version 1.0.0";
+    bob.fails(publish, "is not an Ed25519 key");
+
+    let _node = alice.node("");
+    let key = bob.follow(&alice.publish("tool@1.0.0", ""));
+    assert_eq!(bob.list("get tool"), ["alice/tool@1.0.0"]);
+    alice.fails(&format!("admit bob {key}"), "is not an Ed25519 key");
+    bob.fails(publish, "is not an Ed25519 key");
+}
+
+#[test]
 fn a_node_with_a_second_key_serves_the_members_with_either() {
     let [alice, bob, carol] = ["alice", "bob", "carol"].map(Person::new);
     for (file, member) in [("old", &bob), ("new", &carol)] {
