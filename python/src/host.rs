@@ -37,6 +37,9 @@ const SCRATCH: usize = 4 * BUFFER;
 ///     bootstrap: Addresses to dial while the node has few connections. Default: none.
 ///     mdns: Whether to find peers on the local network; see `Host.mdns`. Default: False.
 ///     congestion: "bbr" or "cubic", for QUIC. Set TCP_CONGESTION on each connected socket yourself. Default: Cubic.
+///     swarm_key: The content of the swarm.key of a private network. It turns QUIC off. Default: none.
+///     noise_protocol: The name of Noise. Any other turns TLS and QUIC off. Default: "/noise".
+///     protocol_version: The protocol version that identify reports. Default: "ipfs/0.1.0".
 ///     settings: Limits and timeouts, such as max_connections, max_streams, max_window and dial_timeout_ms. An unknown
 ///         name raises a ValueError that lists them all.
 #[pyclass(frozen, module = "septa")]
@@ -54,7 +57,11 @@ struct State {
 #[pymethods]
 impl Host {
     #[new]
-    #[pyo3(signature = (*, key = None, clock = None, relays = None, bootstrap = None, mdns = false, congestion = None, **settings))]
+    #[pyo3(signature = (
+        *, key = None, clock = None, relays = None, bootstrap = None, mdns = false, congestion = None,
+        swarm_key = None, noise_protocol = None, protocol_version = None, **settings
+    ))]
+    #[allow(clippy::too_many_arguments, reason = "they are keywords in Python")]
     fn new(
         key: Option<&[u8]>,
         clock: Option<Py<PyAny>>,
@@ -62,6 +69,9 @@ impl Host {
         bootstrap: Option<Vec<String>>,
         mdns: bool,
         congestion: Option<&str>,
+        swarm_key: Option<&[u8]>,
+        noise_protocol: Option<&str>,
+        protocol_version: Option<&str>,
         settings: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
         let (host, clock) = match simulated::inputs()? {
@@ -74,6 +84,15 @@ impl Host {
         relays.map(|addresses| host.relays(addresses)).transpose().map_err(exception)?;
         bootstrap.map(|addresses| host.bootstrap(addresses)).transpose().map_err(exception)?;
         mdns.then(|| host.mdns([""; 0])).transpose().map_err(exception)?;
+        if let Some(content) = swarm_key {
+            host.swarm_key(content).map_err(exception)?;
+        }
+        if let Some(name) = noise_protocol {
+            host.noise_protocol(name).map_err(exception)?;
+        }
+        if let Some(version) = protocol_version {
+            host.protocol_version(version).map_err(exception)?;
+        }
         // The numbers are those of `septa.h`.
         let congestion = match congestion {
             None => 0,
@@ -100,7 +119,7 @@ impl Host {
         self.with(|host, _| Ok(host.peer_id().to_string()))
     }
 
-    /// The private key: Ed25519, in libp2p's protobuf format. Keep it secret.
+    /// The private key, in libp2p's protobuf format. Keep it secret.
     #[getter]
     fn key<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
         self.with(|host, _| Ok(PyBytes::new(py, &host.key())))

@@ -23,6 +23,7 @@ mod entry;
 mod event;
 mod host;
 mod messages;
+mod network;
 mod peers;
 #[cfg(unix)]
 mod pump;
@@ -35,6 +36,7 @@ pub use entry::septa_host;
 pub use event::*;
 pub use host::*;
 pub use messages::*;
+pub use network::*;
 pub use peers::*;
 #[cfg(unix)]
 pub use pump::*;

@@ -5,6 +5,8 @@ mod delivery;
 mod machines;
 mod mailboxes;
 mod messages;
+#[cfg(not(target_os = "unknown"))]
+mod network;
 #[cfg(target_os = "unknown")]
 mod page;
 mod peers;
@@ -67,6 +69,8 @@ const HAS_MACHINES: bool = cfg!(any(not(target_os = "unknown"), feature = "web-m
 /// parsed.
 pub struct Host {
     identity: Arc<Identity>,
+    #[cfg(not(target_os = "unknown"))]
+    network: network::Network,
     seed: Seed,
     settings: Settings,
     discovery: topics::Discovery,
@@ -119,8 +123,11 @@ struct Running {
 
 impl Host {
     fn create(key: Option<&[u8]>, mut seed: Seed, created: Duration, settings: Settings) -> Result<Self> {
+        // A page does not download the code that signs with secp256k1.
+        let decode =
+            if cfg!(target_os = "unknown") { Identity::from_ed25519_protobuf } else { Identity::from_protobuf };
         let identity = match key {
-            Some(key) => Identity::from_protobuf(key)
+            Some(key) => decode(key)
                 .map_err(|error| ErrorKind::Invalid.because(format_args!("the key cannot be used: {error}")))?,
             None => Identity::generate(seed.child("identity")),
         };
@@ -131,6 +138,8 @@ impl Host {
         };
         Ok(Self {
             identity: Arc::new(identity),
+            #[cfg(not(target_os = "unknown"))]
+            network: network::Network::default(),
             seed,
             settings,
             discovery: topics::Discovery::default(),
@@ -206,7 +215,7 @@ impl Host {
             .config(self.settings.node())
             .connection_config(config);
         #[cfg(not(target_os = "unknown"))]
-        let (builder, udp) = self.with_tls(builder);
+        let (builder, udp) = self.with_tls(self.network.configure(builder));
         let mut core = builder.build(now).map_err(|errors| ErrorKind::Invalid.because(errors))?;
 
         #[cfg(not(target_os = "unknown"))]

@@ -36,6 +36,7 @@ impl Host {
         let running = self.running()?;
         #[cfg(all(unix, feature = "capi"))]
         running.own_sockets.check_unused()?;
+        running.core.check_quic().map_err(|cause| ErrorKind::Invalid.because(cause))?;
         if address.port() == 0 || running.udp.sockets.iter().any(|(_, other)| *other == address) {
             return Err(ErrorKind::Invalid.because("pass the port that getsockname() reports, once for each socket"));
         }
@@ -134,6 +135,7 @@ impl Running {
         if address.transport() != Some(Transport::Quic) || self.core.node().transports().contains(Transport::Quic) {
             return Ok(());
         }
+        self.core.check_quic().map_err(|cause| ErrorKind::Invalid.because(cause))?;
         Err(ErrorKind::Invalid
             .because(format_args!("{address} cannot be dialed; only plain TCP can until a UDP socket is added")))
     }

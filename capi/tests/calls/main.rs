@@ -17,6 +17,7 @@ mod delivery;
 #[cfg(feature = "capi")]
 mod ffi;
 mod messages;
+mod network;
 mod pair;
 mod peers;
 mod setup;

@@ -213,6 +213,9 @@ static void wrong_datagrams(void) {
     CHECK(septa_udp_recv_at(host, 0, socket, "192.0.2.2", 1, NULL, NULL, 0) == SEPTA_INVALID);
     CHECK(septa_udp_source(host, NULL, 1) == SEPTA_INVALID);
     CHECK(septa_udp_may_fragment(host, 0) == SEPTA_OK);
+    CHECK(septa_swarm_key(host, NULL, 32) == SEPTA_INVALID);
+    CHECK(septa_noise_protocol(host, NULL) == SEPTA_INVALID);
+    CHECK(septa_protocol_version(host, NULL) == SEPTA_INVALID);
     uint8_t input[INPUT_SIZE], *out = allocate(1452);
     int replies = 0;
     for (size_t len = 1; len <= INPUT_SIZE; len += 7) {

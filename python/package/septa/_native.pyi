@@ -51,6 +51,9 @@ class Host:
         bootstrap: Sequence[str] | None = None,
         mdns: bool = False,
         congestion: str | None = None,
+        swarm_key: bytes | None = None,
+        noise_protocol: str | None = None,
+        protocol_version: str | None = None,
         **settings: int,
     ) -> Self: ...
     @property

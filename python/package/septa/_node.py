@@ -52,6 +52,9 @@ class Node:
         on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
         max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
         congestion: "bbr", which fills a line that loses packets, or "cubic". Default: Cubic; over TCP, the system's.
+        swarm_key: The content of the swarm.key of a private network. It turns QUIC off. Default: none.
+        noise_protocol: The name of Noise. Any other turns TLS and QUIC off. Default: "/noise".
+        protocol_version: The protocol version that identify reports. Default: "ipfs/0.1.0".
         settings: Limits and timeouts, such as max_streams=512; see `Host`.
 
     """
@@ -71,6 +74,9 @@ class Node:
         on_event: Callable[[events.PeerEvent], object] | None = None,
         max_handlers: int = MAX_HANDLERS,
         congestion: str | None = None,
+        swarm_key: bytes | None = None,
+        noise_protocol: str | None = None,
+        protocol_version: str | None = None,
         **settings: int,
     ) -> None:
         if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
@@ -78,7 +84,16 @@ class Node:
         if _simulated.key_of_node:
             key = _simulated.key_of_node(self, key)
         self._host = Host(
-            key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, congestion=congestion, **settings
+            key=key,
+            clock=None,
+            relays=relays,
+            bootstrap=bootstrap,
+            mdns=mdns,
+            congestion=congestion,
+            swarm_key=swarm_key,
+            noise_protocol=noise_protocol,
+            protocol_version=protocol_version,
+            **settings,
         )
         self._congestion = Congestion(congestion) if congestion else None
         self._has_relays, self._has_mdns = relays is not None, mdns

@@ -205,6 +205,7 @@ const char *septa_strerror(int error);
 
 /* Creates a host and stores it in `*host`, or NULL on failure.
  * `key` is a result of septa_key or the content of an identity file of the `septa` program. NULL creates a new key.
+ * A stored key is Ed25519 or secp256k1, as go- and rust-libp2p write them too. A new one is Ed25519.
  * `seed` should be NULL, which takes randomness from the system. Tests can pass SEPTA_SEED_SIZE bytes to repeat a run.
  * Anyone who knows a seed can decrypt the traffic, and using one twice repeats nonces. */
 int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_host **host);
@@ -217,7 +218,7 @@ void septa_free(septa_host *host);
  * (NULL, busy, broken or forked), writes the text of that error and returns the error. */
 int septa_last_error(septa_host *host, char *out, size_t len);
 
-/* Writes the private key (Ed25519, in libp2p's protobuf format) and returns its length. `len` must be at least
+/* Writes the private key (in libp2p's protobuf format) and returns its length. `len` must be at least
  * SEPTA_KEY_SIZE. To keep the peer id, store the key in a file that only you can read. */
 int septa_key(septa_host *host, uint8_t *out, size_t len);
 
@@ -252,6 +253,15 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   congestion              0          the congestion control of QUIC: SEPTA_CUBIC or SEPTA_BBR
  */
 int septa_set(septa_host *host, const char *name, uint64_t value);
+
+/* Joins a private network, before septa_start. `content` is that of a swarm.key, or its 32 bytes. This turns QUIC off. */
+int septa_swarm_key(septa_host *host, const uint8_t *content, size_t len);
+
+/* Sets the name of Noise, before septa_start. Any other than "/noise" turns TLS and QUIC off. */
+int septa_noise_protocol(septa_host *host, const char *name);
+
+/* Sets the protocol version that identify reports, before septa_start: at most 256 bytes. Default: "ipfs/0.1.0". */
+int septa_protocol_version(septa_host *host, const char *version);
 
 /* Lets peers open streams for a protocol such as "/echo/1", before or after septa_start. Returns its number, which
  * counts from 0 and is the same if the call is repeated. The host itself serves ping and identify. SEPTA_LIMIT: it has
