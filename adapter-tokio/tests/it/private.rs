@@ -59,7 +59,8 @@ async fn a_host_neither_listens_nor_dials_nor_announces_over_quic() {
     let error = sockets.bind(&mut host, "quic://127.0.0.1:0").unwrap_err();
     assert!(error.to_string().contains("a swarm key"), "{error}");
 
-    host.keep(sockets.now(), &outside).unwrap();
+    host.keep(sockets.now(), &outside).unwrap_err();
+    host.node_mut().add_peer(sockets.now(), stranger.peer_id(), &[outside], node::Intent::Persistent).unwrap();
     let attempts = loop {
         match sockets.wait(&mut host, None).unwrap() {
             Some(Event::Node(node::Event::DialFailed { attempts, .. })) => break attempts,

@@ -22,6 +22,10 @@ struct Observing;
 struct Tls;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/networks.md")]
+struct Networks;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/quic.md")]
 struct Quic;
 
