@@ -45,7 +45,7 @@ pub(super) fn of_swarm_key(reason: &CloseReason) -> Option<&'static str> {
     match reason {
         CloseReason::Protocol(ProtocolError::PrivateNetwork(_)) => Some("compare --swarm-key with the peer's"),
         CloseReason::Protocol(ProtocolError::Multistream(multistream::Error::NotLibp2p(Foreign::Unknown))) => {
-            Some("if the port is right, add --swarm-key FILE")
+            Some("check that a libp2p node listens on that port, or add --swarm-key FILE")
         }
         _ => None,
     }
