@@ -18,6 +18,7 @@ mod dht;
 #[cfg(feature = "capi")]
 mod ffi;
 mod messages;
+mod network;
 mod pair;
 mod peers;
 mod setup;

@@ -20,6 +20,7 @@ mod kubo;
 mod mdns;
 mod nat;
 mod netns;
+mod networks;
 mod peer;
 mod quic;
 mod request_response;
