@@ -44,6 +44,9 @@ impl Host {
     /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not data makes progress.
     ///
     /// Then it reports what is left, and cuts off the connections. Of several calls, the earliest deadline counts.
+    ///
+    /// It ends sooner if a peer has received the messages of a channel, but its application takes none. To wait for
+    /// such a reader, flush the channel first.
     pub fn shutdown_within(&mut self, now: Instant, deadline: Duration) {
         self.advance(now);
         let cut_at = self.now.saturating_add(deadline).min(self.cut_at.unwrap_or(Instant::NEVER));
