@@ -7,7 +7,9 @@ use septa_core::{
     Instant, PeerId,
     host::{self, MachineId},
 };
-use septa_mesh::kad::{self, Config, Contact, Event, Kademlia, Mode, Outcome, QueryError, QueryId, Target, Values};
+use septa_mesh::kad::{
+    self, Config, Contact, Event, Kademlia, Mode, Outcome, QueryError, QueryId, Target, Validator, Values,
+};
 
 use super::{
     Host, Running,
@@ -22,7 +24,7 @@ type Dht = host::Running<Kademlia>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum DhtMode {
-    /// Responds to peers, and stores their provider records and any of their values.
+    /// Responds to peers, and stores their provider records and any values outside `/pk/` and `/ipns/`.
     Server,
     /// The same, but refuses values.
     NoValues,
@@ -60,7 +62,7 @@ impl Host {
         if mode == DhtMode::Client {
             config.mode = Mode::Client;
         }
-        let values = if mode == DhtMode::Server { Values::any() } else { Values::default() };
+        let values = if mode == DhtMode::Server { unverified_values() } else { Values::default() };
         running.name(config.protocol.clone(), |core| Ok(Kind::Dht(config.run_with_values(core, now, values)?)))
     }
 
@@ -216,6 +218,12 @@ impl Goal {
             }
         }
     }
+}
+
+/// Peers rely on servers to verify the values of IPFS's namespaces, so this host stores none of those for them.
+fn unverified_values() -> Values {
+    let unstored = Validator::any().senders(|_, _| false);
+    Values::any().namespace("pk", unstored.clone()).namespace("ipns", unstored)
 }
 
 fn contact_message(contact: &Contact) -> Message {

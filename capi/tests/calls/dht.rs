@@ -50,6 +50,14 @@ fn a_record_that_no_server_has_stored_is_a_failure() {
 }
 
 #[test]
+fn a_server_refuses_the_values_that_it_would_have_to_verify() {
+    let (mut pair, dht) = joined(DhtMode::Server);
+    let put = pair.a.host.dht_put(0, dht, b"/ipns/name", b"forged", 1).unwrap();
+    pair.settle();
+    assert_fails(pair.a.host.receive(put), Refused, "no DHT server has accepted");
+}
+
+#[test]
 fn a_blocked_query_can_start_once_another_is_closed() {
     let mut pair = Pair::apart(&[]);
     let dht = pair.a.host.dht(0, "office", DhtMode::Client).unwrap();

@@ -568,7 +568,7 @@ int septa_refuse(septa_host *host, uint64_t request, const char *reason);
 int septa_receive(septa_host *host, uint64_t handle, uint8_t *buffer, size_t len, septa_message *message);
 
 /* ---- The DHT. A key has 1 to 512 bytes, and a value at most 65 KiB. Nothing validates values: any peer can replace
- * one.
+ * one. A host stores no value of a peer under "/pk/" or "/ipns/".
  *
  * A call with a `query` stores a handle, which gets SEPTA_RECEIVABLE and needs septa_close; before the results, that
  * cancels it. SEPTA_BLOCKED: 32 queries are running; wait for SEPTA_SENDABLE with the handle of the DHT.
