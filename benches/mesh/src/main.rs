@@ -43,6 +43,9 @@ async fn race(options: &Options) -> Result<(), Failure> {
     if options.wants("dht") {
         lookup::race(options).await?;
     }
+    if options.wants("values") {
+        lookup::values::race(options).await?;
+    }
     if options.wants("search") {
         search::measure(options)?;
     }

@@ -3,7 +3,7 @@
 use std::{env, path::PathBuf};
 
 pub(crate) const USAGE: &str =
-    "usage: benches/mesh/run [--only content|dht|search] [--rounds N] [--dir FOLDER] [--smoke]";
+    "usage: benches/mesh/run [--only content|dht|values|search] [--rounds N] [--dir FOLDER] [--smoke]";
 
 pub(crate) struct Options {
     only: Option<String>,
@@ -23,7 +23,7 @@ impl Options {
             match option {
                 "--only" => {
                     options.only =
-                        Some(words.next().filter(|name| ["content", "dht", "search"].contains(name))?.into());
+                        Some(words.next().filter(|name| ["content", "dht", "values", "search"].contains(name))?.into());
                 }
                 "--rounds" => options.rounds = words.next()?.parse().ok().filter(|rounds| *rounds > 0)?,
                 "--dir" => options.dir = words.next()?.into(),

@@ -3,6 +3,7 @@
 mod node;
 mod rust_libp2p;
 mod septa;
+pub(crate) mod values;
 
 use std::time::Duration;
 
@@ -30,17 +31,22 @@ pub(crate) async fn host(variant: &str) -> Result<(), Failure> {
     }
 }
 
-pub(crate) async fn race(options: &Options) -> Result<(), Failure> {
+/// The number of nodes, and the variants.
+fn contestants(options: &Options) -> (usize, &'static [&'static str]) {
     // On a busy machine, the short timeouts of the tuned variant would make a test fail.
-    let (size, variants) =
-        if options.smoke { (PROCESSES, &[SEPTA, STOCK][..]) } else { (200, &[SEPTA, STOCK, TUNED][..]) };
+    if options.smoke { (PROCESSES, &[SEPTA, STOCK]) } else { (200, &[SEPTA, STOCK, TUNED]) }
+}
+
+pub(crate) async fn race(options: &Options) -> Result<(), Failure> {
+    let (size, variants) = contestants(options);
     println!("\ndht: {size} nodes");
     println!(
         "{:<18}{:<8}{:<10}{:>12}{:>12}{:>14}{:>14}",
         "", "silent", "lookup", "median ms", "p95 ms", "best found %", "all found %"
     );
     for variant in variants {
-        let mut network = Network::start(variant, size).await.map_err(|failure| format!("{variant}: {failure}"))?;
+        let mut network =
+            Network::start(variant, size, "provide").await.map_err(|failure| format!("{variant}: {failure}"))?;
         for silent in [0, SILENT] {
             let [holder, closest] = network.measure(silent).await.map_err(|failure| format!("{variant}: {failure}"))?;
             for (lookup, tally) in [("holder", holder), ("closest", closest)] {
@@ -54,14 +60,15 @@ pub(crate) async fn race(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Node `n` runs in process `n % PROCESSES`, so the silent nodes are as old as the others. It provides the name `n`.
+/// Node `n` runs in process `n % PROCESSES`, so the silent nodes are as old as the others.
 struct Network {
     processes: Vec<Process>,
     ids: Vec<PeerId>,
 }
 
 impl Network {
-    async fn start(variant: &str, size: usize) -> Result<Self, Failure> {
+    /// Node `n` provides or puts the name `n`, according to `verb`.
+    async fn start(variant: &str, size: usize, verb: &str) -> Result<Self, Failure> {
         let processes = (0..PROCESSES).map(|_| Process::start(role("nodes")?.arg(variant)));
         let mut network = Self { processes: processes.collect::<Result<_, _>>()?, ids: Vec::new() };
         let mut previous = String::new();
@@ -70,7 +77,7 @@ impl Network {
             network.ids.push(node::id_of(&previous).parse()?);
         }
         for node in 0..size {
-            network.ask(node, &format!("provide {} {node}", node / PROCESSES)).await?;
+            network.ask(node, &format!("{verb} {} {node}", node / PROCESSES)).await?;
         }
         Ok(network)
     }
@@ -81,12 +88,17 @@ impl Network {
         process.read().await
     }
 
+    async fn hang(&mut self, silent: usize) -> Result<(), Failure> {
+        for process in PROCESSES - silent..PROCESSES {
+            self.ask(process, "hang").await?;
+        }
+        Ok(())
+    }
+
     /// Lets `silent` processes hang. Each other node then looks for the holder of a key, and for its closest peers.
     async fn measure(&mut self, silent: usize) -> Result<[Tally; 2], Failure> {
         let (size, alive) = (self.ids.len(), PROCESSES - silent);
-        for process in alive..PROCESSES {
-            self.ask(process, "hang").await?;
-        }
+        self.hang(silent).await?;
         // A key that this node has not looked up before.
         let wanted_by = |node: usize| (node + size / 2 + silent) % size;
         for process in 0..alive {

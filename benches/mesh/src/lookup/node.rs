@@ -15,6 +15,8 @@ pub(super) const PROTOCOL: &str = "/race/kad/1.0.0";
 
 /// The time between the lookups of two nodes of a process, so that they wait for peers rather than for a core.
 pub(super) const SPACING: Duration = Duration::from_millis(200);
+/// The time between the gets of two nodes of a process, so that a short get does not share the cores with a long one.
+pub(super) const GET_SPACING: Duration = Duration::from_millis(500);
 
 /// A server of the DHT. Peers and addresses are text.
 pub(super) trait Node {
@@ -24,6 +26,9 @@ pub(super) trait Node {
     async fn closest(&self, key: Key) -> Result<Vec<String>, Failure>;
     /// Returns as soon as a holder is known.
     async fn holders(&self, key: Key) -> Result<Vec<String>, Failure>;
+    async fn put(&self, key: Key, value: &str) -> Result<(), Failure>;
+    /// Returns the value, or nothing if it has fewer copies than `quorum`.
+    async fn get(&self, key: Key, quorum: Option<usize>) -> Result<Vec<String>, Failure>;
 }
 
 pub(super) fn id_of(address: &str) -> &str {
@@ -56,6 +61,18 @@ pub(super) async fn obey<N: Node>(start: impl AsyncFn() -> Result<(N, String), F
                 });
                 try_join_all(lookups).await?.iter().for_each(|(holders, closest)| println!("{holders}\n{closest}"));
             }
+            ["put", node, name] => {
+                nodes[node.parse::<usize>()?].put(Key::sha256(name.as_bytes()), name).await?;
+                println!();
+            }
+            ["get", ref names_and_quorums @ ..] => {
+                let gets =
+                    nodes.iter().zip(names_and_quorums.chunks(2)).zip(0..).map(|((node, get), turn)| async move {
+                        sleep(GET_SPACING * turn).await;
+                        timed(node.get(Key::sha256(get[0].as_bytes()), get[1].parse().ok())).await
+                    });
+                println!("{}", try_join_all(gets).await?.join("\n"));
+            }
             ["hang"] => {
                 println!();
                 // This blocks the only thread. The sockets stay open, and nothing answers on them.
@@ -67,7 +84,7 @@ pub(super) async fn obey<N: Node>(start: impl AsyncFn() -> Result<(N, String), F
     Ok(())
 }
 
-/// Returns the microseconds that a lookup takes, followed by its peers.
+/// Returns the microseconds that a lookup takes, followed by its results.
 async fn timed(lookup: impl Future<Output = Result<Vec<String>, Failure>>) -> Result<String, Failure> {
     let start = Instant::now();
     let peers = lookup.await?;

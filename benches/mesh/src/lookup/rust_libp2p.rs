@@ -18,7 +18,13 @@ use super::node::{LOOPBACK, Node, PROTOCOL, id_of};
 
 type Kad = kad::Behaviour<MemoryStore>;
 type Query = Box<dyn FnOnce(&mut Kad) -> Option<QueryId> + Send>;
-type Reply = oneshot::Sender<Vec<PeerId>>;
+
+/// A caller that waits for `enough` results, or for the end of its query.
+struct Reply {
+    sender: oneshot::Sender<Vec<String>>,
+    enough: usize,
+    results: Vec<String>,
+}
 
 #[derive(NetworkBehaviour)]
 struct Behaviour {
@@ -80,19 +86,24 @@ fn handle(kad: &mut Kad, replies: &mut HashMap<QueryId, Reply>, event: Behaviour
             }
         }
         BehaviourEvent::Kad(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
-            let peers = match result {
+            let results = match result {
                 QueryResult::GetClosestPeers(
                     Ok(GetClosestPeersOk { peers, .. }) | Err(GetClosestPeersError::Timeout { peers, .. }),
-                ) => peers.iter().map(|peer| peer.peer_id).collect(),
+                ) => peers.iter().map(|peer| peer.peer_id.to_string()).collect(),
                 QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, .. })) => {
-                    providers.into_iter().collect()
+                    providers.iter().map(PeerId::to_string).collect()
+                }
+                QueryResult::GetRecord(Ok(kad::GetRecordOk::FoundRecord(copy))) => {
+                    vec![String::from_utf8_lossy(&copy.record.value).into_owned()]
                 }
                 _ => Vec::new(),
             };
-            if (step.last || !peers.is_empty())
+            let Some(reply) = replies.get_mut(&id) else { return };
+            reply.results.extend(results);
+            if (step.last || reply.results.len() >= reply.enough)
                 && let Some(reply) = replies.remove(&id)
             {
-                drop(reply.send(peers));
+                drop(reply.sender.send(reply.results));
                 if let Some(mut query) = kad.query_mut(&id) {
                     query.finish();
                 }
@@ -105,11 +116,13 @@ fn handle(kad: &mut Kad, replies: &mut HashMap<QueryId, Reply>, event: Behaviour
 impl RustLibp2p {
     async fn run(
         &self,
+        enough: usize,
         query: impl FnOnce(&mut Kad) -> Option<QueryId> + Send + 'static,
     ) -> Result<Vec<String>, Failure> {
-        let (reply, answer) = oneshot::channel();
+        let (sender, answer) = oneshot::channel();
+        let reply = Reply { sender, enough, results: Vec::new() };
         self.0.send((Box::new(query), reply)).await.map_err(|_| "the swarm has stopped")?;
-        Ok(answer.await.map_err(|_| "the query was refused")?.iter().map(PeerId::to_string).collect())
+        Ok(answer.await.map_err(|_| "the query was refused")?)
     }
 }
 
@@ -120,18 +133,34 @@ impl Node for RustLibp2p {
             kad.add_address(&peer, address);
             kad.bootstrap().ok()
         };
-        self.run(bootstrap).await.map(drop)
+        self.run(1, bootstrap).await.map(drop)
     }
 
     async fn provide(&self, key: Key) -> Result<(), Failure> {
-        self.run(move |kad| kad.start_providing(key.as_bytes().to_vec().into()).ok()).await.map(drop)
+        self.run(1, move |kad| kad.start_providing(key.as_bytes().to_vec().into()).ok()).await.map(drop)
+    }
+
+    async fn put(&self, key: Key, value: &str) -> Result<(), Failure> {
+        let record = kad::Record::new(key.as_bytes().to_vec(), value.into());
+        // With a lower quorum, the query would end before all 20 servers have their copies.
+        self.run(1, move |kad| kad.put_record(record, kad::Quorum::All).ok()).await.map(drop)
+    }
+
+    async fn get(&self, key: Key, quorum: Option<usize>) -> Result<Vec<String>, Failure> {
+        let get = move |kad: &mut Kad| Some(kad.get_record(key.as_bytes().to_vec().into()));
+        let mut copies = self.run(quorum.unwrap_or(usize::MAX), get).await?;
+        if copies.len() < quorum.unwrap_or(1) {
+            return Ok(Vec::new());
+        }
+        copies.dedup();
+        Ok(copies)
     }
 
     async fn closest(&self, key: Key) -> Result<Vec<String>, Failure> {
-        self.run(move |kad| Some(kad.get_closest_peers(key.as_bytes().to_vec()))).await
+        self.run(1, move |kad| Some(kad.get_closest_peers(key.as_bytes().to_vec()))).await
     }
 
     async fn holders(&self, key: Key) -> Result<Vec<String>, Failure> {
-        self.run(move |kad| Some(kad.get_providers(key.as_bytes().to_vec().into()))).await
+        self.run(1, move |kad| Some(kad.get_providers(key.as_bytes().to_vec().into()))).await
     }
 }

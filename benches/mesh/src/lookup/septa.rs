@@ -1,7 +1,7 @@
 //! Septa's DHT, with its defaults.
 
 use septa_core::node::Config;
-use septa_driver::dht::{Contact, Dht, Key};
+use septa_driver::dht::{self, Contact, Dht, Key, Values};
 use septa_race_scenarios::Failure;
 
 use super::node::{LOOPBACK, Node, PROTOCOL};
@@ -20,7 +20,7 @@ pub(super) async fn start() -> Result<(Septa, String), Failure> {
     }
     let node = septa_tokio::build_node(septa_tokio::Node::builder(septa_tokio::new_identity()?).config(config))?;
     let address = node.listen(&LOOPBACK.parse()?).await?.to_string();
-    Ok((Septa { dht: Dht::join(&node, PROTOCOL)?, node }, address))
+    Ok((Septa { dht: Dht::with_values(&node, dht::Config::new(PROTOCOL)?, Values::any())?, node }, address))
 }
 
 impl Node for Septa {
@@ -32,6 +32,20 @@ impl Node for Septa {
     async fn provide(&self, key: Key) -> Result<(), Failure> {
         self.dht.provide(key).await?;
         Ok(())
+    }
+
+    async fn put(&self, key: Key, value: &str) -> Result<(), Failure> {
+        self.dht.put(key, value).await?;
+        Ok(())
+    }
+
+    async fn get(&self, key: Key, quorum: Option<usize>) -> Result<Vec<String>, Failure> {
+        let result = match quorum {
+            Some(quorum) => self.dht.get_quorum(key, quorum).await,
+            None => self.dht.get(key).await,
+        };
+        let Ok(Some(record)) = result else { return Ok(Vec::new()) };
+        Ok(vec![String::from_utf8(record.value.to_vec())?])
     }
 
     async fn closest(&self, key: Key) -> Result<Vec<String>, Failure> {
