@@ -17,7 +17,7 @@ pub use crate::content::{self, Content, ContentBuilder, ContentId};
 #[cfg(feature = "dht")]
 pub use crate::dht::{self, Dht};
 #[cfg(feature = "gossip")]
-pub use crate::mesh::{self, Mesh, MeshBuilder, Topic, TopicOptions, Verdict};
+pub use crate::mesh::{self, Mesh, MeshBuilder, Scoring, Topic, TopicOptions, TopicScoring, Verdict};
 #[cfg(feature = "packages")]
 pub use crate::registry::{self, Registry};
 pub use crate::{CloseReason, EndpointBuilder, Limits, Priority, ReadError, RefuseReason, StreamId, WriteError};

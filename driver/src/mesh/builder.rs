@@ -25,6 +25,7 @@ impl Mesh {
         MeshBuilder {
             node: node.clone(),
             gossip: gossip::Config::default(),
+            choices: topics::Choices::default(),
             group: None,
             discovery: discovery::Config::default(),
         }
@@ -37,6 +38,7 @@ impl Mesh {
 pub struct MeshBuilder {
     node: Node,
     gossip: gossip::Config,
+    choices: topics::Choices,
     group: Option<Group>,
     discovery: discovery::Config,
 }
@@ -45,6 +47,40 @@ impl MeshBuilder {
     /// Sets the settings and limits of gossipsub. Default: [`gossip::Config::default`].
     pub fn gossip(mut self, config: gossip::Config) -> Self {
         self.gossip = config;
+        self
+    }
+
+    /// Switches on the peer scoring of gossipsub 1.1; see [`Gossip::with_scoring`]. Default: none.
+    #[doc(alias("with_peer_score", "WithPeerScore"))]
+    pub fn scoring(mut self, scoring: gossip::Scoring) -> Self {
+        self.choices.set_scoring(scoring);
+        self
+    }
+
+    /// Sets whether a PRUNE names other subscribers, and whether this node dials those that it is told of.
+    ///
+    /// This is gossipsub's own peer exchange; see [`Gossip::with_prune_exchange`]. Default: false.
+    #[doc(alias("do_px", "WithPeerExchange"))]
+    pub fn prune_exchange(mut self, enabled: bool) -> Self {
+        self.choices.set_prune_exchange(enabled);
+        self
+    }
+
+    /// Sets the number of heartbeats for which a message is kept to answer IWANT.
+    ///
+    /// Raising it costs memory, up to [`max_cache_bytes`](gossip::Config::max_cache_bytes). Default: 5.
+    #[doc(alias = "mcache_len")]
+    pub fn history_length(mut self, heartbeats: usize) -> Self {
+        self.choices.set_history_length(heartbeats);
+        self
+    }
+
+    /// Sets the number of heartbeats in which a message is offered, at most [`history_length`](Self::history_length).
+    ///
+    /// Raising it repairs older losses and costs traffic. Default: 3.
+    #[doc(alias = "mcache_gossip")]
+    pub fn history_gossip(mut self, heartbeats: usize) -> Self {
+        self.choices.set_history_gossip(heartbeats);
         self
     }
 
@@ -63,12 +99,12 @@ impl MeshBuilder {
     /// # Errors
     /// See [`BuildError`]. Nothing keeps running.
     pub fn build(self) -> Result<Mesh, BuildError> {
-        let Self { node, gossip, group, discovery } = self;
+        let Self { node, gossip, choices, group, discovery } = self;
         let runtime = node.runtime();
         let (identity, provider) = node.signer();
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
-        let mesh = topics::Mesh::new(Gate::new(gossip, group)?);
+        let mesh = topics::Mesh::new(Gate::new(choices.apply(gossip)?, group)?);
         let mailboxes = Mailboxes::new();
         let machine = node.run_observed(mesh, Some(Box::new(Dispatcher(mailboxes.clone()))))?;
         let discovery = Discovery::start(&node, discovery)?;

@@ -27,6 +27,7 @@ mod handle;
 pub(crate) mod inbox;
 mod mailboxes;
 mod options;
+mod peering;
 mod topic;
 mod validation;
 
@@ -36,7 +37,7 @@ pub use handle::Mesh;
 pub use options::TopicOptions;
 pub use septa_core::group::{Group, InvalidKey, Key, Refusal};
 pub use septa_mesh::{
-    gossip::{self, Verdict},
+    gossip::{self, Scoring, TopicScoring, Verdict},
     topics::{Closed, Diagnosis, Message, Notice, Problem, PublishError, RecvError, SubscribeError},
 };
 pub use topic::Topic;

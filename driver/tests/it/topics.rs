@@ -285,3 +285,50 @@ fn a_checked_shutdown_names_the_messages_that_no_peer_got() {
     assert!(error.to_string().starts_with("3 messages on /meshsub/"), "{error}");
     assert!(star.nodes[0].runtime().now() < start.saturating_add(SECOND));
 }
+
+#[test]
+fn a_peer_is_heard_again_when_the_application_makes_up_for_its_score() {
+    let star = Star::new(2);
+    let invalid = Scoring { gossip_threshold: 1.0, ..Scoring::default() };
+    assert_says(star.builder(0).scoring(invalid).build().unwrap_err(), "`gossip_threshold` must");
+    assert_says(star.builder(0).history_length(6).history_gossip(7).build().unwrap_err(), "`history_length` must");
+
+    let mesh = star.builder(0).scoring(Scoring::default()).build().unwrap();
+    let strict = TopicScoring {
+        invalid_message_deliveries_weight: -10_000.0,
+        invalid_message_deliveries_decay: 0.99,
+        ..TopicScoring::default()
+    };
+    mesh.set_topic_scoring("news", strict).unwrap();
+    let options = TopicOptions::new().validator(|it| if it.data == "0" { Verdict::Reject } else { Verdict::Accept });
+    let reader = star.join(&mesh, options);
+    let author = star.topic(1);
+    let peer = star.nodes[1].peer_id();
+    assert!(mesh.score(&peer) > Some(0.0));
+
+    for len in [1, 10] {
+        star.publish(&author, 1, len);
+        assert_eq!(star.received(&reader).len(), 0);
+    }
+    assert_says(reader.diagnose(), "has a score below");
+
+    mesh.set_application_score(&peer, 1000.0).unwrap();
+    star.publish(&author, 1, 10);
+    assert!(star.received(&reader).contains(&0));
+}
+
+/// Some networks run floodsub as a second router, with topics of its own.
+#[test]
+fn a_second_mesh_runs_floodsub_beside_gossipsub() {
+    let star = Star::new(3);
+    let config = gossip::Config { protocols: vec![gossip::FLOODSUB], ..gossip::Config::default() };
+    let gossiped =
+        [0, 1, 2].map(|node| star.join(&Mesh::builder(&star.nodes[node]).build().unwrap(), TopicOptions::new()));
+    let flooded = [0, 1, 2]
+        .map(|node| star.join(&star.builder(node).gossip(config.clone()).build().unwrap(), TopicOptions::new()));
+
+    star.publish(&gossiped[1], 1, 10);
+    star.publish(&flooded[1], 2, 10);
+    assert_eq!(star.received(&gossiped[2]), [0]);
+    assert_eq!(star.received(&flooded[2]), [0, 1]);
+}

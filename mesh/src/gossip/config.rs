@@ -12,11 +12,18 @@ use super::InvalidConfig;
 pub const MESHSUB_1_2: ProtocolId = ProtocolId::from_static("/meshsub/1.2.0");
 /// Gossipsub 1.1.
 pub const MESHSUB_1_1: ProtocolId = ProtocolId::from_static("/meshsub/1.1.0");
+/// Floodsub, which has no meshes and repairs no losses. Add it to [`Config::protocols`], after gossipsub.
+#[doc(alias = "support_floodsub")]
+pub const FLOODSUB: ProtocolId = ProtocolId::from_static("/floodsub/1.0.0");
 /// Maximum length of a topic's name in bytes. It leaves room for the longest message in a frame that all peers read.
 pub const MAX_TOPIC_LEN: usize = 256;
 /// Maximum length of a message id in bytes. Longer ones are neither advertised nor requested.
 pub const MAX_ID_LEN: usize = 1200;
 
+/// Default number of heartbeats for which a message is kept (`mcache_len`).
+pub(crate) const HISTORY_LENGTH: usize = 5;
+/// Default number of heartbeats in which a message is offered (`mcache_gossip`).
+pub(crate) const HISTORY_GOSSIP: usize = 3;
 /// Room for a message's topic, author, signature and key. With the default length, a frame has at most 56 KiB.
 const ENVELOPE_LEN: usize = 1344;
 /// The default of `max_message_len`. Every implementation reads such a message.
@@ -31,8 +38,8 @@ pub(super) const JS_RPC_LEN: usize = 4 * 1024 * 1024;
 /// The settings of a [`Gossip`](super::Gossip). The defaults work with stock peers in go, js, py and rust.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The protocols to speak, the preferred one first. An id that ends in `/1.1.0` means gossipsub 1.1, and any other
-    /// means 1.2. Default: [`MESHSUB_1_2`] and [`MESHSUB_1_1`].
+    /// The protocols to speak, the preferred one first. An id that ends in `/1.1.0` means gossipsub 1.1, one that ends
+    /// in [`FLOODSUB`] means floodsub, and any other means 1.2. Default: [`MESHSUB_1_2`] and [`MESHSUB_1_1`].
     pub protocols: Vec<ProtocolId>,
     /// Whether messages name and prove their author. All peers must agree. Default: [`Signing::Signed`].
     pub signing: Signing,
@@ -117,7 +124,7 @@ pub struct Config {
     /// Maximum number of authors with a replay window. At the limit, the half that was silent longest is forgotten.
     /// Stops invented authors from filling memory. Default: 65,536.
     pub max_authors: usize,
-    /// Maximum size of the messages kept for 5 heartbeats to answer IWANT, with their bookkeeping. Lowering it lets
+    /// Maximum size of the history of messages that answers IWANT, with its bookkeeping. Lowering it lets
     /// fewer losses be repaired. Default: 16 MiB.
     pub max_cache_bytes: usize,
     /// How often a peer's IWANT for one message is answered. Stops amplification. Default: 3.

@@ -1,10 +1,12 @@
 //! The output of gossip for the application.
 
-use alloc::sync::Arc;
+use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use bytes::Bytes;
 use septa_core::PeerId;
+
+use super::wire::{IdForm, Origin};
 
 /// Something that has happened on a joined topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -62,6 +64,25 @@ pub struct Message {
     pub via: PeerId,
     /// The payload.
     pub data: Bytes,
+    /// The result of the id function, if there is one.
+    pub(crate) custom_id: Option<Arc<[u8]>>,
+}
+
+impl Message {
+    /// Returns the result of the [id function](super::Config::message_id), or else the id of the specification.
+    ///
+    /// That is the author's binary peer id and 8 bytes of sequence number, as in go-libp2p.
+    #[doc(alias("message_id", "MessageId"))]
+    pub fn id(&self) -> Vec<u8> {
+        message_id(self.custom_id.as_deref(), self.author, self.seqno)
+    }
+}
+
+pub(crate) fn message_id(custom_id: Option<&[u8]>, author: Option<PeerId>, seqno: Option<u64>) -> Vec<u8> {
+    match (custom_id, author, seqno) {
+        (None, Some(author), Some(seqno)) => IdForm::Go.id(&Origin { author, seqno }),
+        _ => custom_id.unwrap_or_default().to_vec(),
+    }
 }
 
 /// Identifies a message that waits for a verdict. Never reused by a machine.

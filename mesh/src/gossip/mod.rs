@@ -38,16 +38,20 @@ mod error;
 mod event;
 mod report;
 mod router;
+mod score;
 mod state;
 #[cfg(test)]
 mod tests;
 pub mod wire;
 
 pub use config::{
-    Config, IdFunction, IdInput, MAX_ID_LEN, MAX_TOPIC_LEN, MESHSUB_1_1, MESHSUB_1_2, Signing, TopicConfig,
+    Config, FLOODSUB, IdFunction, IdInput, MAX_ID_LEN, MAX_TOPIC_LEN, MESHSUB_1_1, MESHSUB_1_2, Signing, TopicConfig,
 };
+pub(crate) use config::{HISTORY_GOSSIP, HISTORY_LENGTH};
 pub use error::{InvalidConfig, PublishError, SubscribeError};
+pub(crate) use event::message_id;
 pub use event::{Event, Loss, Message, Ticket, Verdict};
 pub use report::{Memory, Reason, Stats};
 pub use router::Gossip;
 pub(crate) use router::metrics;
+pub use score::{Scoring, TopicScoring};

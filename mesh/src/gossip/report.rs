@@ -75,6 +75,10 @@ pub struct Memory {
     pub penalties: usize,
     /// Forwarders and authors whose rate is tracked; for each topic at most 4,096 of either.
     pub rate_buckets: usize,
+    /// Scores of disconnected peers; at most 4,096.
+    pub retained_scores: usize,
+    /// Requested messages whose absence would lower a score; at most 32 for each peer.
+    pub promises: usize,
 }
 
 /// A reason why messages of a topic may not arrive. Displays as a sentence for people.
@@ -116,6 +120,11 @@ pub enum Reason {
         /// How many were dropped since the loss began.
         count: u64,
     },
+    /// A subscriber's score is below [`Scoring::gossip_threshold`](super::Scoring::gossip_threshold).
+    LowScore {
+        /// The subscriber.
+        peer: PeerId,
+    },
 }
 
 impl fmt::Display for Reason {
@@ -134,6 +143,9 @@ impl fmt::Display for Reason {
                 write!(f, "{peer} uses other message ids, so losses may not be repaired; use the same `message_id`")
             }
             Self::Ignored { peer } => write!(f, "{peer} has misbehaved, and is ignored until its penalty has decayed"),
+            Self::LowScore { peer } => {
+                write!(f, "{peer} has a score below `gossip_threshold`, so few or no messages are exchanged with it")
+            }
             Self::Dropped { cause, peer, count } => write!(f, "messages dropped ({count}, last with {peer}): {cause}"),
         }
     }

@@ -25,6 +25,7 @@
 //! # Ok(()) }
 //! ```
 
+mod choices;
 mod diagnosis;
 mod error;
 mod event;
@@ -33,9 +34,11 @@ mod mesh;
 mod message;
 mod on_host;
 mod options;
+mod peering;
 mod queue;
 mod validation;
 
+pub use choices::Choices;
 pub use diagnosis::{Diagnosis, Notice, Problem};
 pub use error::{Closed, PublishError, RecvError, StartError, SubscribeError};
 pub use event::Event;

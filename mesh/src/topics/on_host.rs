@@ -14,7 +14,7 @@ use septa_core::{
     node,
 };
 
-use super::{Event, Mesh, StartError, machine::MAX_EVENTS};
+use super::{Choices, Event, Mesh, StartError, machine::MAX_EVENTS};
 use crate::{
     bootstrap::LookupId,
     discovery::{self, Discovery},
@@ -30,6 +30,7 @@ const LAST_ROUNDS: usize = 256;
 #[must_use]
 pub struct MeshBuilder {
     gossip: gossip::Config,
+    choices: Choices,
     group: Option<Group>,
     discovery: discovery::Config,
 }
@@ -38,6 +39,40 @@ impl MeshBuilder {
     /// Sets the settings and limits of gossipsub. Default: [`gossip::Config::default`].
     pub fn gossip(self, gossip: gossip::Config) -> Self {
         Self { gossip, ..self }
+    }
+
+    /// Switches on the peer scoring of gossipsub 1.1; see [`Gossip::with_scoring`]. Default: none.
+    #[doc(alias("with_peer_score", "WithPeerScore"))]
+    pub fn scoring(mut self, scoring: gossip::Scoring) -> Self {
+        self.choices.set_scoring(scoring);
+        self
+    }
+
+    /// Sets whether a PRUNE names other subscribers, and whether this node dials those that it is told of.
+    ///
+    /// This is gossipsub's own peer exchange; see [`Gossip::with_prune_exchange`]. Default: false.
+    #[doc(alias("do_px", "WithPeerExchange"))]
+    pub fn prune_exchange(mut self, enabled: bool) -> Self {
+        self.choices.set_prune_exchange(enabled);
+        self
+    }
+
+    /// Sets the number of heartbeats for which a message is kept to answer IWANT.
+    ///
+    /// Raising it costs memory, up to [`max_cache_bytes`](gossip::Config::max_cache_bytes). Default: 5.
+    #[doc(alias = "mcache_len")]
+    pub fn history_length(mut self, heartbeats: usize) -> Self {
+        self.choices.set_history_length(heartbeats);
+        self
+    }
+
+    /// Sets the number of heartbeats in which a message is offered, at most [`history_length`](Self::history_length).
+    ///
+    /// Raising it repairs older losses and costs traffic. Default: 3.
+    #[doc(alias = "mcache_gossip")]
+    pub fn history_gossip(mut self, heartbeats: usize) -> Self {
+        self.choices.set_history_gossip(heartbeats);
+        self
     }
 
     /// Closes all topics to peers that cannot prove the group's key. They learn no topic and no message.
@@ -93,7 +128,7 @@ impl MeshBuilder {
         let discovery = Discovery::new(self.discovery, identity.peer_id(), seed.child("discovery"));
         let unix_nanos = u64::try_from(unix_time.as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(self.gossip, identity.clone(), provider, seed, now, unix_nanos)?;
-        let mut mesh = Mesh::new(Gate::new(gossip, self.group)?);
+        let mut mesh = Mesh::new(Gate::new(self.choices.apply(gossip)?, self.group)?);
         mesh.served.extend_from_slice(discovery.served());
         mesh.discovery = Some(Box::new(Carrier::new(discovery)));
         let running = host.run_with(now, mesh, Some(Box::new(OnHost::default())))?;

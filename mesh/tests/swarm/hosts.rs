@@ -316,3 +316,43 @@ fn hosts_meet_by_mdns_and_a_socket_error_is_reported_until_packets_arrive() {
     let failure = "multicast fails on 10.0.0.1: no buffers; allow UDP port 5353, or give a peer's address";
     assert_eq!(all.reports(&Component::Mdns), [failure, "recovered"]);
 }
+
+#[test]
+fn hosts_meet_through_the_prune_of_a_trusted_bootstrapper() {
+    for (trust, expected) in [(0.0, vec![]), (1.0, vec![peer(1)])] {
+        let mut all = Meshes::new(3, |number| {
+            let builder = via_first(number).exchange(false).prune_exchange(true);
+            let meshless =
+                gossip::Config { mesh_size: 0, mesh_low: 0, mesh_high: 0, mesh_outbound: 0, ..Default::default() };
+            if number == 0 { builder.gossip(meshless) } else { builder.scoring(gossip::Scoring::default()) }
+        });
+        let (mesh, now) = all.mesh(2);
+        mesh.set_application_score(now, &peer(0), trust).unwrap();
+        for number in 0..3 {
+            let (mesh, now) = all.mesh(number);
+            mesh.subscribe(now, NEWS).unwrap();
+            all.wait(2 * SECOND);
+        }
+        assert_eq!(Vec::from_iter(all.mesh(2).0.gossip().mesh(NEWS)), expected);
+    }
+}
+
+#[test]
+fn an_explicit_peer_is_dialed_again_until_it_is_removed() {
+    let bootstrap_config = bootstrap::Config { min_peers: 0, ..bootstrap::Config::default() };
+    let passive = discovery::Config { bootstrap_config, exchange: false, ..discovery::Config::default() };
+    let mut all = Meshes::new(2, |_| Mesh::builder().discovery(passive.clone()));
+    let (mesh, now) = all.mesh(0);
+    mesh.subscribe(now, NEWS).unwrap();
+    all.mesh(1).0.add_explicit_peer(now, addr(0).with_peer(peer(0)).unwrap()).unwrap();
+
+    for _ in 0..2 {
+        all.wait(5 * SECOND);
+        all.publish(1, 1, 10);
+        assert_eq!(all.received(0), [0]);
+        all.net.hosts[0].node_mut().disconnect(all.net.now, peer(1));
+    }
+    assert!(all.mesh(1).0.remove_explicit_peer(&peer(0)));
+    all.wait(30 * SECOND);
+    assert_eq!(all.mesh(1).0.peers(NEWS), []);
+}

@@ -7,6 +7,7 @@ use septa_core::Instant;
 use super::Gossip;
 use crate::gossip::{
     MAX_TOPIC_LEN, SubscribeError, TopicConfig,
+    score::{Conduct, Threshold},
     state::{
         control::{Announcement, MeshChange},
         keys::TopicKey,
@@ -62,7 +63,7 @@ impl Gossip {
         self.advance(now);
         let key = self.keys.topic(topic);
         for slot in self.mesh_of(key).iter() {
-            self.prune(key, slot, self.config.unsubscribe_backoff);
+            self.prune_with_peers(key, slot, self.config.unsubscribe_backoff);
         }
 
         let Some(topic) = self.topics.remove(&key) else { return false };
@@ -95,7 +96,7 @@ impl Gossip {
             Some(topic) => _ = topic.subscribers.insert(slot),
             None => peer.add_topic(&self.config, key),
         }
-        if self.is_ignored(slot) {
+        if self.is_below(slot, Threshold::Publish) {
             return;
         }
         self.held.expire(self.now, &self.config);
@@ -122,7 +123,7 @@ impl Gossip {
             peer.traffic().control.announce(&topic.name, Announcement::Repeated);
         }
         // Naming a message that never exists is harmless, and shows another Septa node which ids to send.
-        if self.config.message_id.is_none() {
+        if self.config.message_id.is_none() && !self.floodsub.contains(slot) {
             let id = IdForm::Go.id(&Origin { author: self.identity.peer_id(), seqno: 0 });
             if peer.reads_idontwant {
                 peer.traffic().control.decline(&id);
@@ -163,12 +164,19 @@ impl Gossip {
         let Some(peer) = self.peers.remove(slot) else { return };
         self.departed.keep(self.now, peer.id, peer.penalty);
         self.suspend_session(slot, peer);
+        self.observe(slot, Conduct::Disconnected);
+        if let Some(exchange) = &mut self.prune_exchange {
+            exchange.remove(slot);
+        }
+
         for topic in self.topics.values_mut() {
             topic.leave_mesh(slot);
             topic.subscribers.remove(slot);
             topic.warned.remove(slot);
         }
-        for peers in [&mut self.throttled, &mut self.yielding, &mut self.paused] {
+        for peers in
+            [&mut self.throttled, &mut self.yielding, &mut self.paused, &mut self.floodsub, &mut self.explicit.slots]
+        {
             peers.remove(slot);
         }
         self.cache.forget(slot);

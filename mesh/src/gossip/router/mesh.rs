@@ -4,11 +4,13 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Gossip;
-use crate::gossip::state::{
-    control::MeshChange,
-    keys::TopicKey,
-    peer_set::{PeerSet, Slot},
-    penalty,
+use crate::gossip::{
+    score::{Conduct, Threshold},
+    state::{
+        control::MeshChange,
+        keys::TopicKey,
+        peer_set::{PeerSet, Slot},
+    },
 };
 
 /// A GRAFT this early is refused without a penalty. py-libp2p rounds the start of a backoff down to a second.
@@ -23,12 +25,13 @@ impl Gossip {
         self.peers.get(slot).is_some_and(|peer| peer.is_outbound)
     }
 
-    fn is_barred(&self, slot: Slot) -> bool {
-        self.points(slot) >= self.config.prune_penalty
+    pub(super) fn is_barred(&self, slot: Slot) -> bool {
+        self.is_below(slot, Threshold::Mesh)
     }
 
     fn can_graft(&self, key: TopicKey, slot: Slot) -> bool {
         !self.is_barred(slot)
+            && !self.is_flooded(slot)
             && self.peers.get(slot).is_some_and(|peer| self.backoffs.allow_graft(self.now, &peer.id, key))
     }
 
@@ -62,15 +65,31 @@ impl Gossip {
         {
             topic.warned.remove(slot);
             self.peers.send(slot, |control| control.change(&topic.name, MeshChange::Graft));
+            self.observe(slot, Conduct::JoinedMesh(key));
         }
     }
 
     /// Removes the peer from the mesh or refuses it, and tells it so.
     pub(super) fn prune(&mut self, key: TopicKey, slot: Slot, backoff: Duration) {
+        self.send_prune(key, slot, backoff, false);
+    }
+
+    /// Prunes a peer for no fault of its own. With peer exchange, it is told of other subscribers.
+    pub(super) fn prune_with_peers(&mut self, key: TopicKey, slot: Slot, backoff: Duration) {
+        self.send_prune(key, slot, backoff, self.prune_exchange.is_some() && !self.is_barred(slot));
+    }
+
+    fn send_prune(&mut self, key: TopicKey, slot: Slot, backoff: Duration, lists_peers: bool) {
+        if self.floodsub.contains(slot) {
+            return;
+        }
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else { return };
-        topic.leave_mesh(slot);
+        let was_member = topic.leave_mesh(slot);
         self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
-        self.peers.send(slot, |control| control.change(&topic.name, MeshChange::prune(backoff)));
+        self.peers.send(slot, |control| control.change(&topic.name, MeshChange::prune(backoff, lists_peers)));
+        if was_member {
+            self.observe(slot, Conduct::LeftMesh(key));
+        }
     }
 
     /// Removes a peer that has left the mesh itself. A GRAFT that still waits would now break its backoff.
@@ -79,12 +98,13 @@ impl Gossip {
             && topic.leave_mesh(slot)
         {
             self.peers.send(slot, |control| control.cancel_change(&topic.name));
+            self.observe(slot, Conduct::LeftMesh(key));
         }
     }
 
     pub(super) fn handle_graft(&mut self, name: &[u8], slot: Slot) {
         let key = self.keys.topic(name);
-        let is_barred = self.is_barred(slot);
+        let is_refused = self.is_barred(slot) || self.is_flooded(slot);
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else {
             return self.handle_stray_graft(key, name, slot);
         };
@@ -95,18 +115,22 @@ impl Gossip {
         if let Some(rest) = self.backoffs.remaining(self.now, &peer.id, key) {
             // The first may have crossed our PRUNE, or come from a peer that has restarted.
             if !topic.warned.insert(slot) && rest > BACKOFF_ROUNDING {
-                self.penalise(slot, penalty::EARLY_GRAFT);
+                self.penalise_early_graft(slot, rest);
             }
             return self.prune(key, slot, rest);
         }
 
         topic.warned.remove(slot);
         let is_full = topic.mesh.len() >= self.config.mesh_high;
-        if is_barred || (is_full && !(peer.is_outbound && self.config.mesh_size > 0)) {
+        if is_refused {
             return self.prune(key, slot, self.config.prune_backoff);
+        }
+        if is_full && !(peer.is_outbound && self.config.mesh_size > 0) {
+            return self.prune_with_peers(key, slot, self.config.prune_backoff);
         }
         topic.mesh.insert(slot);
         self.peers.send(slot, |control| control.cancel_change(&topic.name));
+        self.observe(slot, Conduct::JoinedMesh(key));
         self.add_subscriber(key, slot);
     }
 
@@ -119,7 +143,7 @@ impl Gossip {
         {
             let backoff = self.config.unsubscribe_backoff;
             self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
-            self.peers.send(slot, |control| control.change(&name, MeshChange::prune(backoff)));
+            self.peers.send(slot, |control| control.change(&name, MeshChange::prune(backoff, false)));
         }
     }
 
@@ -157,15 +181,19 @@ impl Gossip {
         }
     }
 
-    /// Keeps the required outbound peers, and of the others those with the lowest penalties.
+    /// Keeps the required outbound peers, and of the others those with the best scores and the lowest penalties.
     fn cut_mesh(&mut self, key: TopicKey) {
         let mut members = self.choose(self.mesh_of(key).iter().collect(), usize::MAX);
         members.sort_by_key(|slot| self.points(*slot));
+        if let Some(scorer) = &self.scorer {
+            scorer.put_best_first(&mut members);
+        }
+
         let outbound = members.iter().copied().filter(|slot| self.is_outbound(*slot));
         let required: PeerSet = outbound.take(self.config.mesh_outbound).collect();
         members.sort_by_key(|slot| !required.contains(*slot));
         for slot in members.into_iter().skip(self.config.mesh_size) {
-            self.prune(key, slot, self.config.prune_backoff);
+            self.prune_with_peers(key, slot, self.config.prune_backoff);
         }
     }
 }

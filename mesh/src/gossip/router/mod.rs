@@ -1,23 +1,27 @@
 //! The gossipsub router: its state, and its side of the contract for protocols.
 
 mod audit;
+mod explicit;
 mod losses;
 mod membership;
 mod mesh;
 pub(crate) mod metrics;
 mod parts;
 mod penalties;
+mod prune_exchange;
 mod publish;
 mod queries;
 mod rates;
 mod receive;
 mod repair;
 mod resumption;
+mod scoring;
 mod send;
 mod unannounced;
 mod verdict;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, VecDeque},
     sync::Arc,
     vec::Vec,
@@ -28,16 +32,18 @@ use bytes::Bytes;
 use septa_core::{
     Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
     crypto::Provider,
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
     metrics::Metrics,
     protocol::identify::RemoteInfo,
 };
 
+use self::{explicit::ExplicitPeers, prune_exchange::PruneExchange};
 use super::{
-    Config, Event, IdFunction, InvalidConfig, Signing, Stats,
+    Config, Event, FLOODSUB, HISTORY_GOSSIP, HISTORY_LENGTH, IdFunction, InvalidConfig, Signing, Stats,
+    score::{Conduct, Scorer},
     state::{
         backoff::Backoffs,
-        cache::{self, Cache},
+        cache::Cache,
         held::Held,
         implementation::Implementation,
         keys::{IdKey, Keys, TopicKey},
@@ -85,12 +91,19 @@ pub struct Gossip {
     backoffs: Backoffs,
     departed: Departed,
     suspended: Suspended,
+    explicit: ExplicitPeers,
+    /// The peers that speak only floodsub. No control is exchanged with them.
+    floodsub: PeerSet,
+    scorer: Option<Box<dyn Scorer>>,
+    prune_exchange: Option<Box<PruneExchange>>,
 
     author_keys: KeyCache,
     seen: Seen,
     replays: Replays,
     pending: Pending,
     cache: Cache,
+    history_length: u64,
+    history_gossip: u64,
     held: Held,
     foreign_ids: Recent<IdKey, ()>,
 
@@ -108,6 +121,7 @@ pub struct Gossip {
     /// Holds the RPC in which small messages are gathered.
     batch: Vec<u8>,
     events: VecDeque<Event>,
+    commands: VecDeque<Wish>,
     stats: Stats,
 }
 
@@ -152,11 +166,17 @@ impl Gossip {
             backoffs: Backoffs::new(&config),
             departed: Departed::default(),
             suspended: Suspended::default(),
+            explicit: ExplicitPeers::default(),
+            floodsub: PeerSet::default(),
+            scorer: None,
+            prune_exchange: None,
             author_keys: KeyCache::default(),
             seen: Seen::default(),
             replays: Replays::new(&config),
             pending: Pending::default(),
             cache: Cache::default(),
+            history_length: HISTORY_LENGTH as u64,
+            history_gossip: HISTORY_GOSSIP as u64,
             held: Held::default(),
             foreign_ids: Recent::new(MAX_FOREIGN_IDS),
             throttled: PeerSet::default(),
@@ -167,9 +187,30 @@ impl Gossip {
             splitters: BTreeMap::new(),
             batch: Vec::new(),
             events: VecDeque::new(),
+            commands: VecDeque::new(),
             stats: Stats::default(),
             config,
         })
+    }
+
+    /// Sets for how many heartbeats a message is kept to answer IWANT, and in how many it is offered: by default 5 and 3.
+    ///
+    /// # Errors
+    /// `length` is 0 or below `gossip`, or the history would outlast [`Config::seen_time`].
+    #[doc(alias("mcache_len", "mcache_gossip"))]
+    pub fn with_history(mut self, length: usize, gossip: usize) -> Result<Self, InvalidConfig> {
+        if length == 0 || length < gossip {
+            return Err(InvalidConfig("`history_length` must be at least 1, and at least `history_gossip`"));
+        }
+        // A request is looked up among the seen ids. The default length must stay valid with any `Config`.
+        let time = self.config.heartbeats(u32::try_from(length).unwrap_or(u32::MAX));
+        if length > HISTORY_LENGTH && time > self.config.seen_time {
+            return Err(InvalidConfig("`history_length` heartbeats must not exceed `seen_time`"));
+        }
+
+        self.history_length = length as u64;
+        self.history_gossip = gossip as u64;
+        Ok(self)
     }
 
     fn advance(&mut self, now: Instant) {
@@ -183,23 +224,26 @@ impl Gossip {
     fn heartbeat(&mut self) {
         let now = self.now;
         self.heartbeat_count = self.heartbeat_count.wrapping_add(1);
+        self.settle_promises();
         self.seen.expire(now);
         self.backoffs.expire(now);
         self.departed.expire(now);
         self.suspended.expire(now, &self.config);
         self.held.expire(now, &self.config);
-        if self.heartbeat_count.is_multiple_of(cache::KEPT) {
+        if self.heartbeat_count.is_multiple_of(self.history_length.max(HISTORY_LENGTH as u64)) {
             self.foreign_ids.age();
         }
         self.end_losses();
         for topic in self.topics.keys().copied().collect::<Vec<_>>() {
             let was_sound = self.end_audit(topic);
             self.maintain_mesh(topic);
+            self.graft_opportunistically(topic);
             self.begin_audit(topic, was_sound);
         }
         self.emit_gossip();
         self.probe_unannounced();
-        self.cache.shift(now);
+        self.relearn_explicit_addrs();
+        self.cache.shift(now, self.history_length, self.history_gossip);
     }
 
     /// Picks at most `count` of `slots` at random.
@@ -245,10 +289,17 @@ impl Protocol for Gossip {
         if let Some((_, peer)) = self.peers.iter_mut().find(|(_, peer)| peer.id == *id) {
             peer.implementation = Implementation::of(Some(info));
         }
+        if let Some(exchange) = &mut self.prune_exchange {
+            exchange.set_record(id, info.peer_record());
+        }
     }
 
     fn handle_disconnected(&mut self, _: Instant, _: &PeerId) {
         self.connected = self.connected.saturating_sub(1);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -257,7 +308,8 @@ impl Protocol for Gossip {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let verdict = self.pending.first().map_or(Instant::NEVER, |(_, deadline)| deadline);
-        Some(self.next_heartbeat.min(self.throttled_until).min(self.publishable_at).min(verdict))
+        let decay = self.scorer.as_ref().map_or(Instant::NEVER, |scorer| scorer.next_decay());
+        Some(self.next_heartbeat.min(self.throttled_until).min(self.publishable_at).min(verdict).min(decay))
             .filter(|next| *next < Instant::NEVER)
     }
 
@@ -272,6 +324,11 @@ impl Protocol for Gossip {
             }
         }
 
+        if let Some(scorer) = &mut self.scorer
+            && scorer.next_decay() <= now
+        {
+            scorer.decay(self.now);
+        }
         if self.next_heartbeat <= now {
             let on_schedule = self.next_heartbeat.saturating_add(self.config.heartbeat);
             self.next_heartbeat = if now < on_schedule { on_schedule } else { self.after(self.config.heartbeat) };
@@ -290,8 +347,21 @@ impl Machine for Gossip {
             &self.config,
             self.departed.take(&connection_info.id),
         ));
-        self.restore_session(peer.index());
-        self.greet(peer.index());
+
+        let slot = peer.index();
+        if protocol.as_str().ends_with(FLOODSUB.as_str()) {
+            self.floodsub.insert(slot);
+        }
+        if self.explicit.ids.contains(&connection_info.id) {
+            self.explicit.slots.insert(slot);
+        }
+        if let Some(exchange) = &mut self.prune_exchange {
+            exchange.add(slot, connection_info);
+        }
+        self.observe(slot, Conduct::Connected(connection_info));
+
+        self.restore_session(slot);
+        self.greet(slot);
     }
 
     fn handle_reopened(&mut self, now: Instant, peer: Peer) {

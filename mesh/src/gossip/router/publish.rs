@@ -7,6 +7,7 @@ use septa_core::Instant;
 use super::{Gossip, count, membership::is_valid_topic};
 use crate::gossip::{
     PublishError, Signing,
+    score::Threshold,
     state::{
         cache::Envelope,
         keys::TopicKey,
@@ -54,7 +55,9 @@ impl Gossip {
         if let Some(topic) = self.topics.get_mut(&topic_key) {
             count(&mut topic.published, 1);
         }
-        if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
+        if recipients.is_empty()
+            && self.subscribers(topic_key).iter().all(|slot| self.is_below(slot, Threshold::Publish))
+        {
             count(&mut self.stats.dropped, self.held.push(&self.config, message));
             return Ok(0);
         }
@@ -99,12 +102,13 @@ impl Gossip {
     fn recipients(&self, key: TopicKey) -> Vec<Slot> {
         // Backoffs can keep a mesh empty for a minute.
         let uses_mesh = !self.config.flood_publish && self.topics.get(&key).is_some_and(|topic| !topic.mesh.is_empty());
-        let peers = if uses_mesh { self.mesh_of(key) } else { self.subscribers(key) };
-        let mut slots: Vec<Slot> = peers.iter().filter(|slot| !self.is_ignored(*slot)).collect();
+        let peers = if uses_mesh { self.with_flooded(key, self.mesh_of(key)) } else { self.subscribers(key) };
+        let mut slots: Vec<Slot> = peers.iter().filter(|slot| !self.is_below(*slot, Threshold::Publish)).collect();
         if !self.config.flood_publish && !uses_mesh {
             // A secret order gives a stable fanout without any state.
             slots.sort_by_cached_key(|slot| self.peers.get(*slot).map(|peer| self.keys.hash(peer.id.as_bytes())));
-            slots.truncate(self.config.mesh_size);
+            let mut places = 0..self.config.mesh_size;
+            slots.retain(|slot| self.is_flooded(*slot) || places.next().is_some());
         }
         slots
     }

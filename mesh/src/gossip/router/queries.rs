@@ -7,6 +7,7 @@ use septa_core::PeerId;
 use super::Gossip;
 use crate::gossip::{
     Config, Memory, Reason, Stats,
+    score::Threshold,
     state::{peer::Dialect, peer_set::PeerSet},
     wire::IdForm,
 };
@@ -50,7 +51,8 @@ impl Gossip {
     /// | a message that the application rejects | 10 |
     /// | each GRAFT within a backoff but the first, except in its last second | 10 |
     /// | too few deliveries on a topic with an expected rate | raised to 10 |
-    #[doc(alias = "peer_score")]
+    ///
+    /// An offence that lowers the peer's [score](Self::score) earns no points.
     pub fn penalty(&self, peer: &PeerId) -> u32 {
         self.peers.find(peer).map_or_else(|| self.departed.get(peer), |(_, peer)| peer.penalty).points(self.now)
     }
@@ -63,9 +65,10 @@ impl Gossip {
         }
     }
 
-    /// Returns the version of gossipsub that is spoken to a connected peer: `(1, 1)` or `(1, 2)`.
+    /// Returns the version of gossipsub that is spoken to a connected peer: `(1, 1)` or `(1, 2)`; `None` for floodsub.
     pub fn version(&self, peer: &PeerId) -> Option<(u8, u8)> {
-        Some((1, if self.peers.find(peer)?.1.reads_idontwant { 2 } else { 1 }))
+        let (_, peer) = self.peers.find(peer).filter(|(slot, _)| !self.floodsub.contains(*slot))?;
+        Some((1, if peer.reads_idontwant { 2 } else { 1 }))
     }
 
     /// Returns the time of the latest input.
@@ -98,6 +101,8 @@ impl Gossip {
             backoffs: self.backoffs.len(),
             penalties: self.departed.len().saturating_add(penalised),
             rate_buckets: self.topics.values().filter_map(|topic| topic.rates.as_ref()).map(|rates| rates.len()).sum(),
+            retained_scores: self.scorer.as_ref().map_or(0, |scorer| scorer.table().absent_len()),
+            promises: self.scorer.as_ref().map_or(0, |scorer| scorer.table().promises_len()),
         }
     }
 
@@ -113,10 +118,15 @@ impl Gossip {
             reasons.push(Reason::Dropped { cause: losses.cause, peer: losses.last_peer, count: losses.count });
         }
         for (slot, peer) in self.peers.iter().filter(|(slot, _)| topic.subscribers.contains(*slot)) {
-            reasons.extend(self.is_ignored(slot).then_some(Reason::Ignored { peer: peer.id }));
+            if self.is_below(slot, Threshold::Gossip) {
+                let is_penalised = self.points(slot) >= self.config.ignore_penalty;
+                let peer = peer.id;
+                reasons.push(if is_penalised { Reason::Ignored { peer } } else { Reason::LowScore { peer } });
+            }
             reasons.extend((peer.dialect == Dialect::Foreign).then_some(Reason::IdsDiffer { peer: peer.id }));
         }
-        reasons.extend((topic.mesh.is_empty() && !topic.subscribers.is_empty()).then_some(Reason::EmptyMesh));
+        let needs_mesh = topic.subscribers.iter().any(|slot| !self.is_flooded(slot));
+        reasons.extend((topic.mesh.is_empty() && needs_mesh).then_some(Reason::EmptyMesh));
         reasons
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::{Gossip, count};
 use crate::gossip::{
     IdInput, Loss, Message, Signing,
+    score::{Conduct, Threshold},
     state::{
         cache::Envelope,
         keys::{IdKey, TopicKey},
@@ -63,6 +64,9 @@ impl Gossip {
                 count(&mut self.stats.refused, 1);
             } else if let Err(cause) = self.receive(key, slot, &message) {
                 count(&mut self.stats.refused, 1);
+                if cause != Loss::Invalid {
+                    self.release_promise(slot, &message);
+                }
                 match message.origin().filter(|_| cause == Loss::AuthorRate) {
                     Some(origin) => self.report_loss(key, origin.author, cause),
                     None => self.report_loss_at(key, slot, cause),
@@ -70,16 +74,30 @@ impl Gossip {
             }
         }
 
+        if !self.floodsub.contains(slot) {
+            self.handle_controls(slot, rpc);
+        }
+    }
+
+    fn handle_controls(&mut self, slot: Slot, rpc: &Rpc<'_>) {
+        let mut promise = None;
+        let mut accepts_peers = false;
         let [mut offers, mut requests, mut declines] = [(); 3].map(|()| 0..self.config.max_asked_ids);
         for control in rpc.controls().take(MAX_ENTRIES) {
             match control {
                 Control::Graft { topic } => self.handle_graft(topic, slot),
-                Control::Prune { topic, backoff } => self.handle_prune(self.keys.topic(topic), slot, backoff),
-                Control::IHave { .. } | Control::IWant { .. } if self.is_ignored(slot) => {}
+                Control::Prune { topic, backoff } => {
+                    // Leaving the mesh takes away the score for the time in it.
+                    accepts_peers = accepts_peers || self.accepts_peers_from(slot);
+                    self.handle_prune(self.keys.topic(topic), slot, backoff);
+                }
+                Control::IHave { .. } | Control::IWant { .. } if self.is_below(slot, Threshold::Gossip) => {}
                 Control::IHave { topic, ids } => {
                     let key = self.keys.topic(topic);
                     for (id, _) in ids.zip(&mut offers) {
-                        self.handle_ihave(key, slot, id);
+                        let requested = self.handle_ihave(key, slot, id);
+                        // One request of an RPC is followed up. The keys are secret, so the peer cannot tell which.
+                        promise = promise.max(requested.map(|id| (id, key)));
                     }
                 }
                 Control::IWant { ids } => {
@@ -93,6 +111,13 @@ impl Gossip {
                     }
                 }
             }
+        }
+
+        if let Some((id, topic)) = promise {
+            self.observe(slot, Conduct::Promised(topic, id));
+        }
+        if accepts_peers && let Some(exchange) = &self.prune_exchange {
+            (exchange.dial_listed)(self, slot, rpc);
         }
     }
 
@@ -184,7 +209,8 @@ impl Gossip {
         let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
         self.decline(slot, &envelope, data.len());
         let (author, seqno) = proved.map(|origin| (origin.author, origin.seqno)).unzip();
-        let message = Message { topic: name, author, seqno, via, data };
+        let custom_id = envelope.custom_id.as_deref().map(Arc::from);
+        let message = Message { topic: name, author, seqno, via, data, custom_id };
         let verified = Verified { envelope, message, fingerprint, senders: PeerSet::from_iter([slot]) };
         let outcome = if validate { self.request_verdict(slot, verified) } else { self.accept(verified) };
         self.seen.insert(expiry, key, forwarder, FirstCopy { fingerprint, outcome });
@@ -242,11 +268,19 @@ impl Gossip {
     fn note_sender(&mut self, topic: TopicKey, slot: Slot, outcome: Outcome) {
         match outcome {
             Outcome::Unaccepted(ticket) => _ = self.pending.add_sender(ticket, slot),
-            Outcome::Rejected => self.penalise(slot, penalty::REJECTED),
+            Outcome::Rejected => self.penalise_message(topic, slot, penalty::REJECTED),
             Outcome::Accepted(serial) => {
-                if self.cache.get(serial).is_some_and(|cached| cached.known_by.insert(slot))
-                    && let Some(topic) = self.topics.get_mut(&topic)
+                let Some(cached) = self.cache.get(serial) else { return };
+                if !cached.known_by.insert(slot) {
+                    return;
+                }
+                if let Some(scorer) = &mut self.scorer
+                    && cached.accepted_at.is_some()
+                    && cached.envelope.topic == topic
                 {
+                    scorer.credit(self.now, slot, topic, cached.accepted_at);
+                }
+                if let Some(topic) = self.topics.get_mut(&topic) {
                     topic.credit(slot);
                 }
             }
@@ -265,7 +299,7 @@ impl Gossip {
             Signing::Unsigned => message.check_unsigned(),
         };
         if let Validity::Invalid(_) = validity {
-            self.penalise(slot, penalty::INVALID);
+            self.penalise_message(topic, slot, penalty::INVALID);
         }
         match validity {
             Validity::Valid | Validity::Disputed(Flaw::Attributed | Flaw::NoPayload) => Ok(()),

@@ -13,6 +13,7 @@ use alloc::{
 use super::{Gossip, count, wrap};
 use crate::gossip::{
     MAX_ID_LEN,
+    score::Threshold,
     state::{
         cache::Envelope,
         implementation::Implementation,
@@ -48,7 +49,7 @@ impl Gossip {
         // The messages that the probe left out may be too old by the next heartbeat.
         if was_probed {
             for (key, name) in self.cache.topics() {
-                if self.subscribers(key).contains(slot) {
+                if self.subscribers(key).contains(slot) && !self.is_below(slot, Threshold::Gossip) {
                     self.offer(key, &name, slot, false);
                 }
             }
@@ -57,7 +58,9 @@ impl Gossip {
     }
 
     /// Requests an unseen message from every peer that offers it, so a peer that never answers suppresses nothing.
-    pub(super) fn handle_ihave(&mut self, topic: TopicKey, slot: Slot, id: &[u8]) {
+    ///
+    /// Returns the key of the requested message, unless its id is foreign.
+    pub(super) fn handle_ihave(&mut self, topic: TopicKey, slot: Slot, id: &[u8]) -> Option<IdKey> {
         count(&mut self.stats.offers_received, 1);
         let read = self.read_id(slot, id);
         let is_wanted = match read.map(|(key, origin)| (self.seen.get(key), origin)) {
@@ -79,23 +82,23 @@ impl Gossip {
             None => self.foreign_ids.get(&self.keys.id(id)).is_none(),
         };
 
-        let Some(peer) = self.peers.get_mut(slot).filter(|_| is_wanted && self.topics.contains_key(&topic)) else {
-            return;
-        };
-
+        let peer = self.peers.get_mut(slot).filter(|_| is_wanted && self.topics.contains_key(&topic))?;
         let is_js = peer.implementation == Implementation::Js;
         let traffic = peer.traffic();
-        if traffic.asked < self.config.max_asked_ids && traffic.control.ask(id) {
-            if is_js {
-                traffic.control.spread_requests();
-            }
-            traffic.asked = traffic.asked.saturating_add(1);
-            count(&mut self.stats.asked, 1);
-            self.peers.wake(slot);
-            if read.is_none() {
-                self.foreign_ids.touch(self.keys.id(id));
-            }
+        if traffic.asked >= self.config.max_asked_ids || !traffic.control.ask(id) {
+            return None;
         }
+
+        if is_js {
+            traffic.control.spread_requests();
+        }
+        traffic.asked = traffic.asked.saturating_add(1);
+        count(&mut self.stats.asked, 1);
+        self.peers.wake(slot);
+        if read.is_none() {
+            self.foreign_ids.touch(self.keys.id(id));
+        }
+        read.map(|(key, _)| key)
     }
 
     /// Answers a request, even after an IDONTWANT. The id is an echo of ours, so it does not show the peer's form.
@@ -146,6 +149,10 @@ impl Gossip {
         }
     }
 
+    pub(super) fn gets_gossip(&self, slot: Slot) -> bool {
+        !self.floodsub.contains(slot) && !self.is_below(slot, Threshold::Gossip)
+    }
+
     /// Offers recent messages to the mesh, to peers that have missed one, and to some other subscribers.
     pub(super) fn emit_gossip(&mut self) {
         let mut missed = BTreeMap::<TopicKey, PeerSet>::new();
@@ -163,9 +170,9 @@ impl Gossip {
         for (key, name) in topics {
             let mesh = self.mesh_of(key);
             let missed = missed.remove(&key).unwrap_or_default();
-            let subscribers = self.subscribers(key).iter().filter(|slot| !self.is_ignored(*slot));
+            let subscribers = self.subscribers(key).iter().filter(|slot| self.gets_gossip(*slot));
             let (due, others): (Vec<_>, Vec<_>) =
-                subscribers.partition(|slot| mesh.contains(*slot) || missed.contains(*slot));
+                subscribers.partition(|slot| mesh.contains(*slot) || self.is_flooded(*slot) || missed.contains(*slot));
             let is_in_doubt = self.topics.get(&key).is_some_and(|topic| topic.is_in_doubt());
             let share = if is_in_doubt {
                 others.len()

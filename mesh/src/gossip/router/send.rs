@@ -1,7 +1,7 @@
 //! Queues messages for peers, and writes them when a stream has room.
 
 use alloc::vec::Vec;
-use core::time::Duration;
+use core::{mem, time::Duration};
 
 use bytes::Bytes;
 use septa_core::machine::Out;
@@ -70,19 +70,28 @@ impl Gossip {
 
     pub(super) fn next_control(&mut self, slot: Slot) -> Option<Vec<u8>> {
         let peer = self.peers.get_mut(slot)?;
-        let control = &mut peer.traffic.as_mut()?.control;
-        // The peer counts a backoff from the PRUNE's arrival, however long it has waited here.
-        let rpc = control.next_rpc(self.now, &mut peer.pacer, |topic, seconds| {
-            self.backoffs.extend(
-                peer.id,
-                self.keys.topic(topic),
-                self.now.saturating_add(Duration::from_secs(seconds)),
-            );
+        let id = peer.id;
+        // Both are taken out, because choosing the peers for a PRUNE needs the whole router.
+        let mut traffic = peer.traffic.take_if(|traffic| !traffic.control.is_empty())?;
+        let mut pacer = mem::take(&mut peer.pacer);
+
+        let rpc = traffic.control.next_rpc(self.now, &mut pacer, |topic, seconds, lists_peers| {
+            let key = self.keys.topic(topic);
+            // The peer counts a backoff from the PRUNE's arrival, however long it has waited here.
+            self.backoffs.extend(id, key, self.now.saturating_add(Duration::from_secs(seconds)));
+            match &self.prune_exchange {
+                Some(exchange) if lists_peers => (exchange.list_peers)(self, key, slot),
+                _ => Vec::new(),
+            }
         });
-        if rpc.is_none() && control.has_essential() {
+        if rpc.is_none() && traffic.control.has_essential() {
             self.throttled.insert(slot);
-            self.throttled_until = self.throttled_until.min(peer.pacer.next_allowed());
+            self.throttled_until = self.throttled_until.min(pacer.next_allowed());
         }
+
+        let peer = self.peers.get_mut(slot)?;
+        peer.traffic = Some(traffic);
+        peer.pacer = pacer;
         rpc
     }
 

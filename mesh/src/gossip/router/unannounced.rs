@@ -47,7 +47,7 @@ impl Gossip {
             self.presume_topics(slot);
         }
 
-        unannounced.retain(|slot| !self.is_ignored(*slot));
+        unannounced.retain(|slot| self.gets_gossip(*slot));
         if unannounced.is_empty() {
             return;
         }

@@ -37,10 +37,10 @@ impl Gossip {
         if verdict == Verdict::Reject {
             let via = verified.message.via;
             if !verified.senders.iter().any(|slot| self.peers.get(slot).is_some_and(|peer| peer.id == via)) {
-                self.penalise_by_id(via, penalty::REJECTED);
+                self.penalise_by_id(verified.envelope.topic, via, penalty::REJECTED);
             }
             for slot in verified.senders.iter() {
-                self.penalise(slot, penalty::REJECTED);
+                self.penalise_message(verified.envelope.topic, slot, penalty::REJECTED);
             }
         }
 
@@ -93,7 +93,7 @@ impl Gossip {
         self.report_loss(verified.envelope.topic, verified.message.via, cause);
     }
 
-    /// Delivers a message and forwards it to the mesh.
+    /// Delivers a message and forwards it to the mesh, to explicit peers and by floodsub.
     pub(super) fn accept(&mut self, verified: Verified) -> Outcome {
         let Verified { envelope, message, senders, .. } = verified;
         let is_duplicate = self.has_delivered_other_form(&envelope, &message);
@@ -110,15 +110,22 @@ impl Gossip {
         }
 
         topic.credit_first(&senders, envelope.is_by(&via));
+        let mesh = topic.mesh.clone();
+        self.credit_senders(envelope.topic, &senders, &via);
         if envelope.frame.len() > self.config.max_forwarded_len() {
             self.report_loss(envelope.topic, via, Loss::TooLongToForward);
             return Outcome::Accepted(None);
         }
 
         let serial = self.cache.insert(self.now, &self.config, &name, envelope.clone(), senders.clone());
+        if let Some(cached) = self.cache.get(serial) {
+            cached.accepted_at = Some(self.now);
+        }
+
+        let recipients = self.with_flooded(envelope.topic, mesh);
         let queued = Queued { envelope, serial, purpose: Purpose::Forward, since: self.now };
         let mut is_congested = false;
-        for slot in topic.mesh.iter().filter(|slot| !senders.contains(*slot)) {
+        for slot in recipients.iter().filter(|slot| !senders.contains(*slot)) {
             if !self.enqueue(slot, &queued)
                 && let Some(peer) = self.peers.get(slot).filter(|peer| !queued.envelope.is_by(&peer.id))
                 && let Some(cause) = peer.obstacle(&self.config, &queued.envelope)

@@ -18,10 +18,6 @@ use crate::gossip::{
     wire::{IdForm, Message, MessageId, Origin, Rpc},
 };
 
-/// Heartbeats for which a message is kept (`mcache_len`).
-pub(crate) const KEPT: u64 = 5;
-/// Heartbeats in which a message is offered (`mcache_gossip`).
-const OFFERED: u64 = 3;
 /// Counted for each message besides its bytes, so that tiny messages cannot exceed the limit many times over.
 const OVERHEAD: usize = 384;
 
@@ -71,6 +67,8 @@ pub(crate) struct Cached {
     pub(crate) served: PeerSet,
     /// It was offered, so it stays until then.
     pub(crate) pinned_until: Instant,
+    /// When it was accepted; `None` for an own message, whose echoes earn no score.
+    pub(crate) accepted_at: Option<Instant>,
     /// The peers whose IWANT was answered once, twice, and so on.
     answers: Vec<PeerSet>,
     heartbeat: u64,
@@ -125,6 +123,7 @@ impl Cache {
         self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
         self.entries.push_back(Cached {
             envelope,
+            accepted_at: None,
             known_by,
             served: PeerSet::default(),
             pinned_until: now,
@@ -178,11 +177,11 @@ impl Cache {
         }
     }
 
-    /// Ages the messages by a heartbeat.
-    pub(crate) fn shift(&mut self, now: Instant) {
+    /// Ages the messages by a heartbeat. Each is kept for `kept` heartbeats, and offered in `offered`.
+    pub(crate) fn shift(&mut self, now: Instant, kept: u64, offered: u64) {
         self.heartbeat = self.heartbeat.saturating_add(1);
-        while self.evict(now, KEPT).is_some() {}
-        let stale = self.entries.partition_point(|entry| entry.heartbeat.abs_diff(self.heartbeat) >= OFFERED);
+        while self.evict(now, kept).is_some() {}
+        let stale = self.entries.partition_point(|entry| entry.heartbeat.abs_diff(self.heartbeat) >= offered);
         let first_fresh = self.first.saturating_add(stale as u64);
         self.fresh.retain(|_, (_, serials)| {
             serials.drain(..serials.partition_point(|serial| *serial < first_fresh));

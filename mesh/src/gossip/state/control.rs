@@ -31,6 +31,8 @@ const SPREAD_RPCS: usize = 6;
 const MAX_IWANT_BYTES: usize = 512 * 1024;
 /// Maximum bytes of queued IDONTWANT. More would be outdated before it leaves.
 const MAX_IDONTWANT_BYTES: usize = 4 * 1024;
+/// Maximum bytes of the peers in one PRUNE. Stops long records from exceeding [`MAX_CONTROL_LEN`].
+pub(crate) const MAX_PEER_LIST_LEN: usize = 12 * 1024;
 /// Room for the tags and lengths of an entry, and for a backoff.
 const ENTRY_OVERHEAD: usize = 24;
 
@@ -58,14 +60,14 @@ impl Pacer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MeshChange {
     Graft,
-    /// With the backoff in seconds.
-    Prune(u64),
+    Prune { backoff_secs: u64, lists_peers: bool },
 }
 
 impl MeshChange {
-    pub(crate) fn prune(backoff: Duration) -> Self {
+    pub(crate) fn prune(backoff: Duration, lists_peers: bool) -> Self {
         // Peers take 0 for their default.
-        Self::Prune(backoff.as_secs().saturating_add((backoff.subsec_nanos() > 0).into()).max(1))
+        let backoff_secs = backoff.as_secs().saturating_add((backoff.subsec_nanos() > 0).into()).max(1);
+        Self::Prune { backoff_secs, lists_peers }
     }
 }
 
@@ -196,12 +198,14 @@ impl ControlQueue {
         self.idontwant.push(id, MAX_IDONTWANT_BYTES);
     }
 
-    /// Builds the next RPC, if one can leave now. Calls `on_prune` with the topic and backoff of each PRUNE in it.
+    /// Builds the next RPC, if one can leave now.
+    ///
+    /// Calls `on_prune` with the topic and the fields of each [`MeshChange::Prune`] in it, for the encoded peers.
     pub(crate) fn next_rpc(
         &mut self,
         now: Instant,
         pacer: &mut Pacer,
-        on_prune: impl FnMut(&str, u64),
+        on_prune: impl FnMut(&str, u64, bool) -> Vec<u8>,
     ) -> Option<Vec<u8>> {
         if self.is_empty() {
             return None;
@@ -260,7 +264,7 @@ impl ControlQueue {
         }
     }
 
-    fn write_changes(&mut self, rpc: &mut RpcBuilder, mut on_prune: impl FnMut(&str, u64)) {
+    fn write_changes(&mut self, rpc: &mut RpcBuilder, mut on_prune: impl FnMut(&str, u64, bool) -> Vec<u8>) {
         self.changes.retain(|topic, change| {
             // rust-libp2p drops a GRAFT that comes before the subscription.
             let is_early = self.subscriptions.get(topic).is_some_and(|queued| *queued != Announcement::Left);
@@ -269,9 +273,12 @@ impl ControlQueue {
             }
             match *change {
                 MeshChange::Graft => rpc.graft(topic.as_bytes()),
-                MeshChange::Prune(seconds) => {
-                    on_prune(topic, seconds);
-                    rpc.prune(topic.as_bytes(), seconds)
+                MeshChange::Prune { lists_peers: true, .. } if room(rpc, topic) < Some(MAX_PEER_LIST_LEN) => {
+                    return true;
+                }
+                MeshChange::Prune { backoff_secs, lists_peers } => {
+                    let peers = on_prune(topic, backoff_secs, lists_peers);
+                    rpc.prune_with_peers(topic.as_bytes(), backoff_secs, &peers)
                 }
             };
             false

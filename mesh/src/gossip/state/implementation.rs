@@ -3,7 +3,7 @@
 use septa_core::protocol::identify::RemoteInfo;
 
 use crate::gossip::{
-    config::{JS_RPC_LEN, STOCK_RPC_LEN},
+    config::{FLOODSUB, JS_RPC_LEN, STOCK_RPC_LEN},
     wire::IdForm,
 };
 
@@ -34,9 +34,9 @@ impl Implementation {
         let agent = info.agent_version.as_deref().unwrap_or_default();
         match marks.into_iter().find(|(mark, _)| agent.contains(mark)) {
             Some((_, implementation)) => implementation,
-            // Many programs set their own agent. By default, go's gossipsub serves floodsub too, and rust's does not.
-            None if info.protocols.iter().any(|protocol| protocol.as_str() == "/floodsub/1.0.0") => Self::Go,
             None if agent.starts_with("septa/") => Self::Septa,
+            // Many programs set their own agent. By default, go's gossipsub serves floodsub too, and rust's does not.
+            None if info.protocols.contains(&FLOODSUB) => Self::Go,
             None => Self::Other,
         }
     }

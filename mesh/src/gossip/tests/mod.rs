@@ -1,17 +1,21 @@
 //! Tests of the machine through its public methods and its bytes. Peer `n` has `identity(n)`.
 
 mod control;
+mod explicit;
+mod history;
 mod ids;
 mod long;
 mod mesh;
 mod penalties;
 mod properties;
+mod prune_exchange;
 mod publishing;
 mod queues;
 mod rates;
 mod receiving;
 mod repair;
 mod resumption;
+mod scoring;
 mod seen;
 mod topics;
 mod unannounced;
@@ -106,7 +110,13 @@ fn meshless(config: Config) -> Config {
 
 /// A node on [`TOPIC`] with `peers` subscribers that dialed it and have shown go's ids. The first 5 are in the mesh.
 fn joined(config: Config, peers: u8) -> Script {
+    joined_with(config, peers, |node| node)
+}
+
+/// Works like [`joined`], with optional parts switched on.
+fn joined_with(config: Config, peers: u8, extend: impl FnOnce(Gossip) -> Gossip) -> Script {
     let mut script = Script::new(config, 1);
+    script.node = extend(script.node);
     script.subscribe();
     for peer in 0..peers {
         script.join(peer);

@@ -3,7 +3,7 @@
 use septa_core::{Seed, SeedStream, testing::swarm::Swarm};
 
 use super::*;
-use crate::testing::fuzz::gossip_operations;
+use crate::testing::fuzz::{gossip_operations, gossip_scoring::gossip_scoring};
 
 fn for_seeds(count: u64, mut test: impl FnMut(&mut SeedStream)) {
     let factor = std::env::var("SEPTA_GOSSIP_RUNS").map_or(1, |runs| runs.parse().unwrap());
@@ -24,6 +24,15 @@ fn random_operations_match_the_model() {
         let mut input = [0; 752];
         rng.fill(&mut input);
         gossip_operations(&input);
+    });
+}
+
+#[test]
+fn random_operations_keep_the_rules_of_scoring() {
+    for_seeds(100, |rng| {
+        let mut input = [0; 751];
+        rng.fill(&mut input);
+        gossip_scoring(&input);
     });
 }
 

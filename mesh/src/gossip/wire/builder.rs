@@ -5,7 +5,7 @@ use core::mem;
 
 use septa_core::protobuf::Writer;
 
-use super::{field_len, schema};
+use super::{PeerInfo, field_len, schema};
 
 /// Builds one RPC from entries given in any order. The caller enforces size limits.
 ///
@@ -79,9 +79,17 @@ impl RpcBuilder {
 
     /// Adds a PRUNE that asks the receiver not to graft for `backoff_secs` seconds.
     pub fn prune(&mut self, topic: &[u8], backoff_secs: u64) -> &mut Self {
-        self.control(schema::PRUNE, |entry| {
-            entry.bytes(schema::CONTROL_TOPIC, topic).uint64(schema::PRUNE_BACKOFF, backoff_secs);
-        })
+        self.prune_with_peers(topic, backoff_secs, &[])
+    }
+
+    /// Adds a PRUNE with the peers that [`PeerInfo::encode_to`] has written.
+    pub(crate) fn prune_with_peers(&mut self, topic: &[u8], backoff_secs: u64, peers: &[u8]) -> &mut Self {
+        let mut entry = Vec::new();
+        Writer::new(&mut entry).bytes(schema::CONTROL_TOPIC, topic);
+        entry.extend_from_slice(peers);
+        Writer::new(&mut entry).uint64(schema::PRUNE_BACKOFF, backoff_secs);
+        Writer::new(&mut self.control).bytes(schema::PRUNE, &entry);
+        self
     }
 
     /// Returns the exact size of the frame that [`finish`](Self::finish) would return.
@@ -113,6 +121,18 @@ impl RpcBuilder {
     fn control(&mut self, kind: u32, write: impl FnOnce(&mut Writer<'_>)) -> &mut Self {
         nested(&mut self.control, kind, write);
         self
+    }
+}
+
+impl PeerInfo<'_> {
+    /// Appends the peer as a field of a PRUNE.
+    pub(crate) fn encode_to(&self, out: &mut Vec<u8>) {
+        nested(out, schema::PRUNE_PEER, |entry| {
+            entry.bytes(schema::PEER_ID, self.id.as_bytes());
+            if let Some(record) = self.record {
+                entry.bytes(schema::PEER_RECORD, record);
+            }
+        });
     }
 }
 

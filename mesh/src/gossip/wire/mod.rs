@@ -26,6 +26,7 @@ pub use builder::RpcBuilder;
 pub use id::{IdForm, MessageId, Origin};
 pub(crate) use message::attributed;
 pub use message::{Message, signed, unsigned};
+pub(crate) use rpc::PeerInfo;
 pub use rpc::{Control, Ids, Rpc, Subscription};
 pub use schema::field_len;
 pub(crate) use splitter::Splitter;

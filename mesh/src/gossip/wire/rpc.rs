@@ -1,6 +1,9 @@
 //! Decodes RPCs in place.
 
-use septa_core::protobuf::{Error, Reader, Value};
+use septa_core::{
+    PeerId,
+    protobuf::{Error, Reader, Value},
+};
 
 use super::{Message, schema};
 
@@ -60,6 +63,14 @@ pub enum Control<'a> {
     },
 }
 
+/// A peer that a PRUNE names.
+#[derive(Clone, Copy)]
+pub(crate) struct PeerInfo<'a> {
+    pub(crate) id: PeerId,
+    /// The envelope of its signed record, not yet verified.
+    pub(crate) record: Option<&'a [u8]>,
+}
+
 /// Iterates over the message ids of a control message.
 #[derive(Clone, Debug)]
 pub struct Ids<'a>(Repeated<'a>);
@@ -105,6 +116,24 @@ impl<'a> Rpc<'a> {
         Repeated::new(self.frame, schema::RPC_CONTROL)
             .flat_map(Reader::new)
             .filter_map(|field| field.and_then(Control::decode).ok().flatten())
+    }
+
+    /// Returns the topic of each PRUNE, and its entries for [`PeerInfo::decode`].
+    pub(crate) fn pruned_peers(&self) -> impl Iterator<Item = (&'a [u8], impl Iterator<Item = &'a [u8]>)> {
+        let controls = Repeated::new(self.frame, schema::RPC_CONTROL);
+        controls.flat_map(|control| Repeated::new(control, schema::PRUNE)).map(|prune| {
+            let topic = Repeated::new(prune, schema::CONTROL_TOPIC).last().unwrap_or_default();
+            (topic, Repeated::new(prune, schema::PRUNE_PEER))
+        })
+    }
+}
+
+impl<'a> PeerInfo<'a> {
+    /// Returns `None` for a malformed entry.
+    pub(crate) fn decode(entry: &'a [u8]) -> Option<Self> {
+        let id = PeerId::from_bytes(last(entry, schema::PEER_ID, Value::bytes).ok()??).ok()?;
+        let record = last(entry, schema::PEER_RECORD, Value::bytes).ok()?;
+        Some(Self { id, record: record.filter(|record| !record.is_empty()) })
     }
 }
 

@@ -31,7 +31,11 @@ pub(super) const CONTROL_TOPIC: u32 = 1;
 pub(super) const IHAVE_ID: u32 = 2;
 /// An id in IWANT and IDONTWANT.
 pub(super) const WANT_ID: u32 = 1;
+pub(super) const PRUNE_PEER: u32 = 2;
 pub(super) const PRUNE_BACKOFF: u32 = 3;
+
+pub(super) const PEER_ID: u32 = 1;
+pub(super) const PEER_RECORD: u32 = 2;
 
 /// Returns the encoded size of a field that holds `len` bytes, such as an id, a topic or a message.
 pub const fn field_len(len: usize) -> usize {

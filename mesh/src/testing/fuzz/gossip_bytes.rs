@@ -3,7 +3,7 @@
 use septa_core::testing::fuzz::any_machine;
 
 use super::scripted_gossip::{OWN, node};
-use crate::gossip::{Config, Signing};
+use crate::gossip::{Config, Scoring, Signing, TopicScoring};
 
 /// Feeds a node arbitrary RPCs while its streams stall and break. Its tables must stay within their limits.
 pub fn gossip_bytes(data: &[u8]) {
@@ -19,7 +19,14 @@ pub fn gossip_bytes(data: &[u8]) {
         idontwant_len: 1,
         ..Config::default()
     };
-    any_machine(data, node(config, OWN, *mode), |node, now, command| {
+    let mut gossip = node(config, OWN, *mode);
+    if mode & 4 != 0 {
+        let topics = [("a".into(), TopicScoring::default())].into();
+        let scoring = Scoring { topics, accept_px_threshold: 0.0, ..Scoring::default() };
+        gossip = gossip.with_scoring(scoring).unwrap().with_prune_exchange();
+    }
+
+    any_machine(data, gossip, |node, now, command| {
         let [kind, data @ ..] = command else { return };
         let topic = ["a", "b"][usize::from(kind % 2)];
         match kind / 2 % 4 {

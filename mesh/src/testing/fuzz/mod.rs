@@ -13,6 +13,7 @@ mod folder;
 mod gossip_bytes;
 mod gossip_operations;
 mod gossip_parts;
+pub(crate) mod gossip_scoring;
 mod gossip_wire;
 mod hash;
 mod kad;
@@ -52,6 +53,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gossip_bytes", run: gossip_bytes, max_heap: 4 * 1024 * KIB },
     Target { name: "gossip_operations", run: gossip_operations, max_heap: 512 * KIB },
     Target { name: "gossip_parts", run: gossip_parts::gossip_parts, max_heap: 256 * KIB },
+    Target { name: "gossip_scoring", run: gossip_scoring::gossip_scoring, max_heap: 512 * KIB },
     Target { name: "kad_operations", run: kad_operations, max_heap: 2048 * KIB },
     Target { name: "kad_wire", run: kad_wire, max_heap: 1024 * KIB },
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },

@@ -6,13 +6,13 @@ use core::{iter, time::Duration};
 use septa_core::{
     Instant, PeerId, ProtocolId, Role, Seed,
     crypto::RustCrypto,
-    machine::{Arrival, Machine, Out, Peer, Protocol},
+    machine::{Arrival, Machine, Out, Peer, Protocol, Wish},
     testing::identity,
 };
 
 use crate::gossip::{
     Config, Event, Gossip,
-    wire::{Control, MessageId, Rpc, RpcBuilder},
+    wire::{Control, MessageId, PeerInfo, Rpc, RpcBuilder},
 };
 
 /// The number of the node's [`identity`].
@@ -46,6 +46,9 @@ pub(crate) struct Script {
     /// The output that the test has not taken yet, with its time and peer.
     pub(crate) sent: Vec<(Instant, u8, Sent)>,
     pub(crate) events: Vec<Event>,
+    pub(crate) commands: Vec<Wish>,
+    /// The peers that PRUNEs have named, and whether with a record.
+    pub(crate) listed: Vec<(PeerId, bool)>,
     /// The peers that read longer frames than rust-libp2p.
     pub(crate) long_readers: Vec<u8>,
     streams: BTreeMap<u8, Stream>,
@@ -62,14 +65,26 @@ pub(crate) fn rpc() -> RpcBuilder {
 
 impl Script {
     pub(crate) fn new(config: Config, seed: u8) -> Self {
-        let (sent, events, long_readers, streams) = Default::default();
-        Self { node: node(config, OWN, seed), now: Instant::EPOCH, sent, events, long_readers, streams }
+        Self {
+            node: node(config, OWN, seed),
+            now: Instant::EPOCH,
+            sent: Vec::new(),
+            events: Vec::new(),
+            commands: Vec::new(),
+            listed: Vec::new(),
+            long_readers: Vec::new(),
+            streams: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn connect_as(&mut self, peer: u8, id: PeerId, role: Role, protocol: &ProtocolId) {
         let connection_info = Arrival::new(id, role, "/ip4/192.0.2.1/tcp/1".parse().unwrap(), [0; 32], None);
+        self.arrive(peer, protocol, &connection_info);
+    }
+
+    pub(crate) fn arrive(&mut self, peer: u8, protocol: &ProtocolId, connection_info: &Arrival) {
         self.streams.insert(peer, Stream::default());
-        self.node.handle_peer(self.now, Peer::new(peer.into()), protocol, &connection_info);
+        self.node.handle_peer(self.now, Peer::new(peer.into()), protocol, connection_info);
         self.read(peer);
         self.settle();
     }
@@ -124,6 +139,7 @@ impl Script {
             self.read(peer.index().try_into().unwrap());
         }
         self.events.extend(iter::from_fn(|| self.node.poll_event()));
+        self.commands.extend(iter::from_fn(|| self.node.poll_wish()));
     }
 
     fn read(&mut self, peer: u8) {
@@ -148,6 +164,11 @@ impl Script {
         controls.retain(|at| at.saturating_add(SECOND) > self.now);
         controls.extend(rpc.controls().next().map(|_| self.now));
         assert!(controls.len() <= 8, "too many control RPCs for go-libp2p");
+
+        for entry in rpc.pruned_peers().flat_map(|(_, peers)| peers) {
+            let PeerInfo { id, record } = PeerInfo::decode(entry).unwrap();
+            self.listed.push((id, record.is_some()));
+        }
 
         let text = |topic: &[u8]| String::from_utf8(topic.into()).unwrap();
         let mut push = |entry| self.sent.push((self.now, peer, entry));
