@@ -47,6 +47,13 @@ func newGossip(node host.Host, options []string) (*gossip, error) {
 	params := pubsub.DefaultGossipSubParams()
 	settings := []pubsub.Option{pubsub.WithEventTracer(g)}
 	for _, option := range options {
+		if text, found := strings.CutPrefix(option, "explicit="); found {
+			id, err := peer.Decode(text)
+			if err != nil {
+				return nil, err
+			}
+			settings = append(settings, pubsub.WithDirectPeers([]peer.AddrInfo{{ID: id}}))
+		}
 		switch option {
 		case "v1.1":
 			only := []protocol.ID{pubsub.GossipSubID_v11}
@@ -59,6 +66,8 @@ func newGossip(node host.Host, options []string) (*gossip, error) {
 		case "meshless":
 			params.D, params.Dlo, params.Dhi, params.Dout, params.Dscore = 0, 0, 0, 0, 0
 			settings = append(settings, pubsub.WithFloodPublish(true))
+		case "px":
+			settings = append(settings, pubsub.WithPeerExchange(true))
 		case "long-backoff":
 			params.UnsubscribeBackoff = 10 * time.Minute
 		case "archive":
@@ -67,6 +76,10 @@ func newGossip(node host.Host, options []string) (*gossip, error) {
 		}
 	}
 	var err error
+	if slices.Contains(options, "only-floodsub") {
+		g.router, err = pubsub.NewFloodSub(context.Background(), node, settings...)
+		return g, err
+	}
 	g.router, err = pubsub.NewGossipSub(context.Background(), node, append(settings, pubsub.WithGossipSubParams(params))...)
 	return g, err
 }
@@ -109,6 +122,10 @@ func (g *gossip) command(node host.Host, words []string) (string, error) {
 		return "", nil
 	case "publish":
 		return "", g.publish(name, words[2:])
+	case "identified":
+		id, err := peer.Decode(name)
+		agent, _ := node.Peerstore().Get(id, "AgentVersion")
+		return strconv.FormatBool(agent != nil), err
 	case "subscribers":
 		return list(g.router.ListPeers(name)), nil
 	}

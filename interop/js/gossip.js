@@ -1,5 +1,6 @@
 // Gossipsub for peer.js, with the options and commands of interop/README.md.
 import { gossipsub } from '@libp2p/gossipsub'
+import { peerIdFromString } from '@libp2p/peer-id'
 
 const ARCHIVE_HEARTBEATS = 120
 
@@ -13,6 +14,7 @@ const ARCHIVE_HEARTBEATS = 120
 const SETTINGS = {
   unsigned: { globalSignaturePolicy: 'StrictNoSign' },
   meshless: { D: 0, Dlo: 0, Dhi: 0, Dout: 0, Dscore: 0 },
+  px: { doPX: true, scoreThresholds: { acceptPXThreshold: 0 } },
   'long-backoff': { unsubcribeBackoff: 600_000 }, // The library spells it so.
   archive: { mcacheLength: ARCHIVE_HEARTBEATS, mcacheGossip: ARCHIVE_HEARTBEATS }
 }
@@ -20,10 +22,15 @@ const SETTINGS = {
 /** @param {string[]} options */
 export function service (options) {
   return (/** @type {import('@libp2p/gossipsub').GossipSubComponents} */ components) => {
-    const router = gossipsub(Object.assign({}, ...options.map(option => SETTINGS[option])))(components)
+    const explicit = options.filter(option => option.startsWith('explicit='))
+    const directPeers = explicit.map(option => ({ id: peerIdFromString(option.split('=')[1]), addrs: [] }))
+    const router = gossipsub(Object.assign({ directPeers }, ...options.map(option => SETTINGS[option])))(components)
     // The constructor ignores its `protocols` option.
     if (options.includes('v1.1')) {
       router.protocols = ['/meshsub/1.1.0']
+    }
+    if (options.includes('only-floodsub')) {
+      router.protocols = ['/floodsub/1.0.0']
     }
     return router
   }
@@ -31,9 +38,10 @@ export function service (options) {
 
 /**
  * @param {unknown} pubsub  The result of `service`.
+ * @param {import('@libp2p/interface').Libp2p} node
  * @returns {import('./commands.js').Commands}
  */
-export function commands (pubsub) {
+export function commands (pubsub, node) {
   const router = /** @type {import('@libp2p/gossipsub').GossipSub & Internals} */ (pubsub)
   /** @type {Record<string, string[]>} */
   const received = {}
@@ -55,6 +63,7 @@ export function commands (pubsub) {
     received: topic => received[topic].join(' '),
     subscribers: topic => router.getSubscribers(topic).join(' '),
     mesh: topic => router.getMeshPeers(topic).join(' '),
+    identified: async peer => String((await node.peerStore.all()).some(it => it.id.equals(peer) && it.peerRecordEnvelope)),
     garble: peer => router.streamsOutbound.get(peer)?.push(Uint8Array.of(0x1a)),
     version: peer => router.streamsOutbound.get(peer)?.protocol
   }

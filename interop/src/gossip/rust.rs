@@ -82,11 +82,20 @@ fn behaviour(keypair: &Keypair, options: &[String]) -> Result<Behaviour, Failure
             "meshless" => config.mesh_n(0).mesh_n_low(0).mesh_n_high(0).mesh_outbound_min(0).retain_scores(0),
             "archive" => config.history_length(ARCHIVE_HEARTBEATS).history_gossip(ARCHIVE_HEARTBEATS),
             "long-backoff" => config.unsubscribe_backoff(LONG_BACKOFF),
+            "px" => config.do_px().prune_peers(16),
+            "also-floodsub" => config.support_floodsub(),
+            // It cannot do without a name for gossipsub.
+            "only-floodsub" => config.protocol_id_prefix("/unused").support_floodsub(),
             _ => continue,
         };
     }
     let mut gossip = gossipsub::Behaviour::new(authenticity, config.build()?)?;
-    gossip.with_peer_score(Default::default(), Default::default())?;
+    let thresholds = gossipsub::PeerScoreThresholds { accept_px_threshold: 0.0, ..Default::default() };
+    gossip.with_peer_score(Default::default(), thresholds)?;
+    for peer in options.iter().filter_map(|option| option.strip_prefix("explicit=")) {
+        gossip.add_explicit_peer(&peer.parse()?);
+    }
+
     let identify = identify::Behaviour::new(identify::Config::new("/septa-interop/1.0.0".into(), keypair.public()));
     let identifies = !options.iter().any(|option| option == "no-identify");
     Ok(Behaviour { gossip, identify: identifies.then_some(identify).into() })
@@ -118,6 +127,7 @@ impl Peer {
         let hash = topic.hash();
         Ok(match verb {
             "dial" => self.dial(name.parse()?).await?.to_string(),
+            "know" => self.visit(name.parse()?).await?.to_string(),
             "subscribe" => gossip.subscribe(&topic)?.to_string(),
             "unsubscribe" => gossip.unsubscribe(&topic).to_string(),
             "publish" => {
@@ -137,6 +147,18 @@ impl Peer {
             "lowest-score" => list(self.lowest_scores.get(&name.parse()?)),
             _ => return Err(format!("unknown command: {line}").into()),
         })
+    }
+
+    /// Connects until identify has stored the peer's addresses. It ignores those of `Swarm::add_peer_address`.
+    async fn visit(&mut self, addr: Multiaddr) -> Result<PeerId, Failure> {
+        let peer = self.dial(addr).await?;
+        loop {
+            match self.swarm.select_next_some().await {
+                SwarmEvent::NewExternalAddrOfPeer { .. } => _ = self.swarm.disconnect_peer_id(peer),
+                SwarmEvent::ConnectionClosed { .. } => return Ok(peer),
+                event => self.handle(event),
+            }
+        }
     }
 
     async fn dial(&mut self, addr: Multiaddr) -> Result<PeerId, Failure> {

@@ -5,10 +5,10 @@ use std::{collections::HashMap, time::Duration};
 use septa_core::Multiaddr;
 use septa_driver::Node;
 use septa_tokio::{
-    Mesh, Topic,
+    Intent, Mesh, MeshBuilder, Scoring, Topic, TopicScoring,
     mesh::{
         TopicOptions, bootstrap,
-        gossip::{Config, IdFunction, MESHSUB_1_1, Signing},
+        gossip::{Config, FLOODSUB, IdFunction, MESHSUB_1_1, MESHSUB_1_2, Signing},
     },
 };
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
@@ -36,7 +36,7 @@ struct Peer {
 pub async fn run(node: Node, addr: &Multiaddr, options: &[String]) -> Result<(), Failure> {
     // The tests decide which nodes are connected.
     let no_redials = bootstrap::Config { min_peers: 0, ..Default::default() };
-    let mesh = Mesh::builder(&node).gossip(config(options)).exchange(false).bootstrap_config(no_redials).build()?;
+    let mesh = builder(&node, options).exchange(false).bootstrap_config(no_redials).build()?;
     println!("ready {}", node.listen(addr).await?);
     let mut peer = Peer { node, mesh, topics: HashMap::new(), received: HashMap::new() };
     let mut lines = BufReader::new(stdin()).lines();
@@ -48,9 +48,23 @@ pub async fn run(node: Node, addr: &Multiaddr, options: &[String]) -> Result<(),
     Ok(())
 }
 
+fn builder(node: &Node, options: &[String]) -> MeshBuilder {
+    options.iter().fold(Mesh::builder(node).gossip(config(options)), |builder, option| match option.as_str() {
+        "px" => builder.prune_exchange(true),
+        "no-offers" => builder.history_gossip(0),
+        "scored" => {
+            let topics = [("news".to_owned(), TopicScoring::default())].into();
+            builder.scoring(Scoring { topics, decay_interval: Duration::from_secs(3600), ..Scoring::default() })
+        }
+        _ => builder,
+    })
+}
+
 fn config(options: &[String]) -> Config {
     options.iter().fold(Config::default(), |config, option| match option.as_str() {
         "v1.1" => Config { protocols: vec![MESHSUB_1_1], ..config },
+        "also-floodsub" => Config { protocols: vec![MESHSUB_1_2, MESHSUB_1_1, FLOODSUB], ..config },
+        "only-floodsub" => Config { protocols: vec![FLOODSUB], ..config },
         "unsigned" => Config { signing: Signing::Unsigned, ..config },
         "attributed" => {
             Config { signing: Signing::Unsigned, message_id: Some(IdFunction::author_and_seqno()), ..config }
@@ -85,6 +99,13 @@ impl Peer {
                 let peer = peer.parse()?;
                 return Ok(list(self.mesh.inspect(|gossip| gossip.id_form(&peer)).map(|form| format!("{form:?}"))));
             }
+            ["know", addr] => {
+                let addr: Multiaddr = addr.parse()?;
+                self.node.add_peer(addr.peer_id().ok_or("no peer id")?, &[addr], Intent::Dormant)?;
+            }
+            ["explicit", addr] => _ = self.mesh.add_explicit_peer(addr)?,
+            ["score", peer] => return Ok(list(self.mesh.score(&peer.parse()?))),
+            ["promises"] => return Ok(self.mesh.inspect(|gossip| gossip.memory().promises).to_string()),
             ["penalties"] => return Ok(self.mesh.inspect(|gossip| gossip.stats().penalties).to_string()),
             _ => return Err(format!("unknown command: {line}").into()),
         }

@@ -6,13 +6,14 @@ mod fields;
 mod identify;
 mod long;
 mod networks;
+mod peering;
 pub(crate) mod steps;
 
 /// Names a test for each peer and each case: `gossip::go::a_hundred_topics`.
 macro_rules! gossip_table {
     ($($peer:ident: $program:ident)* => $cases:tt) => {$(
         mod $peer {
-            gossip_table! { @tests $program $cases }
+            super::gossip_table! { @tests $program $cases }
         }
     )*};
     (@tests $program:ident [$($case:ident)*]) => {$(
@@ -22,6 +23,7 @@ macro_rules! gossip_table {
         }
     )*};
 }
+use gossip_table;
 
 gossip_table! {
     go: Go
