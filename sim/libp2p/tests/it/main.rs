@@ -5,6 +5,7 @@
 mod dht;
 mod gossip;
 mod line;
+mod scores;
 mod timers;
 mod v0_56;
 mod v0_57;

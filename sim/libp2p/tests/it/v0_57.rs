@@ -4,7 +4,7 @@ use libp2p as stock;
 use septa_sim_libp2p::v0_57 as sim;
 
 #[path = "versioned/peer.rs"]
-mod peer;
+pub(crate) mod peer;
 #[path = "versioned/programs.rs"]
 pub(crate) mod programs;
 #[path = "versioned/transport.rs"]

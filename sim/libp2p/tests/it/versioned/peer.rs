@@ -25,7 +25,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) type Kademlia = kad::Behaviour<MemoryStore>;
 
-pub(super) fn new_swarm<B: NetworkBehaviour>(cx: &Context, behaviour: B) -> septa::Result<Swarm<B>> {
+pub(crate) fn new_swarm<B: NetworkBehaviour>(cx: &Context, behaviour: B) -> septa::Result<Swarm<B>> {
     let key = sim::keypair(cx);
     let transport = sim::transport(cx)
         .upgrade(Version::V1Lazy)
