@@ -4,6 +4,8 @@
 //! that many more.
 
 mod channel;
+#[cfg(feature = "gossip")]
+mod gossip;
 mod tls;
 
 #[allow(dead_code, reason = "other benchmarks use the rest")]
@@ -45,7 +47,10 @@ fn main() {
     let [name, rounds] = &arguments[..] else {
         return PATHS.iter().for_each(|(name, _)| println!("{name}"));
     };
-    let (_, set_up) = PATHS.iter().find(|(known, _)| known == name).expect("the name of a path");
+    let paths = PATHS;
+    #[cfg(feature = "gossip")]
+    let paths = [paths, gossip::PATHS].concat();
+    let (_, set_up) = paths.iter().find(|(known, _)| known == name).expect("the name of a path");
     let mut round = set_up();
     (0..=rounds.parse().expect("a number of rounds")).for_each(|_: u32| round());
 }
