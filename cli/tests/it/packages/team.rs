@@ -146,7 +146,7 @@ fn a_secp256k1_key_gets_packages_and_cannot_publish() {
     let _node = alice.node("");
     let key = bob.follow(&alice.publish("tool@1.0.0", ""));
     assert_eq!(bob.list("get tool"), ["alice/tool@1.0.0"]);
-    alice.fails(&format!("admit bob {key}"), "is not an Ed25519 key");
+    alice.fails(&format!("admit bob {key}"), "begins with 12D3KooW");
     bob.fails(publish, "is not an Ed25519 key");
 }
 
