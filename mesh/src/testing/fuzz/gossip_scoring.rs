@@ -140,7 +140,7 @@ impl Run {
                 script.disconnect(peer);
             }
             9 => script.reopen(peer),
-            10 | 11 => script.send(peer, rpc().subscription(topic, value % 4 > 0)),
+            10 | 11 => script.send(peer, rpc().subscription(topic, !value.is_multiple_of(4))),
             12 => script.send(peer, rpc().graft(topic)),
             13 => self.prune(peer, topic, value),
             14 => script.send(peer, rpc().ihave(topic, [[value]]).iwant([data])),
