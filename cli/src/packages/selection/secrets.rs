@@ -288,7 +288,8 @@ mod tests {
             pem.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             format!("# created today\nAGE-SECRET-KEY-1{}", &HEX[..58].to_uppercase()).into(),
             format!("/key/swarm/psk/1.0.0/\n/base16/\n{HEX}").into(),
-            [&[8, 2, 0x12, 32][..], &[7; 32]].concat(),
+            // Out of range for secp256k1, so that it is no identity.
+            [&[8, 2, 0x12, 32][..], &[255; 32]].concat(),
             sample("keys/ed25519.secret.gpg"),
             sample("keys/ed25519.gpg-agent"),
             [sample("keys/ed25519.public.gpg"), sample("keys/ed25519.secret.gpg")].concat(),
