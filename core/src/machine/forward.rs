@@ -14,6 +14,10 @@ macro_rules! forward_protocol {
             handle_known_peers(peers: &[$crate::PeerId])
             handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
         }
+
+        fn note_failed_dial(&mut self, attempt: &$crate::node::FailedAttempt) {
+            self.$inner.note_failed_dial(attempt);
+        }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
         $crate::forward_protocol!(@get $inner inbound_limits -> $crate::machine::InboundLimits);

@@ -58,6 +58,10 @@ pub trait Protocol {
     /// A dial can fail without any time passing, so wait before the next one.
     fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {}
 
+    /// Notes a failed dial of any part of the node, for diagnoses.
+    #[doc(hidden)]
+    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {}
+
     /// Handles the end of a [`Wish::Dial`]. The peers that it has reached can arrive before or after this call.
     ///
     /// A dial can fail without any time passing, so wait before the next one.

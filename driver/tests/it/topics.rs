@@ -178,6 +178,22 @@ fn strangers_neither_read_nor_write_in_a_closed_group() {
 }
 
 #[test]
+fn a_diagnosis_names_why_a_kept_peer_does_not_connect() {
+    let star = Star::new(1);
+    let address = star.run(star.nodes[0].listen(&Multiaddr::from_socket_addr((star.simulation.ip(1), 4002).into())));
+    let builder = Node::builder(identity(2)).swarm_key(septa_core::SwarmKey::from_bytes([7; 32]));
+    let private = builder.build(star.simulation.host("private")).unwrap();
+    let mesh = Mesh::builder(&private).build().unwrap();
+    private.keep(&address.unwrap()).unwrap();
+
+    let topic = star.join(&mesh, TopicOptions::new());
+    for _ in 0..2 {
+        star.wait(20 * SECOND);
+        assert_says(topic.diagnose(), "swarm key");
+    }
+}
+
+#[test]
 fn a_diagnosis_names_each_step_that_is_missing() {
     assert_says(Star::new(1).topic(0).diagnose(), "no peer is connected");
     let star = Star::new(2);

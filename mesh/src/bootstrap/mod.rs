@@ -103,6 +103,8 @@ pub struct Bootstrap {
     /// The earliest time at which a loss resets the backoff. Stops a peer that comes and goes from causing many rounds.
     next_reset: Instant,
     problem: Problem,
+    /// The latest dial that has failed while no peer was connected, such as that of a kept peer or of one from mDNS.
+    last_failure: Option<FailedAttempt>,
     report_at: Option<Instant>,
     is_alone: bool,
     has_reported_alone: bool,
@@ -125,6 +127,7 @@ impl Bootstrap {
             next_round: Instant::EPOCH,
             next_reset: Instant::EPOCH,
             problem: Problem::default(),
+            last_failure: None,
             report_at: None,
             is_alone: false,
             has_reported_alone: false,
@@ -164,6 +167,13 @@ impl Bootstrap {
         now.saturating_add(self.config.backoff.delay(failures, self.rng.next_u64()).max(MIN_DELAY))
     }
 
+    /// Gives the problem a cause if the last round had nothing to dial.
+    fn add_last_failure(&mut self) {
+        if let Some(attempt) = self.last_failure.as_ref().filter(|_| self.problem.causes().is_empty()) {
+            self.problem.add(Cause::Dial(attempt.clone()));
+        }
+    }
+
     /// Ends the dial of a peer from the book.
     fn end_dial(&mut self, peer: &PeerId) {
         if let Some(Round { peers: Some(peers), .. }) = &mut self.round {
@@ -184,6 +194,7 @@ impl Protocol for Bootstrap {
         self.lost.remove(&connection_info.id);
         self.is_alone = false;
         self.report_at = None;
+        self.last_failure = None;
         self.end_dial(&connection_info.id);
         self.advance(now);
     }
@@ -219,6 +230,13 @@ impl Protocol for Bootstrap {
             round.problem.add(attempts.first().cloned().map_or(Cause::Dropped(*peer), Cause::Dial));
         }
         self.advance(now);
+    }
+
+    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {
+        if self.neighbours.is_empty() {
+            self.last_failure = Some(attempt.clone());
+            self.add_last_failure();
+        }
     }
 
     fn handle_dialed(&mut self, now: Instant, Dialed { addr, reached, failed }: &Dialed) {

@@ -120,6 +120,7 @@ impl Bootstrap {
         self.rounds = self.rounds.saturating_add(1);
         self.retries = self.retries.saturating_add(1);
         self.problem = problem;
+        self.add_last_failure();
         if self.neighbours.is_empty() && !self.is_alone {
             self.report_at.get_or_insert(now.saturating_add(GRACE));
         }

@@ -175,6 +175,10 @@ impl Protocol for Discovery {
         self.bootstrap.handle_dial_failed(now, peer, attempts);
     }
 
+    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {
+        self.bootstrap.note_failed_dial(attempt);
+    }
+
     fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
         for way in self.dials.remove(&outcome.addr).unwrap_or_default() {
             match way {

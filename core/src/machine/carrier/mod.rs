@@ -126,6 +126,15 @@ impl<M: Protocol> Carrier<M> {
     /// Handles an event of the node. Only those about states, connections, paths and dials matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
+
+        let failed = match event {
+            node::Event::DialFailed { attempts, .. } => attempts.first(),
+            node::Event::AddrDialed { outcome, .. } if outcome.reached.is_empty() => outcome.failed.first(),
+            _ => None,
+        };
+        if let Some(attempt) = failed {
+            self.machine.note_failed_dial(attempt);
+        }
     }
 
     /// Notes that a peer has sent new identify information, or has refused to.

@@ -125,7 +125,7 @@ impl Gossip {
             }
             reasons.extend((peer.dialect == Dialect::Foreign).then_some(Reason::IdsDiffer { peer: peer.id }));
         }
-        let needs_mesh = topic.subscribers.iter().any(|slot| !self.is_flooded(slot));
+        let needs_mesh = self.config.mesh_size > 0 && topic.subscribers.iter().any(|slot| !self.is_flooded(slot));
         reasons.extend((topic.mesh.is_empty() && needs_mesh).then_some(Reason::EmptyMesh));
         reasons
     }
