@@ -250,7 +250,7 @@ fn parse_key(key: &[u8]) -> Result<kad::Key> {
 fn query_error(error: QueryError) -> Error {
     match error {
         QueryError::NoServers => ErrorKind::NotConnected
-            .because(format_args!("{error}; connect to a node that listens and has joined a network of this name")),
+            .because(error),
         QueryError::Incomplete => ErrorKind::Lost.because(error),
         QueryError::Closed => ErrorKind::Denied.because("the node has shut down"),
         QueryError::Limit(_) => ErrorKind::Limit.because("this node renews too many keys; withdraw one"),

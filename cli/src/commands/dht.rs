@@ -182,7 +182,10 @@ pub(super) fn failure(error: Error) -> Failure {
 /// Returns the cause, and advice.
 fn explain(error: Error) -> (String, &'static str) {
     match error {
-        Error::NoServers => (error.to_string(), "check --network, and give the address of a running server"),
+        Error::NoServers => (
+            "no server of this DHT network has answered".to_owned(),
+            "check --network, and give the address of a running server",
+        ),
         Error::NoAddress => (
             "this node has no address at which peers of the DHT could reach it".to_owned(),
             "give its public address with --announce, or with --relay one that septa relay prints",

@@ -17,7 +17,7 @@ use super::{
     world::{LONG, identity},
 };
 use crate::{
-    dht::{Config, Dht, Error, Key, Mode, Record, Store, StoreId, Values},
+    dht::{Config, Dht, Error, Key, Mode, Record, Store, StoreId, Validator, Values},
     node::Node,
     runtime::Runtime,
 };
@@ -79,6 +79,21 @@ pub async fn a_shutdown_ends_every_query(ends: &Ends) {
     assert_eq!(join(dht.provide(Key::sha256(b"a")), end(&[node])).await.0, Err(Error::Closed));
     assert_eq!(dht.get(Key::sha256(b"a")).await, Err(Error::Closed));
     assert_eq!(dht.closest(Key::sha256(b"a")).await, Err(Error::Closed));
+}
+
+/// The validator and the selector each read past the end of a short value.
+pub async fn a_panic_of_a_validator_refuses_only_its_value(ends: &Ends) {
+    let validator = Validator::new(|_, value| value[1] > 0).selector(|_, first, second| first[2].cmp(&second[2]));
+    let bob = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
+    let _server = Dht::with_values(&bob, Config::new("test").unwrap(), Values::default().fallback(validator)).unwrap();
+    bob.listen(&any_addr()).await.unwrap();
+    let (alice, dht) = member(&ends.dialer, 2, Mode::Client, Some(&bob)).await;
+
+    let refused = Err(Error::ValueRefused);
+    for (value, expected) in [("a", refused), ("abc", Ok(1)), ("ab", refused), ("abd", Ok(1))] {
+        assert_eq!(dht.put(Key::sha256(b"printer"), value).await, expected, "{value}");
+    }
+    end(&[alice, bob]).await;
 }
 
 /// Passes each call on, with the record of a write.

@@ -51,6 +51,7 @@ macro_rules! mesh_contract {
             }
             dht {
                 queries_wait_for_a_place_and_cancelled_ones_free_theirs
+                a_panic_of_a_validator_refuses_only_its_value
                 a_task_of_the_application_can_be_the_store
                 a_shutdown_ends_every_query
             }

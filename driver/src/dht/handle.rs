@@ -1,5 +1,7 @@
 //! The application's handle.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use septa_core::{Instant, PeerId};
 use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, Provided, QueryId, Target, Values};
 
@@ -48,6 +50,8 @@ impl Dht {
     /// # Errors
     /// See [`JoinError`].
     pub fn with_values(node: &Node, config: Config, values: Values) -> Result<Self, JoinError> {
+        // Otherwise a peer could end the DHT with one value that a validator does not expect.
+        let values = values.guarded_by(|call| _ = catch_unwind(AssertUnwindSafe(call)));
         let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed()).with_values(values);
         machine.set_transports(node.with_core(|core| core.transports()));
         let results = Results::default();

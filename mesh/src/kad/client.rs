@@ -228,6 +228,10 @@ impl Kademlia {
         let response = response.and_then(|bytes| self.decode(&peer, bytes).map_err(|_| Failure::Violation));
         let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
+        if let (Purpose::Lookup(query), Some(_)) = (purpose, failure) {
+            self.handle_missed_copy(now, query);
+        }
+
         let is_unreachable = failure == Some(Failure::Unreachable)
             || failure == Some(Failure::TimedOut) && !self.neighbours.contains_key(&peer);
         match purpose {

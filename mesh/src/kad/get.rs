@@ -26,6 +26,10 @@ const VOTERS: usize = 5;
 const MAX_REPAIRS: usize = 16;
 /// A value that expires sooner is not repaired. The last second is rounded up on the wire, which could keep it alive.
 const MIN_REPAIRED_LIFE: Duration = Duration::from_secs(2);
+/// The copies of one put expire at most this far apart. The wire has whole seconds, and requests take time.
+const EXPIRY_SPREAD: Duration = Duration::from_secs(2);
+/// A request that fails this late in a get has met silence. A server that has stopped refuses at once.
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// The copies that a get has seen.
 #[derive(Default, Debug)]
@@ -40,6 +44,8 @@ pub(super) struct Copies {
     /// `None` until the store has responded.
     has_own_copy: Option<bool>,
     has_seen_too_long: bool,
+    /// Number of servers that have stayed silent, and may have a copy. The own store can be one.
+    silent: usize,
     /// With long values, the servers that have a copy are the slow ones.
     awaits_slow: bool,
     /// Whether this node has put the key meanwhile. A repair could undo that.
@@ -84,10 +90,15 @@ impl Copies {
         }
     }
 
-    /// In a tie, the copy that expires last is probably that of the latest put.
+    /// The copy that expires last is probably that of the latest put. Where that is unclear, the copies vote.
     fn best(&self) -> Option<&Record> {
+        // go and js send neither a publisher nor an expiry.
+        let knows_expiry = self.voters.values().all(|record| record.publisher.is_some());
+        let latest = self.voters.values().map(|record| record.expires).max()?;
+        let is_recent = |record: &&Record| !knows_expiry || record.expires.saturating_add(EXPIRY_SPREAD) >= latest;
+
         let votes = |record: &Record| self.voters.values().filter(|other| other.value == record.value).count();
-        self.voters.values().rev().max_by_key(|record| (votes(record), record.expires))
+        self.voters.values().rev().filter(is_recent).max_by_key(|record| (votes(record), record.expires))
     }
 }
 
@@ -141,6 +152,15 @@ impl Kademlia {
         }
     }
 
+    /// Handles a request of a lookup, or a read of the own store, that has failed.
+    pub(super) fn handle_missed_copy(&mut self, now: Instant, id: QueryId) {
+        if let Some(Query { copies: Some(copies), started, .. }) = self.queries.get_mut(&id)
+            && now >= started.saturating_add(SILENCE)
+        {
+            copies.silent = copies.silent.saturating_add(1);
+        }
+    }
+
     pub(super) fn handle_own_copy(&mut self, id: QueryId, record: Option<Record>) {
         let Some(copies) = self.queries.get_mut(&id).and_then(|query| query.copies.as_mut()) else { return };
         copies.has_own_copy = Some(record.is_some());
@@ -156,7 +176,7 @@ impl Kademlia {
             Some(best) if copies.count >= needed => Ok(Some(best.clone())),
             Some(_) => Err(QueryError::NoQuorum { reached: copies.count, needed }),
             None if copies.has_seen_too_long => Err(QueryError::TooLong { max: self.values.max_len }),
-            None if is_complete => Ok(None),
+            None if is_complete && copies.silent < query.lookup.answered().count() => Ok(None),
             None => Err(self.lookup_failure()),
         };
         // Not without a quorum: the repair would let the next get reach it with the word of one server.

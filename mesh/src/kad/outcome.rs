@@ -69,9 +69,9 @@ pub struct Provided {
 #[non_exhaustive]
 pub enum QueryError {
     /// The node is connected to no server of this network, and none has come within 5 s or answered within 10 s.
-    #[error("no server of this DHT network has answered")]
+    #[error("no server of this DHT network has answered; {}", self.advice())]
     NoServers,
-    /// The query has used up its 30 s or its requests. Another attempt may succeed.
+    /// The query has used up its 30 s or its requests, or half the servers of a get were silent. Another attempt may succeed.
     #[error("the DHT query gave up before the closest servers answered")]
     Incomplete,
     /// [`max_own_keys`](super::Config::max_own_keys) is reached.
@@ -118,10 +118,12 @@ pub enum QueryError {
 }
 
 septa_core::error_hints!(QueryError {
+    Self::NoServers => "connect to a server other than this node, with the same name of the network and the same swarm \
+        key, if any",
     Self::Limit(error) => error.hint()?,
     Self::NoAddress => "it has to listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays",
-    Self::ValueRefused => "servers need room and a validator that accepts it: start them with Dht::with_values or \
-        Config::run_with_values, and for example Values::any()",
+    Self::ValueRefused => "a server other than this node needs room, a validator that accepts it, and no value that \
+        ranks above it; only those from Dht::with_values or Config::run_with_values store any",
     Self::Superseded => "get that value, and put a valid one that ranks above it",
     Self::NoQuorum { .. } => "lower the quorum, which cannot exceed the number of copies, or add servers",
     Self::TooLong { .. } => "raise Values::max_len on all nodes",

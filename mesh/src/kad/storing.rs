@@ -144,7 +144,7 @@ impl Kademlia {
         let key = Key::new(key).ok()?;
         let validator = self.values.validator(&key)?;
         let record = Record::decode(encoded?, now, self.values.lifetime)?;
-        if record.key != key || !(validator.can_put)(&key, &from) {
+        if record.key != key || !self.values.call(false, || (validator.can_put)(&key, &from)) {
             return None;
         }
         self.values.check_value(&key, &record.value).ok()?;
@@ -184,7 +184,10 @@ impl Kademlia {
                 Task::PeerGet(request) | Task::Put { echo: Some((request, _)), .. } => {
                     self.storing.replies.push_back((request, Reply::Never));
                 }
-                Task::OwnGet(query) => self.handle_own_copy(query, None),
+                Task::OwnGet(query) => {
+                    self.handle_missed_copy(now, query);
+                    self.handle_own_copy(query, None);
+                }
                 Task::Put { echo: None, .. } => {}
             }
             self.run_puts(now, &job.key);

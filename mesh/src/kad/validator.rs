@@ -13,7 +13,8 @@ type CanPut = dyn Fn(&Key, &PeerId) -> bool + Send + Sync;
 
 /// Decides which values are valid for a key, and which of two is better.
 ///
-/// Its functions run inside the machine, so they must neither block nor use the DHT.
+/// Its functions run inside the machine, so they must neither block nor use the DHT. They get the bytes of any peer.
+/// On an async node, a panic refuses the value; on a `Host`, it unwinds into your loop.
 #[derive(Clone)]
 #[must_use]
 pub struct Validator {

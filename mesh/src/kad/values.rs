@@ -32,6 +32,7 @@ pub struct Values {
     pub(super) max_bytes: usize,
     pub(super) max_bytes_per_peer: usize,
     pub(super) store: Option<Box<dyn Store>>,
+    guard: fn(&mut dyn FnMut()),
 }
 
 impl Default for Values {
@@ -48,6 +49,7 @@ impl Default for Values {
             max_bytes: 32 * 1024 * 1024,
             max_bytes_per_peer: usize::MAX,
             store: None,
+            guard: |call| call(),
         }
     }
 }
@@ -136,6 +138,20 @@ impl Values {
         self
     }
 
+    /// Makes each call of a validator through `guard`, so that a scheduler with `std` can catch its panics.
+    #[doc(hidden)]
+    pub fn guarded_by(mut self, guard: fn(&mut dyn FnMut())) -> Self {
+        self.guard = guard;
+        self
+    }
+
+    /// Calls a function of a validator. If the guard catches a panic, returns `refusal`.
+    pub(super) fn call<T>(&self, refusal: T, function: impl Fn() -> T) -> T {
+        let mut result = refusal;
+        (self.guard)(&mut || result = function());
+        result
+    }
+
     fn has_validators(&self) -> bool {
         self.fallback.is_some() || !self.namespaces.is_empty()
     }
@@ -155,7 +171,7 @@ impl Values {
             return Err(QueryError::TooLong { max: self.max_len });
         }
         match self.validator(key) {
-            Some(validator) if !(validator.is_valid)(key, value) => Err(QueryError::InvalidValue),
+            Some(validator) if !self.call(false, || (validator.is_valid)(key, value)) => Err(QueryError::InvalidValue),
             _ => Ok(()),
         }
     }
@@ -163,7 +179,7 @@ impl Values {
     /// Ranks two valid values.
     pub(super) fn compare(&self, key: &Key, first: &[u8], second: &[u8]) -> Ordering {
         match self.validator(key) {
-            Some(validator) if first != second => (validator.compare)(key, first, second),
+            Some(validator) if first != second => self.call(Ordering::Less, || (validator.compare)(key, first, second)),
             _ => Ordering::Equal,
         }
     }

@@ -148,6 +148,35 @@ fn without_a_selector_the_five_closest_copies_vote_and_none_is_overwritten() {
 }
 
 #[test]
+fn a_later_put_wins_on_a_minority_if_all_servers_tell_the_expiry() {
+    let copy = |value: &'static str, life, publisher| {
+        let record = Record { publisher, ..Record::new(key(), value, Instant::EPOCH.saturating_add(life)) };
+        Some(Ok(wire::encode_value(&record.encode(Instant::EPOCH), &[], Scope::Machine)))
+    };
+    let named = Some(peer_id(9));
+    for (lead, publisher, expected) in [(3 * SECOND, named, "one"), (2 * SECOND, named, "two"), (HOUR, None, "two")] {
+        let (mut s, _) = client(3);
+        s.node.values = Values::default();
+        let query = s.node.get(s.now, key(), None).unwrap();
+        s.run(SECOND, |peer, _| if peer == 1 { copy("one", HOUR + lead, publisher) } else { copy("two", HOUR, named) });
+        assert_eq!(s.node.take_get(query).unwrap().unwrap().unwrap().value, expected);
+    }
+}
+
+#[test]
+fn a_get_does_not_deny_a_value_if_half_the_servers_are_silent() {
+    let stopped = Some(Err(Failure::Unreachable));
+    for (servers, first, expected) in
+        [(2, None, Err(QueryError::Incomplete)), (3, None, Ok(None)), (2, stopped, Ok(None))]
+    {
+        let (mut s, _) = client(servers);
+        let query = s.node.get(s.now, key(), None).unwrap();
+        s.run(11 * SECOND, |peer, _| if peer == 1 { first.clone() } else { holding("") });
+        assert_eq!(s.node.take_get(query), Some(expected));
+    }
+}
+
+#[test]
 fn a_get_ignores_the_record_of_another_key_and_reports_a_long_one() {
     let too_long = Err(QueryError::TooLong { max: 66_560 });
     let cut = holding_at(key(), vec![0; 1 << 20]).unwrap().unwrap().slice(..256 * 1024);
