@@ -1,6 +1,6 @@
 //! `septa dht put` and `get`.
 
-use std::io;
+use std::io::{self, Write};
 
 use base64ct::{Base64, Encoding};
 use septa_driver::dht::{Dht, Key};
@@ -36,10 +36,23 @@ pub(super) async fn get(dht: &Dht, key: Key, quorum: Option<u8>, output: Output)
     };
 
     match (str::from_utf8(&record.value), output.is_json()) {
+        (_, false) if !output.is_for_people() => write_exactly(record.value.to_vec()).await?,
         (Ok(text), false) => output.verbatim(text),
         (Ok(text), true) => output.result("", json!({ "ok": true, "value": text })),
         (Err(_), true) => output.result("", json!({ "ok": true, "base64": Base64::encode_string(&record.value) })),
-        (Err(_), false) => return Err(Failure::new("the value is not UTF-8 text", "--json prints it in base64")),
+        (Err(_), false) => return Err(Failure::new("the value is not UTF-8 text", "add > FILE, or --json for base64")),
     }
     Ok(())
+}
+
+/// Adds no line break, so that a pipe gets what `put` has read from one.
+async fn write_exactly(value: Vec<u8>) -> Result<(), Failure> {
+    let write = move || io::stdout().write_all(&value).and_then(|()| io::stdout().flush());
+    match tokio::task::spawn_blocking(write).await.map_err(Failure::bug)? {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(
+            format_args!("the output could not be written: {error}"),
+            "free some space at its destination and try again",
+        )),
+        _ => Ok(()),
+    }
 }

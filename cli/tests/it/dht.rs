@@ -105,17 +105,17 @@ fn a_value_is_put_and_got_through_a_node() {
     let run = |args: &[&str]| dht(args).output().unwrap();
     for value in ["grüß dich", "-1", ""] {
         assert_eq!(stdout(&run(&["put", "k", value])), "servers that store it: 1\n");
-        assert_eq!(stdout(&run(&["get", "hex:6b"])), format!("{value}\n"));
+        assert_eq!(stdout(&run(&["get", "hex:6b"])), value);
     }
 
     fs::write(folder.file("binary"), [0xff, 0]).unwrap();
     let piped = dht(&["put", "k", "-", "--json"]).stdin(File::open(folder.file("binary")).unwrap()).output().unwrap();
     assert_eq!(json_lines(&stdout(&piped)), [json!({ "ok": true, "servers": 1 })]);
     assert_eq!(json_lines(&stdout(&run(&["get", "k", "--json"]))), [json!({ "ok": true, "base64": "/wA=" })]);
+    assert_eq!(run(&["get", "k"]).stdout, [0xff, 0]);
 
     for (args, code, text) in [
-        (&["get", "k"][..], 1, "--json"),
-        (&["get", "name:k"], 3, "no server has a value"),
+        (&["get", "name:k"][..], 3, "no server has a value"),
         (&["get", "hex:6"], 2, "pairs of digits"),
         (&["get", "k", "--quorum", "2"], 1, "only 1 of 2"),
         (&["put", "k", "v", "--quorum", "2"], 1, "only 1 of 2"),
