@@ -15,7 +15,9 @@ use septa_core::{
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
-use crate::{failure::Failure, identity_file, key_log::KeyLogFile, log, otlp, output::Output};
+use crate::{
+    failure::Failure, identity_file, key_log::KeyLogFile, key_mismatch::KeyMismatch, log, otlp, output::Output,
+};
 
 /// The agent version that identify reports.
 pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
@@ -35,6 +37,7 @@ pub(crate) struct Context {
     pub(crate) output: Output,
     congestion: Cell<Option<Congestion>>,
     swarm_key: RefCell<Option<SwarmKey>>,
+    pub(crate) key_mismatch: KeyMismatch,
     ends: RefCell<Vec<End>>,
 }
 
@@ -54,6 +57,7 @@ impl Context {
             output,
             congestion: Cell::new(None),
             swarm_key: RefCell::default(),
+            key_mismatch: KeyMismatch::default(),
             ends: RefCell::default(),
         })
     }
@@ -114,6 +118,7 @@ impl Context {
 
     pub(crate) fn build_node(&self, builder: NodeBuilder) -> Result<Node, Failure> {
         let node = builder.build(self.runtime.clone()).map_err(Failure::bug)?;
+        self.key_mismatch.watch(&node);
         self.ends.borrow_mut().push(End::Node(node.clone()));
         Ok(node)
     }
@@ -128,6 +133,7 @@ impl Context {
             BuildError::Storage(error) => explain(error),
             _ => Failure::bug(error),
         })?;
+        self.key_mismatch.watch(&node);
         self.ends.borrow_mut().push(End::Node(node.clone()));
         Ok(node)
     }

@@ -18,6 +18,7 @@ mod identity_file;
 mod key_file;
 mod key_import;
 mod key_log;
+mod key_mismatch;
 mod log;
 mod monitor;
 mod otlp;
@@ -67,8 +68,13 @@ fn main() -> ExitCode {
     };
     let code = match begin(has_node, output) {
         Ok((runtime, context)) => {
+            let outcome = runtime.block_on(run(command, &context));
+            if let Err(failure) = &outcome {
+                context.key_mismatch.explain(failure);
+            }
+
             // The outcome is printed as soon as it is known, because closing connections takes time.
-            let code = report(runtime.block_on(run(command, &context)), output);
+            let code = report(outcome, output);
             runtime.block_on(context.end());
             otlp::flush();
             // A resolver or a disk can block a thread for minutes.
@@ -109,7 +115,8 @@ fn begin(has_node: bool, output: Output) -> Result<(Runtime, Context), Failure> 
 async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     if let Some(transport) = command.transport() {
         context.set_congestion(transport.congestion);
-        context.set_swarm_key(transport.swarm_key.as_deref().map(key_file::load_swarm_key).transpose()?);
+        let file = transport.swarm_key.clone().or_else(shell::swarm_key_variable);
+        context.set_swarm_key(file.as_deref().map(key_file::load_swarm_key).transpose()?);
     }
 
     match command {

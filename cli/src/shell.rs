@@ -1,6 +1,9 @@
 //! Commands that a message recommends, written so that they can be pasted into a POSIX shell.
 
-use std::{env, path::Path};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 /// Quotes a word, if needed.
 pub(crate) fn quoted(word: &str) -> String {
@@ -19,9 +22,16 @@ pub(crate) fn has_option(option: &str) -> bool {
     words().any(|word| word.split('=').next() == Some(option))
 }
 
+/// The file that `SEPTA_SWARM_KEY` names. Every command reads it, because one that ignored it would be open to all.
+pub(crate) fn swarm_key_variable() -> Option<PathBuf> {
+    let value = env::var_os("SEPTA_SWARM_KEY")?;
+    let file = value.to_str().map_or(Path::new(&value), |text| Path::new(text.trim()));
+    (!file.as_os_str().is_empty()).then(|| file.to_owned())
+}
+
 /// The option that a command at the other end needs to reach this process. Empty outside a private network.
 pub(crate) fn swarm_key_option() -> &'static str {
-    if has_option("--swarm-key") { " --swarm-key FILE" } else { "" }
+    if has_option("--swarm-key") || swarm_key_variable().is_some() { " --swarm-key FILE" } else { "" }
 }
 
 /// Returns the command line of this process with `added`, and without the `removed` options and their values.

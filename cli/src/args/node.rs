@@ -18,7 +18,8 @@ const SWITCH: &str = "BOOL";
 
 pub(super) const CONGESTION_HELP: &str =
     "Congestion control for sending: bbr, which fills a lossy line, or cubic. Default: cubic; over TCP, the system's";
-pub(super) const SWARM_KEY_HELP: &str = "Connect only with the private network of this swarm.key. It turns QUIC off";
+pub(super) const SWARM_KEY_HELP: &str =
+    "Connect only with the private network of this swarm.key. It turns QUIC off. Default: SEPTA_SWARM_KEY";
 
 impl Setting {
     pub(crate) fn is_switch(&self) -> bool {

@@ -5,7 +5,6 @@ use std::{borrow::Cow, error::Error};
 use septa_core::{
     connection::{CloseReason, Layer, ProtocolError},
     multiaddr::Transport,
-    multistream::{self, Foreign},
     node::{DialFailure, FailedAttempt},
 };
 
@@ -13,7 +12,7 @@ use crate::{
     args::{DialArgs, Security},
     error_code,
     failure::Failure,
-    shell,
+    key_mismatch, shell,
 };
 
 /// The hint for an unknown cause.
@@ -40,20 +39,9 @@ pub(super) fn of_attempts(attempts: &[FailedAttempt], args: &DialArgs) -> Cow<'s
     reached.unwrap_or(OTHERWISE.into())
 }
 
-/// The hint for a connection that has probably failed for a wrong or missing swarm key.
-pub(super) fn of_swarm_key(reason: &CloseReason) -> Option<&'static str> {
-    match reason {
-        CloseReason::Protocol(ProtocolError::PrivateNetwork(_)) => Some("compare --swarm-key with the peer's"),
-        CloseReason::Protocol(ProtocolError::Multistream(multistream::Error::NotLibp2p(Foreign::Unknown))) => {
-            Some("check that a libp2p node listens on that port, or add --swarm-key FILE")
-        }
-        _ => None,
-    }
-}
-
 /// The hint for a connection that has closed for this reason.
 pub(super) fn of_close(reason: &CloseReason, args: &DialArgs) -> Cow<'static, str> {
-    if let Some(hint) = of_swarm_key(reason) {
+    if let Some(hint) = key_mismatch::hint(reason) {
         return hint.into();
     }
 

@@ -98,7 +98,7 @@ impl Home {
 
         if let Some(given) = &given {
             whole_file::replace_with(&path, |temporary| key_file::save_swarm_key(temporary, given))?;
-            warn(format_args!("from now on, packages are shared only in the private network of {name}"));
+            warn(format_args!("from now on, the node of this home folder is only in the private network of {name}"));
         }
         Ok(given)
     }

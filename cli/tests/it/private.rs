@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Folder, Listen, json_lines, septa, stderr, stdout};
+use crate::support::{Folder, Listen, command, json_lines, septa, stderr, stdout};
 
 fn new_key(folder: &Folder, name: &str) -> String {
     let file = folder.file(name);
@@ -36,8 +36,22 @@ fn only_the_same_swarm_key_reaches_a_listener() {
         assert!(error.contains("add --swarm-key FILE"), "{error}");
     }
 
+    let output = command(&["identify", &listen.address]).env("SEPTA_SWARM_KEY", &key).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
     let error = failure(&["listen", "--listen", "quic://127.0.0.1:0", "--swarm-key", &key]);
     assert!(error.contains("cannot protect QUIC"), "{error}");
+}
+
+#[test]
+fn a_command_that_dials_in_the_background_names_the_key_when_it_fails() {
+    let folder = Folder::new("swarm-key-follow");
+    let listen = Listen::start(&["--listen", "127.0.0.1:0", "--swarm-key", &new_key(&folder, "swarm.key")]);
+    let (socket, owner) = listen.parts();
+
+    let mut follow = command(&["follow", owner, socket, "--home", &folder.file("home"), "--timeout", "3"]);
+    let output = follow.env("SEPTA_LISTEN", "127.0.0.1:0").env("SEPTA_NO_MDNS", "true").output().unwrap();
+    assert!(!output.status.success() && stderr(&output).contains("add --swarm-key FILE"), "{output:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use septa_driver::{
     offer::{Code, OfferError, SenderError},
 };
 
-use crate::{commands::hints, failure::Failure, shell};
+use crate::{commands::hints, failure::Failure, key_mismatch, shell};
 
 pub(super) const RESUME: &str = "run the same command again to resume";
 const UNREACHABLE: &str = "check that septa send still runs, and that no firewall or NAT is in the way";
@@ -36,7 +36,8 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
 }
 
 pub(super) fn not_found(code: &Code, why: &str) -> Failure {
-    let hint = format!("type the address that septa send has printed, too: septa recv {code} HOST:PORT");
+    let key = shell::swarm_key_option();
+    let hint = format!("type the address that septa send has printed, too: septa recv {code} HOST:PORT{key}");
     Failure::new(format_args!("no sender was found: {why}"), hint).with_code(("unreachable", true))
 }
 
@@ -45,7 +46,7 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
         OfferError::WrongCode => "compare the code with the sender's screen, and type the address that it shows, too",
         OfferError::Sender(SenderError::Unreachable(DialFailure::Relay { .. })) => hints::RELAYED,
         OfferError::Sender(SenderError::Unreachable(DialFailure::Closed(reason))) => {
-            hints::of_swarm_key(reason).unwrap_or(UNREACHABLE)
+            key_mismatch::hint(reason).unwrap_or(UNREACHABLE)
         }
         OfferError::Sender(SenderError::Unreachable(_)) => UNREACHABLE,
         OfferError::Sender(SenderError::NoOffer(_)) => "compare the address with the sender's screen",
