@@ -184,7 +184,7 @@ fn a_diagnosis_names_why_a_kept_peer_does_not_connect() {
     let builder = Node::builder(identity(2)).swarm_key(septa_core::SwarmKey::from_bytes([7; 32]));
     let private = builder.build(star.simulation.host("private")).unwrap();
     let mesh = Mesh::builder(&private).build().unwrap();
-    private.keep(&address.unwrap()).unwrap();
+    private.keep(address.unwrap()).unwrap();
 
     let topic = star.join(&mesh, TopicOptions::new());
     for _ in 0..2 {
