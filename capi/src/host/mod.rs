@@ -34,7 +34,7 @@ use std::{
 };
 
 use septa_core::{
-    Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    Identity, Instant, PeerId, ProtocolId, Seed,
     host::{self, MachineId},
     protocol::{identify, ping},
 };
@@ -105,7 +105,7 @@ struct Running {
     #[cfg(all(unix, feature = "capi"))]
     own_sockets: pump::OwnSockets,
     #[cfg(not(target_os = "unknown"))]
-    lookups: BTreeMap<u64, (septa_core::node::AttemptId, Multiaddr)>,
+    lookups: BTreeMap<u64, (septa_core::node::AttemptId, septa_core::Multiaddr)>,
     /// By handle, which is also the stream's tag in the core.
     streams: BTreeMap<u64, streams::Held>,
     max_held_streams: usize,
