@@ -45,13 +45,11 @@ fn only_the_same_swarm_key_reaches_a_listener() {
 
 #[test]
 fn a_command_that_dials_in_the_background_names_the_key_when_it_fails() {
-    let folder = Folder::new("swarm-key-follow");
+    let folder = Folder::new("swarm-key-background");
     let listen = Listen::start(&["--listen", "127.0.0.1:0", "--swarm-key", &new_key(&folder, "swarm.key")]);
-    let (socket, owner) = listen.parts();
 
-    let mut follow = command(&["follow", owner, socket, "--home", &folder.file("home"), "--timeout", "3"]);
-    let output = follow.env("SEPTA_LISTEN", "127.0.0.1:0").env("SEPTA_NO_MDNS", "true").output().unwrap();
-    assert!(!output.status.success() && stderr(&output).contains("add --swarm-key FILE"), "{output:?}");
+    let error = failure(&["dht", "get", "--no-mdns", "--network", "test", "key", &listen.address]);
+    assert!(error.contains("add --swarm-key FILE"), "{error}");
 }
 
 #[test]
