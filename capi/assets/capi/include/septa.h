@@ -261,7 +261,7 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  */
 int septa_set(septa_host *host, const char *name, uint64_t value);
 
-/* Joins a private network, before septa_start. `content` is that of a swarm.key, or its 32 bytes. This turns QUIC off. */
+/* Joins a private network, before septa_start. `content` is that of a swarm.key, or its 32 bytes. Turns QUIC off. */
 int septa_swarm_key(septa_host *host, const uint8_t *content, size_t len);
 
 /* Sets the name of Noise, before septa_start. Any other than "/noise" turns TLS and QUIC off. */
