@@ -183,7 +183,10 @@ impl Network {
         owner.notice(format_args!("{lead}{heading}"));
         let topic =
             if self.topic == CHAT_TOPIC { String::new() } else { format!(" --topic={}", shell::quoted(&self.topic)) };
-        addresses.iter().for_each(|address| owner.notice(format_args!("  septa chat{topic} {address}")));
+        let key = shell::swarm_key_option();
+        for address in &addresses {
+            owner.notice(format_args!("  septa chat{topic} {address}{key}"));
+        }
         self.invited.replace(Some(addresses));
     }
 
