@@ -25,7 +25,8 @@ fn invalid(text: &str, expected: &str, reason: &dyn Display) -> Error {
 
 /// Whether `text` begins like `HOST:PORT`, a URL or `HOST/p2p/`. A single word is more likely a mistyped peer id.
 fn starts_with_host(text: &str) -> bool {
-    !text.starts_with('/') && text.contains([':', '/'])
+    // A page does not download the parser of these forms.
+    cfg!(not(target_os = "unknown")) && !text.starts_with('/') && text.contains([':', '/'])
 }
 
 /// Parses a multiaddr, or an address as people type it.
