@@ -36,8 +36,8 @@ mod packages;
 mod people;
 #[cfg(target_os = "linux")]
 mod port_map;
-#[cfg(target_os = "linux")]
 mod private;
+#[cfg(target_os = "linux")]
 mod process;
 mod quic;
 #[cfg(unix)]
