@@ -329,8 +329,10 @@ impl World {
             }
             Op::Write(pick, n, shared) => {
                 let Some(id) = self.pick(side, pick) else { return };
-                if let Err(WriteError::Reset(_) | WriteError::ResourceLimit) = self.write(side, id, n, shared) {
-                    assert!(self.resets.contains(&id));
+                match self.write(side, id, n, shared) {
+                    Err(WriteError::Reset(_)) => assert!(self.resets.contains(&id)),
+                    Err(WriteError::ResourceLimit) => self.note_shed(side, id),
+                    _ => {}
                 }
             }
             Op::Read(pick, n, how) => {
@@ -422,6 +424,24 @@ proptest! {
         assert_eq!((config.memory.lent(), config.memory.used()), (0, 0), "everything came back");
     }
 
+}
+
+#[test]
+fn a_write_reports_a_shed_stream_that_both_ends_had_finished() {
+    let memory = MemoryPool::new(MemoryLimits { window_loans: 0, hard_cap: 300_000 });
+    let mut world = World::new(&Config { memory, ..Config::default() });
+    world.measure_round_trip();
+    let id = world.accept(1).unwrap();
+    world.finish(0, id);
+    world.apply(1, Op::Flood(0));
+    world.finish(1, id);
+    world.settle();
+
+    world.open(1).unwrap();
+    world.apply(1, Op::Flood(1));
+    assert!(world.resets.is_empty());
+    world.apply(0, Op::Write(0, 1, false));
+    assert_eq!(world.resets, [id]);
 }
 
 proptest! {
