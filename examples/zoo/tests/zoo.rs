@@ -6,7 +6,7 @@ use septa::sim::{Failure, Plan, Scenario, plan_of, play};
 use zoo::Exhibit;
 
 /// Shrinking these takes longer than all other tests here together, so it needs `SEPTA_SWARM=full`.
-const SLOW_TO_SHRINK: [&str; 3] = ["election", "last-writer", "two-phase"];
+const SLOW_TO_SHRINK: [&str; 6] = ["deleted-key", "early-ack", "election", "last-writer", "lost-update", "two-phase"];
 
 fn exhibit(module: &str) -> Exhibit {
     let name = module.replace('_', "-");

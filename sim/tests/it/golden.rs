@@ -3,7 +3,7 @@
 //! A changed hash means that the content, timing or order of traffic has changed. If that is intended, regenerate the
 //! file with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and say why in the commit message.
 
-use std::{env, fs, path::Path};
+use std::{env, fs, path::Path, thread};
 
 use septa_sim::{plan_of, play, suite};
 
@@ -30,11 +30,18 @@ fn the_golden_runs_are_what_they_were() {
     }
     let golden = fs::read_to_string(&file).unwrap();
     assert_eq!(golden.lines().count(), LINES);
-    for expected in golden.lines() {
-        let mut words = expected.split(' ');
-        let (name, seed) = (words.next().unwrap(), words.next().unwrap().parse().unwrap());
-        assert_eq!(line(name, seed).trim_end(), expected, "see the head of this test");
-    }
+    // One after another, they would outlast all other tests.
+    thread::scope(|scope| {
+        for expected in golden.lines() {
+            scope.spawn(move || check_line(expected));
+        }
+    });
+}
+
+fn check_line(expected: &str) {
+    let mut words = expected.split(' ');
+    let (name, seed) = (words.next().unwrap(), words.next().unwrap().parse().unwrap());
+    assert_eq!(line(name, seed).trim_end(), expected, "see the head of this test");
 }
 
 /// Seeds that are divisible by 8 use real ciphers.
