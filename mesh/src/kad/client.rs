@@ -286,7 +286,10 @@ impl Kademlia {
                 if let Some(neighbour) = neighbour {
                     neighbour.may_serve &= failure != Failure::Unsupported;
                 }
-                self.table.remove(Point::of(peer.as_bytes()));
+                if self.table.remove(Point::of(peer.as_bytes())) && self.table.len() == 0 {
+                    // A connection can outlast a stall, and then no arrival starts the next join.
+                    self.refresh = Refresh::joining(now.saturating_add(HARD_DEADLINE));
+                }
             }
         }
     }

@@ -35,7 +35,7 @@
 //!
 //! # The routing table
 //! A server enters the table once it has responded, and displaces no other. It leaves after a failed dial, a timeout or
-//! an invalid response. The table is refreshed every 10 minutes, and more often after joining.
+//! an invalid response. The table is refreshed every 10 minutes, and more often after joining or becoming empty.
 //!
 //! # Provider records
 //! A provider tells the 20 closest servers, and again after 22 hours or when it has a new address. If it has told fewer

@@ -44,7 +44,8 @@ impl Refresh {
         let last = table.radius().map(|radius| radius.bucket().min(MAX_BUCKET));
         // Nodes that start together ask servers that know nothing yet. So rounds repeat until they bring no change.
         let closest = (table.len().min(K), table.radius());
-        let has_settled = closest == self.closest;
+        // With an empty table the node has not joined, and a server that has stalled may respond again.
+        let has_settled = closest == self.closest && table.len() > 0;
         // While the node joins, its entries are fresh, and only the last round fills the buckets.
         let wanted = if has_settled { K } else { 1 };
         let needs_lookup = |bucket: &u32| self.pause == INTERVAL || table.bucket_len(*bucket) < wanted;

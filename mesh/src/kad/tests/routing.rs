@@ -69,6 +69,42 @@ fn a_node_joins_although_its_first_request_is_reset() {
 }
 
 #[test]
+fn a_node_joins_soon_after_a_stall_of_its_first_server() {
+    for response in [None, Some(Err(Failure::Reset))] {
+        let s = &mut Scene::knowing(&[]);
+        s.refreshes = true;
+        s.connect(contact(1));
+        s.run(25 * SECOND, |_, _| response.clone());
+        s.run(25 * SECOND, nothing);
+        assert_eq!(s.table(), [1]);
+    }
+}
+
+#[test]
+fn a_node_joins_again_after_a_stall_of_its_last_server() {
+    let s = &mut Scene::knowing(&[]);
+    s.refreshes = true;
+    s.connect(contact(1));
+    s.run(60 * SECOND, nothing);
+
+    s.find(Target::Holders(key()), 1);
+    s.run(25 * SECOND, |_, _| None);
+    assert!(s.table().is_empty());
+    s.run(25 * SECOND, nothing);
+    assert_eq!(s.table(), [1]);
+}
+
+#[test]
+fn a_server_that_always_fails_is_asked_ever_more_rarely() {
+    let s = &mut Scene::knowing(&[]);
+    s.refreshes = true;
+    s.connect(contact(1));
+    let reset = |_, _| Some(Err(Failure::Reset));
+    assert!((10..20).contains(&s.run(HOUR, reset)));
+    assert_eq!(s.run(HOUR, reset), 6);
+}
+
+#[test]
 fn a_refresh_every_ten_minutes_replaces_dead_peers() {
     let s = &mut Scene::knowing(&[]);
     s.refreshes = true;
