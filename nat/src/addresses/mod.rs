@@ -305,11 +305,22 @@ impl Addresses {
             .map_or(self.spare_port, |listener| listener.port())
     }
 
+    /// Whether `relay` was dialed from the spare port, but the listener's is the better one for a punch.
+    ///
+    /// Only a listener can accept a peer behind a symmetric NAT. Its public port is a guess, which is good if the own
+    /// NAT has kept the spare port.
+    fn prefers_listener(&self, relay: &PeerLink) -> bool {
+        let is_spare = |socket: Socket| socket.port() == (Transport::Tcp, self.spare_port);
+        let has_listener = self.shared_port() != self.spare_port;
+        has_listener && relay.local.is_some_and(is_spare) && relay.observed().is_some_and(is_spare)
+    }
+
     /// The local TCP port and the addresses for a punch with a peer of `scope` behind `relay`, the likeliest first.
     ///
     /// One observer suffices here, because a wrong address only makes the punch fail.
-    pub(crate) fn for_punch(&self, relay: &PeerLink, scope: Scope) -> (u16, Vec<Socket>) {
-        let shared = relay.local.filter(|local| self.is_shared(local.port()));
+    pub(crate) fn for_punch(&self, relay: &PeerLink, scope: Scope, is_first_try: bool) -> (u16, Vec<Socket>) {
+        let skips_spare_port = is_first_try && self.prefers_listener(relay);
+        let shared = relay.local.filter(|local| self.is_shared(local.port()) && !skips_spare_port);
         let tcp = shared.and_then(|local| local.only(Transport::Tcp));
         let port = tcp.map_or_else(|| self.shared_port(), |local| local.port());
         let mut addrs = Vec::new();

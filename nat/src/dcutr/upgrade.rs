@@ -131,11 +131,12 @@ impl Upgrade {
             return false;
         }
 
-        let (_, addrs) = self.own_addrs(cx, own);
+        let number = self.tries.saturating_add(1);
+        let (_, addrs) = self.own_addrs(cx, own, number);
         if addrs.is_empty() {
             return false;
         }
-        self.tries = self.tries.saturating_add(1);
+        self.tries = number;
         let key = cx.streams.ask(self.peer, Kind::Punch, EXCHANGE_TIMEOUT, wire::encode_connect(addrs));
         self.enter(cx, State::Asking(key, cx.now), EXCHANGE_TIMEOUT);
         true
@@ -207,7 +208,7 @@ impl Upgrade {
             State::Pausing => self.punch(cx, own),
             State::Punching => self.end_try(cx, own),
             State::Answering(key) => {
-                let (_, addrs) = self.own_addrs(cx, own);
+                let (_, addrs) = self.own_addrs(cx, own, self.tries);
                 cx.streams.then(key, [Step::Send(wire::encode_connect(addrs)), Step::Receive]);
                 self.enter(cx, State::AwaitingSync(key, cx.now), EXCHANGE_TIMEOUT);
             }
@@ -240,13 +241,14 @@ impl Upgrade {
         admitted
     }
 
-    fn own_addrs(&self, cx: &Context, own: &Addresses) -> (u16, Vec<Socket>) {
+    /// The local port and the addresses for the try with this number, from 1.
+    fn own_addrs(&self, cx: &Context, own: &Addresses, number: u8) -> (u16, Vec<Socket>) {
         let relay = cx.direct(&self.circuit.relay);
-        relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope))
+        relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope, number == 1))
     }
 
     fn request_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
-        let (port, _) = self.own_addrs(cx, own);
+        let (port, _) = self.own_addrs(cx, own, self.tries);
         let [tcp, quic] = [Transport::Tcp, Transport::Quic].map(|transport| {
             let addrs = self.addrs.iter().filter_map(|addr| addr.only(transport)).collect();
             Punch { peer: self.peer, addrs, role: self.role, port, window }

@@ -97,6 +97,27 @@ fn the_listener_tries_three_times_and_then_stays_relayed() {
 }
 
 #[test]
+fn the_listeners_port_is_tried_before_the_spare_one_if_the_nat_keeps_ports() {
+    for keeps_ports in [true, false] {
+        let mut node = node(Config::default());
+        let spare = node.nat.spare_port();
+        let observed = SocketAddr::new(OUTSIDE.ip(), if keeps_ports { spare } else { 5000 });
+        node.connect(&Remote { local: (HOME.ip(), spare).into(), ..Remote::dialed(1) }.seeing(observed));
+        node.connect(&Remote { role: Role::Listener, ..Remote::dialed(FAR) }.serving(DCUTR).relayed(Scope::Global));
+
+        let from_spare = (spare, vec![observed, OUTSIDE]);
+        let first = if keeps_ports { (PORT, vec![OUTSIDE]) } else { from_spare.clone() };
+        for (port, named) in [first, from_spare] {
+            let stream = only(node.take_opened());
+            assert_eq!(sent(&node, stream), Message::Connect(named));
+            node.send(stream, Message::Connect(vec![public_addr(FAR)]).encode());
+            assert!(matches!(only(node.take_commands()), Wish::Punch(punch) if punch.port == port));
+            node.pass(WINDOW);
+        }
+    }
+}
+
+#[test]
 fn the_dialer_takes_part_in_three_tries_one_at_a_time() {
     let mut node = relayed(Role::Dialer, Scope::Global);
     for _ in 0..3 {

@@ -16,11 +16,13 @@ use super::{
     coverage,
     setup::{self, PORT, draw, lock},
 };
-use crate::{Failed, Filtering, Mapping, Menu, NatOptions, Run, Scenario, plan::FaultKind};
+use crate::{Failed, Filtering, LinkOptions, Mapping, Menu, NatOptions, Run, Scenario, plan::FaultKind};
 
 const MIN_HOSTS: u32 = 3;
 /// All of them have a reservation at one relay.
 const MAX_HOSTS: u32 = 100;
+/// Two ports without a listener connect only if their requests cross, which takes time on the way.
+const MIN_LATENCY: Duration = Duration::from_micros(50);
 const FAULTS_LAST: Duration = Duration::from_secs(40);
 /// Enough for a dead connection to time out, and for the backoff of the next dial.
 const RECOVERY: Duration = Duration::from_secs(240);
@@ -77,6 +79,7 @@ impl Scenario for Relays {
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let (simulation, hosts) = (&run.simulation, run.nodes.clamp(MIN_HOSTS, MAX_HOSTS) as usize);
+        simulation.set_link(LinkOptions { latency: run.plan.link.latency.max(MIN_LATENCY), ..run.plan.link });
         let rng = &mut simulation.draw_seed("homes").public_stream();
         let homes: Vec<Home> = (0..hosts)
             .map(|place| if place == RELAY { Home::Public } else { Home::ALL[draw(rng, 6) as usize] })
@@ -114,12 +117,7 @@ impl Scenario for Relays {
                 let path = node.connection(&network.next_of(place)).map(|connection| connection.path() == Path::Direct);
                 let places = [place, network.next_place(place)];
                 let pair = places.map(|place| homes[place]);
-                // After a quick restart a node punches from a spare port, at which it does not listen.
-                let worst = places.map(|place| match homes[place] {
-                    Home::Lenient if network.has_restarted(place) => Home::Usual,
-                    home => home,
-                });
-                let is_best = [pair, worst].into_iter().any(|pair| path == Some(Home::can_punch(pair)));
+                let is_best = path == Some(Home::can_punch(pair));
                 is_best.then_some(()).ok_or_else(|| format!("{pair:?}: direct is {path:?}"))
             })
         })?;

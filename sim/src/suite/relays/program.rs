@@ -61,7 +61,6 @@ pub(super) struct Network {
     nodes: Mutex<BTreeMap<usize, Node>>,
     /// The messages that each place has received, as the sender's life and a number.
     heard: Mutex<BTreeMap<usize, BTreeSet<[u8; 8]>>>,
-    restarted: Mutex<BTreeSet<usize>>,
     /// No fault is left, so no connection may be lost.
     pub(super) is_calm: Mutex<bool>,
     coverage: Coverage,
@@ -78,13 +77,12 @@ impl Network {
     pub(super) fn new(run: &Run<'_>, relay_ip: IpAddr, hosts: usize) -> Self {
         let relay = run.transport.at((relay_ip, PORT).into());
         let relay = relay.with_peer(identity(RELAY).peer_id()).unwrap_or(relay);
-        let (nodes, heard, restarted, is_calm) = Default::default();
+        let (nodes, heard, is_calm) = Default::default();
         Self {
             relay,
             hosts,
             nodes,
             heard,
-            restarted,
             is_calm,
             coverage: run.coverage.clone(),
             security: Security::of(run),
@@ -99,10 +97,6 @@ impl Network {
 
     pub(super) fn next_place(&self, place: usize) -> usize {
         place % (self.hosts - 1) + 1
-    }
-
-    pub(super) fn has_restarted(&self, place: usize) -> bool {
-        lock(&self.restarted).contains(&place)
     }
 
     pub(super) fn next_of(&self, place: usize) -> PeerId {
@@ -156,7 +150,6 @@ async fn try_run(network: &Arc<Network>, place: usize, boot: Boot) -> Result<(),
     };
     let node = builder.connection_config(network.security.config()).build(boot.runtime.clone())?;
     let mut events = node.events();
-    lock(&network.restarted).extend((boot.restarts > 0).then_some(place));
     lock(&network.nodes).insert(place, node.clone());
     node.listen(&network.security.transport.at((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
     if place == RELAY {
