@@ -71,9 +71,10 @@ async fn request<S: Future<Output = ()>>(
     (host, local): (HostId, SocketAddr),
     remote: SocketAddr,
 ) -> io::Result<Socket> {
+    let send = || network.topology(|topology| topology.send((network.now(), Tcp), (host, local), remote));
     let mut pause = Duration::from_secs(1);
     loop {
-        let source = network.topology(|topology| topology.send((network.now(), Tcp), (host, local), remote));
+        let source = send();
         // Routers decide on arrival which host gets the request.
         sleep(network.draw_arrival(host, NO_HOST).saturating_duration_since(network.now())).await;
         if let Some((to, target)) =
@@ -84,6 +85,10 @@ async fn request<S: Future<Output = ()>>(
                 Transit::new(network, host, to, true).await;
                 hang_if_vacant(network, [source.ip(), remote.ip()]).await;
                 failure_of(fault)?;
+                // The router can have lost the mapping meanwhile, and then the response does not get in.
+                if send().port() != source.port() {
+                    continue;
+                }
                 let is_full = fault == Some(DialFault::BacklogFull);
                 return connect(network, [(host, local, remote), (to, target, source)], is_full);
             }
