@@ -40,7 +40,8 @@ fn the_golden_runs_are_what_they_were() {
 
 fn check_line(expected: &str) {
     let mut words = expected.split(' ');
-    let (name, seed) = (words.next().unwrap(), words.next().unwrap().parse().unwrap());
+    let name = words.next().unwrap();
+    let seed = words.next().unwrap().parse().unwrap();
     assert_eq!(line(name, seed).trim_end(), expected, "see the head of this test");
 }
 

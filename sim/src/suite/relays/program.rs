@@ -77,13 +77,12 @@ impl Network {
     pub(super) fn new(run: &Run<'_>, relay_ip: IpAddr, hosts: usize) -> Self {
         let relay = run.transport.at((relay_ip, PORT).into());
         let relay = relay.with_peer(identity(RELAY).peer_id()).unwrap_or(relay);
-        let (nodes, heard, is_calm) = Default::default();
         Self {
             relay,
             hosts,
-            nodes,
-            heard,
-            is_calm,
+            nodes: Mutex::default(),
+            heard: Mutex::default(),
+            is_calm: Mutex::new(false),
             coverage: run.coverage.clone(),
             security: Security::of(run),
             referee: run.simulation.referee(),
