@@ -171,6 +171,28 @@ fn a_burst_waits_for_the_turn_of_a_prompt_reader() {
 }
 
 #[test]
+fn a_burst_waits_for_its_reader_when_a_new_connection_replaces_the_old_one() {
+    let mut all = Meshes::star(2, TopicOptions::new());
+    let connection = |net: &Net| net.hosts[0].node().connection_to(&peer(1));
+    let old = connection(&all.net).unwrap();
+
+    // Host 0 takes no events until it has the new connection.
+    assert_eq!(all.publish(1, 100, 1), 100);
+    all.net.wait(SECOND / 10);
+    all.net.cut((0, old));
+
+    // After a restart, the sender cannot repeat the messages.
+    all.net.hosts[1].stop(all.net.now, all.meshes[1]);
+    all.meshes[1] = all.start(1, via_first(1)).unwrap();
+    assert!(all.net.run(3 * SECOND, |net| connection(net).is_some_and(|new| new != old)));
+    all.net.wait(SECOND / 10);
+    assert_eq!(all.received(0), Vec::from_iter(0..100));
+
+    all.publish(1, 1, 1);
+    assert_eq!(all.received(0), [0]);
+}
+
+#[test]
 fn publishing_waits_for_room_and_closing_sends_the_rest() {
     let mut all = Meshes::star(2, TopicOptions::new());
     let queued = all.publish(1, 100, 50_000);

@@ -35,7 +35,12 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
 
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input);
 
-    /// Whether the departure of a peer has to wait, because the machine is still taking its last messages.
+    /// Whether a peer's move to another connection has to wait, because the machine is still taking its last messages.
+    fn is_reading(&mut self, _: &mut Context<'_, M::Event>, _: &mut M, _: PeerId) -> bool {
+        false
+    }
+
+    /// Whether the departure of a peer has to wait for the last messages from it or to it.
     fn is_draining(&mut self, _: &mut Context<'_, M::Event>, _: &mut M, _: PeerId) -> bool {
         false
     }

@@ -94,12 +94,18 @@ impl<M: Machine> Form<M> for Lanes {
         }
     }
 
-    fn is_draining(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) -> bool {
+    fn is_reading(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) -> bool {
         let Some(peer) = self.by_id.get(&id).copied() else { return false };
         let has_more = self.read(cx, machine, peer, MAX_LAST_MESSAGES);
         let Some(lane) = lane(&mut self.lanes, peer) else { return false };
         lane.is_closing = true;
-        let is_reading = (has_more || lane.awaits_room) && lane.can_drain(cx.now);
+        (has_more || lane.awaits_room) && lane.can_drain(cx.now)
+    }
+
+    fn is_draining(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) -> bool {
+        let is_reading = self.is_reading(cx, machine, id);
+        let Some(peer) = self.by_id.get(&id).copied() else { return false };
+        let Some(lane) = lane(&mut self.lanes, peer) else { return false };
         let has_output = lane.is_held() || lane.queued(machine) > 0 || !machine.is_best_effort();
         let can_write =
             has_output && lane.outbound.as_ref().is_some_and(|it| cx.transport.poll_lost(it.stream).is_pending());

@@ -22,6 +22,8 @@ use crate::{
 
 /// How often a peer is checked that has several connections or is leaving. Both can end without an event.
 const RECHECK: Duration = Duration::from_millis(500);
+/// How often a peer is checked whose old connection is still being read. Short, because the new one is unused until then.
+const MOVE_RECHECK: Duration = Duration::from_millis(10);
 
 /// An unanswered [`Wish::Connect`].
 #[derive(Default)]
@@ -163,6 +165,9 @@ impl Peers {
         match status {
             Status::Established { connection, has_duplicate } => {
                 if cx.shared.connected.get(&peer).is_none_or(|known| known.connection != connection) {
+                    if form.is_reading(cx, machine, peer) {
+                        return self.rechecks.set(peer, cx.after(MOVE_RECHECK));
+                    }
                     self.remove(cx, machine, form, peer);
                     cx.shared.connected.insert(peer, Connected { connection, revision: None });
                     self.identifying.set(peer, cx.after(cx.shared.limits.identify_timeout));
