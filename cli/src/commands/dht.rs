@@ -184,7 +184,7 @@ fn explain(error: Error) -> (String, &'static str) {
     match error {
         Error::NoServers => (
             "no server of this DHT network has answered".to_owned(),
-            "check --network, and give the address of a running server",
+            "check --network, and give the address of a server that is running and not overloaded",
         ),
         Error::NoAddress => (
             "this node has no address at which peers of the DHT could reach it".to_owned(),

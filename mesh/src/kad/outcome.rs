@@ -119,7 +119,7 @@ pub enum QueryError {
 
 septa_core::error_hints!(QueryError {
     Self::NoServers => "connect to a server other than this node, with the same name of the network and the same swarm \
-        key, if any",
+        key, if any; if one is connected, check whether it is overloaded",
     Self::Limit(error) => error.hint()?,
     Self::NoAddress => "it has to listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays",
     Self::ValueRefused => "a server other than this node needs room, a validator that accepts it, and no value that \
