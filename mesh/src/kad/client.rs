@@ -308,6 +308,11 @@ impl Kademlia {
                         .any(|it| it.has_ip(self.transports) || self.neighbours.contains_key(&it.id)),
                 }
             }
+            // The connection to a server that has restarted can look alive until it is used.
+            Err(Failure::Disconnected) if !candidate.was_cut_off => {
+                candidate.was_cut_off = true;
+                State::New
+            }
             Err(_) => State::Failed,
         };
 

@@ -45,6 +45,8 @@ pub(super) struct Candidate {
     /// Like `addrs`. They are dialed one at a time, once those have failed.
     names: Vec<(Multiaddr, Option<PeerId>)>,
     names_tried: usize,
+    /// Whether a request has ended with its connection.
+    pub(super) was_cut_off: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -125,6 +127,7 @@ impl Lookup {
             tried: 0,
             names: Vec::new(),
             names_tried: 0,
+            was_cut_off: false,
         };
 
         let Candidate { addrs, names, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);

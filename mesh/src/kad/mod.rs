@@ -27,7 +27,8 @@
 //!
 //! # Lookups
 //! A lookup asks 10 of the 20 closest known peers at once, and ends when the 3 closest have responded. If those do not
-//! know the target, it asks the 20 closest. A request fails after 10 s, and a lookup ends after 30 s.
+//! know the target, it asks the 20 closest. A request fails after 10 s, and a lookup ends after 30 s. A peer
+//! whose connection breaks is asked once more.
 //!
 //! A lookup stops waiting for a peer after four median round trips, plus the median time of a dial if it needs one.
 //! That time is between 250 ms and 1 s. The lookup keeps waiting for the wanted peer itself, while it has fewer than 3

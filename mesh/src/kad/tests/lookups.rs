@@ -47,6 +47,17 @@ fn a_small_network_waits_for_the_slow_peer_that_knows() {
 }
 
 #[test]
+fn a_server_is_asked_once_more_if_its_connection_breaks() {
+    for (breaks, found) in [(1, &[1][..]), (2, &[])] {
+        let s = &mut Scene::knowing(&[1]);
+        s.find(Target::Closest(key()), 1);
+        let mut failures = (0..breaks).map(|_| Err(Failure::Disconnected));
+        let asked = s.run(SECOND, |peer, kind| failures.next().or_else(|| nothing(peer, kind)));
+        assert_eq!((asked, &*s.found), (2, found));
+    }
+}
+
+#[test]
 fn twenty_are_asked_unless_the_three_closest_know_a_provider() {
     let peers = by_distance(25);
     for (knower, expected) in [(2, (3, 1)), (3, (20, 1)), (19, (20, 1)), (20, (20, 0))] {

@@ -20,7 +20,7 @@ fn behaviour() -> impl Strategy<Value = Response> {
 
 proptest! {
     #[test]
-    fn a_lookup_ends_and_never_asks_twice(
+    fn a_lookup_ends_and_asks_twice_only_after_a_disconnect(
         peers in vec(behaviour(), PEERS),
         known in vec(1..PEERS, 0..5),
         order in vec((any::<usize>(), 0..400_u32), 0..60),
@@ -42,7 +42,14 @@ proptest! {
         s.run(HOUR, |peer, _| peers[peer].clone());
         asked.append(&mut s.asked);
         prop_assert!(s.finished.is_some_and(|(time, _)| time <= 30 * SECOND));
-        prop_assert_eq!(BTreeSet::from_iter(asked.iter().map(|(peer, _)| *peer).chain([0])).len(), asked.len() + 1);
+        for (peer, response) in peers.iter().enumerate() {
+            let max_requests = match response {
+                _ if peer == 0 => 0,
+                Some(Err(Failure::Disconnected)) => 2,
+                _ => 1,
+            };
+            prop_assert!(asked.iter().filter(|(to, _)| *to == peer).count() <= max_requests);
+        }
         prop_assert_eq!(BTreeSet::from_iter(&s.found).len(), s.found.len());
         prop_assert!(s.found.len() <= enough.max(1));
         prop_assert_eq!((s.node.poll_timeout(), s.node.pending.iter().count()), (None, 0));
