@@ -6,15 +6,18 @@ use septa_core::{
     Identity, PeerId, ProtocolId, Seed,
     connection::{Config, MAX_DRAIN_TIMEOUT},
 };
-use septa_driver::{Connection, Node as Septa, Stream, node::IncomingStreams};
+use septa_driver::{
+    Connection, Node as Septa, Stream,
+    node::{EventFilter, EventKind, IncomingStreams},
+};
 use septa_interop::{
-    SINK,
+    SINK, WAIT,
     commands::{Failure, Node, listen_addr, obey},
     dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
     gossip, nat, network,
 };
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::timeout};
 
 struct Peer {
     node: Septa,
@@ -86,9 +89,20 @@ impl Peer {
         }
     }
 
-    fn connection(&self, peer: &str) -> Result<Connection, Failure> {
+    /// Waits for a connection to `peer`, without dialing.
+    ///
+    /// A connection answers ping and identify by itself, so the peer can have its answer before the node lists it.
+    async fn connection(&self, peer: &str) -> Result<Connection, Failure> {
         let peer: PeerId = peer.parse()?;
-        self.node.connection(&peer).ok_or_else(|| format!("not connected to {peer}").into())
+        let mut opened = self.node.subscribe(EventFilter::new().peer(peer).kind(EventKind::Opened));
+        loop {
+            if let Some(connection) = self.node.connection(&peer) {
+                return Ok(connection);
+            }
+            let Ok(Some(_)) = timeout(WAIT, opened.next()).await else {
+                return Err(format!("not connected to {peer}").into());
+            };
+        }
     }
 }
 
@@ -102,9 +116,9 @@ impl Node for Peer {
 
     async fn execute(&self, words: &[&str]) -> Result<String, Failure> {
         match words {
-            ["ping", peer] => Ok(self.connection(peer)?.ping().await.map(|_| String::new())?),
+            ["ping", peer] => Ok(self.connection(peer).await?.ping().await.map(|_| String::new())?),
             ["identify", peer] => {
-                let info = self.connection(peer)?.identify().await?.info;
+                let info = self.connection(peer).await?.identify().await?.info;
                 Ok(format!("{} {:?}", info.agent_version.unwrap_or_default(), info.protocols))
             }
             ["sunk"] => self.sunk().await,
