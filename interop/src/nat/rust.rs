@@ -125,8 +125,15 @@ impl State {
     }
 
     fn path(&self, peer: PeerId) -> Option<&'static str> {
-        let relayed = self.connections.values().filter(|(other, _)| *other == peer).map(|(_, relayed)| *relayed);
-        relayed.min().map(|is_relayed| if is_relayed { "relayed" } else { "direct" })
+        self.paths(peer).first().copied()
+    }
+
+    /// The path of each connection to `peer`, the direct ones first.
+    fn paths(&self, peer: PeerId) -> Vec<&'static str> {
+        let of_peer = self.connections.values().filter(|(other, _)| *other == peer);
+        let mut paths: Vec<_> = of_peer.map(|(_, is_relayed)| if *is_relayed { "relayed" } else { "direct" }).collect();
+        paths.sort_unstable();
+        paths
     }
 }
 
@@ -147,7 +154,10 @@ impl Node for Peer {
     }
 
     async fn execute(&self, words: &[&str]) -> Result<String, Failure> {
-        let ["path", peer] = words else { return Err(unknown(words)) };
-        Ok(self.state.borrow().path(peer.parse()?).unwrap_or("none").to_owned())
+        match words {
+            ["path", peer] => Ok(self.state.borrow().path(peer.parse()?).unwrap_or("none").to_owned()),
+            ["paths", peer] => Ok(self.state.borrow().paths(peer.parse()?).join(" ")),
+            _ => Err(unknown(words)),
+        }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
         Program::{self, Go, Js, Rust, Septa},
     },
     transport::transport,
-    wait::until_listed,
+    wait::{until, until_listed},
 };
 
 pub(super) const HOMES: [&str; 2] = ["restricted", "restricted"];
@@ -42,12 +42,17 @@ pub(super) async fn punched([from, through, to]: [Program; 3]) {
     until_listed(&mut dialer, &format!("path {}", listener.id()), "direct").await;
     until_listed(&mut listener, &format!("path {}", dialer.id()), "direct").await;
     relay_peer.quit().await;
-    // rust-libp2p opens a stream on any connection, so it must have noticed the end of the circuit.
-    for peer in [&mut dialer, &mut listener].into_iter().filter(|peer| peer.program == Rust) {
-        until_listed(peer, &format!("path {}", relay_peer.id()), "none").await;
-    }
+    until_streams_go_direct(&mut dialer, &listener).await;
+    until_streams_go_direct(&mut listener, &dialer).await;
     echoes(&mut dialer, &listener, 200_000).await;
     echoes(&mut listener, &dialer, 200_000).await;
+}
+
+/// rust-libp2p opens a stream on any connection, and can keep a circuit for a moment after it has lost the relay.
+async fn until_streams_go_direct(from: &mut Peer, to: &Peer) {
+    if from.program == Rust {
+        until(from, &format!("paths {}", to.id()), "no circuit", |paths| !paths.contains(&"relayed")).await;
+    }
 }
 
 /// The relay quits, and starts again when the listener's pauses have reached their maximum.
