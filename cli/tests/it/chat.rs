@@ -127,9 +127,12 @@ fn a_writer_learns_that_a_peer_does_not_respond_and_what_became_of_the_lines() {
     alice.process.signal("STOP");
     bob.write("one\ntwo\n");
     bob.stderr.find(r#" does not respond; your line "one" and 1 more after it may not have arrived yet"#);
+    // The ping that is under way proves nothing about this line.
+    bob.write("meanwhile\n/help\n");
+    bob.stderr.find("/quit");
     alice.process.signal("CONT");
-    bob.stderr.find(" responds again");
-    alice.stdout.find("> two");
+    alice.stdout.find("> meanwhile");
+    bob.stderr.find(" responds again, and misses none of your lines");
 
     alice.process.signal("STOP");
     bob.write("three\n");

@@ -98,6 +98,8 @@ impl Receipts {
     async fn check(&self, mesh: &Mesh, connection: Connection, name: Name) {
         let id = connection.id();
         let len = || self.links.borrow().get(&id).map_or(0, Vec::len);
+        // A late response proves nothing about the lines that were written after its ping.
+        let mut last_of_silence = Vec::new();
         while len() > 0 {
             let queued = wait_for_flush(mesh).await;
             let sent = len().saturating_sub(queued);
@@ -118,12 +120,29 @@ impl Receipts {
                 break;
             }
             if is_late {
-                self.tell(id, |_| format!("{name} responds again, and misses none of your lines"));
+                last_of_silence = self.last_lines(id);
             }
+
             let mut links = self.links.borrow_mut();
-            links.get_mut(&id).into_iter().flat_map(|lines| lines.drain(..sent)).for_each(|line| line.arrive());
+            for line in links.get_mut(&id).into_iter().flat_map(|lines| lines.drain(..sent)) {
+                line.arrive();
+                if last_of_silence.iter().any(|last| Rc::ptr_eq(last, &line)) {
+                    line.writer.notice(format_args!("{name} responds again, and misses none of your lines"));
+                }
+            }
         }
         self.links.borrow_mut().remove(&id);
+    }
+
+    /// Returns each writer's latest unconfirmed line on a link.
+    fn last_lines(&self, id: Option<ConnectionId>) -> Vec<Rc<Line>> {
+        let mut last_lines = Vec::<Rc<Line>>::new();
+        for line in self.links.borrow().get(&id).into_iter().flatten().rev() {
+            if !last_lines.iter().any(|last| Rc::ptr_eq(&last.writer, &line.writer)) {
+                last_lines.push(line.clone());
+            }
+        }
+        last_lines
     }
 
     /// Tells each writer of a link's lines once. `notice` gets a description of that writer's lines.
