@@ -13,6 +13,12 @@ use septa_driver::runtime::BoxFuture;
 pub trait Environment: Send + Sync {
     /// Calls `work` once with that state, or not at all if the host's code must never run again.
     fn enter(&self, work: &mut dyn FnMut());
+
+    /// Wakes the environment's own task if it is known to have work. Each advance of time calls this, so it must be cheap.
+    fn wake_if_ready(&self) {}
+
+    /// Wakes the environment's own task, so that it looks for work that no cheap test shows.
+    fn wake(&self) {}
 }
 
 /// A task that is polled and dropped in an environment.

@@ -77,6 +77,26 @@ impl Executor {
         self.lock(|tasks| tasks.environments.insert(host, environment));
     }
 
+    /// See [`Environment::wake_if_ready`].
+    pub(crate) fn wake_ready_environments(&self) {
+        self.lock(|tasks| {
+            for environment in tasks.environments.values() {
+                environment.wake_if_ready();
+            }
+        });
+    }
+
+    /// See [`Environment::wake`]. Paused hosts are left out, or their pause would count as a fault that had an effect.
+    pub(crate) fn wake_all_environments(&self) {
+        self.lock(|tasks| {
+            for (host, environment) in &tasks.environments {
+                if !tasks.paused.contains_key(host) {
+                    environment.wake();
+                }
+            }
+        });
+    }
+
     /// Returns the waker of the main task.
     pub(crate) fn main_waker(&self) -> Waker {
         self.main.clone().into()

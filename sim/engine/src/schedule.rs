@@ -64,6 +64,16 @@ struct Entry {
     what: Target,
 }
 
+impl Entry {
+    /// Returns false for the entry of an alarm that was stopped or moved.
+    fn is_live(&self, alarms: &[Slot]) -> bool {
+        match &self.what {
+            Target::Task(_) => true,
+            Target::Alarm(id) => alarms[id.slot()].sequence == self.sequence,
+        }
+    }
+}
+
 // The heap holds thousands of entries.
 const _: () = assert!(size_of::<Entry>() == 32);
 
@@ -150,6 +160,20 @@ impl Schedule {
                 };
                 self.now.fetch_max(entry.at.as_nanos(), Ordering::Relaxed);
                 return Some(due);
+            }
+            None
+        })
+    }
+
+    /// Returns the time of the entry that [`next`](Self::next) would take.
+    pub(crate) fn next_time(&self) -> Option<Instant> {
+        self.lock(|state| {
+            while let Some(Reverse(entry)) = state.heap.peek() {
+                if entry.is_live(&state.alarms) {
+                    return Some(entry.at);
+                }
+                state.heap.pop();
+                state.stale = state.stale.saturating_sub(1);
             }
             None
         })
@@ -268,10 +292,7 @@ impl State {
         let live = self.heap.len().saturating_sub(self.stale);
         if self.stale > live.max(MAX_STALE) {
             let Self { heap, alarms, .. } = self;
-            heap.retain(|Reverse(entry)| match &entry.what {
-                Target::Task(_) => true,
-                Target::Alarm(id) => alarms[id.slot()].sequence == entry.sequence,
-            });
+            heap.retain(|Reverse(entry)| entry.is_live(alarms));
             self.stale = 0;
         }
     }

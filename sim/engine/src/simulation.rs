@@ -3,6 +3,7 @@
 mod network;
 mod observing;
 mod running;
+mod sweeper;
 
 use std::{
     collections::BTreeMap,

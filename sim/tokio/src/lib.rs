@@ -16,6 +16,7 @@ mod named;
 mod platform;
 #[doc(hidden)]
 pub mod rust_libp2p;
+mod self_check;
 
 pub use isolated::Isolated;
 pub use named::{Context, Task, Test};

@@ -2,7 +2,7 @@
 
 use std::{
     io, panic,
-    sync::{Arc, Once},
+    sync::{Arc, Once, OnceLock},
     thread,
     time::Duration,
 };
@@ -21,6 +21,7 @@ use tokio::{
 use crate::{
     host::{Host, blame_panic},
     logs,
+    self_check::{self, SelfCheck},
 };
 
 /// How often the clock of tokio advances. Tokio does not tell when its next timer is due.
@@ -33,12 +34,14 @@ on this system, only Septa and tokio's tasks and timers are simulated. std's clo
   and `select!`, `spawn_blocking`, threads, sockets and files stay real, and runs share their statics. So a bug can stay
   hidden, and a seed may not replay. Run this test on 64-bit Linux with glibc too";
 
-pub(crate) struct Isolation;
+pub(crate) struct Isolation {
+    self_check: OnceLock<Result<(), String>>,
+}
 
 impl Isolation {
     /// A thread cannot be stopped, so steps have no timeout here.
     pub(crate) fn new(_step_timeout: Duration) -> Self {
-        Self
+        Self { self_check: OnceLock::new() }
     }
 }
 
@@ -50,23 +53,36 @@ impl Sandbox for Isolation {
             watch_panics();
         });
 
+        let check = || on_new_thread(|| SelfCheck::new(&simulation_with_tokio(&Plan::calm(0))).tokio());
+        if let Err(fault) = self.self_check.get_or_init(check) {
+            panic!("cannot play {}: {}", scenario.name(), self_check::describe(fault));
+        }
+
         let play = || {
-            let simulation = Simulation::of_plan(plan);
-            let referee = simulation.referee();
-            simulation.set_max_steps(MAX_STEPS);
-            simulation.set_environments(move |name, boot| Life::start(Host::new(name, boot, referee.clone())));
             let _logs = tracing::dispatcher::set_default(&logs::subscriber());
-            perform(simulation, scenario, plan, job, out)
+            perform(simulation_with_tokio(plan), scenario, plan, job, out)
         };
         let is_quiet = is_quiet();
-        // The caller's thread can be within a real runtime, where no other one can run.
-        let played = thread::scope(|scope| scope.spawn(|| if is_quiet { quietly(play) } else { play() }).join());
-        played.unwrap_or_else(|payload| panic::resume_unwind(payload))
+        on_new_thread(|| if is_quiet { quietly(play) } else { play() })
     }
 
     fn check(&self, _scenario: &dyn Scenario, check: &dyn Fn() -> Result<(), String>) -> Result<(), String> {
         check()
     }
+}
+
+fn simulation_with_tokio(plan: &Plan) -> Simulation {
+    let simulation = Simulation::of_plan(plan);
+    let referee = simulation.referee();
+    simulation.set_max_steps(MAX_STEPS);
+    simulation.set_environments(move |name, boot| Life::start(Host::new(name, boot, referee.clone())));
+    simulation
+}
+
+/// The caller's thread can be within a real runtime, where no other one can run.
+fn on_new_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let result = thread::scope(|scope| scope.spawn(work).join());
+    result.unwrap_or_else(|payload| panic::resume_unwind(payload))
 }
 
 fn watch_panics() {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::Simulation;
+use super::{Simulation, sweeper::Sweeper};
 use crate::{
     event::Event,
     ids::{MAIN, NO_HOST},
@@ -35,8 +35,12 @@ impl Simulation {
         let max_steps = self.lock(|state| state.max_steps);
         let is_panic_fatal = self.lock(|state| state.is_panic_fatal);
         let mut watchdog = self.lock(|state| state.stops_at_standstill).then(|| Watchdog::new(self.now()));
+        let mut sweeper = self.lock(|state| state.create_environment.is_some()).then(Sweeper::default);
 
         for _ in 0..max_steps {
+            if let Some(sweeper) = &mut sweeper {
+                sweeper.before_step(&self.world);
+            }
             let Some(due) = self.world.schedule.next() else {
                 self.check(self.stats().steps, true)?;
                 return Err(Stalled::Deadlock { tasks: self.live_tasks() });

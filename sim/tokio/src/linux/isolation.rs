@@ -18,16 +18,19 @@ use septa_sim_engine::{
 
 use super::{
     origin::Origin,
+    system_check::Draws,
     wire::{self, Answer, Cause, Files, Request, Stop},
     worker::{self, Worker},
 };
-use crate::logs::warn;
+use crate::{logs::warn, self_check};
 
 const NO_HANG: &str = "no host hangs";
 const NO_ABORT: &str = "no host ends the process";
 
 /// The replays of a hang wait this much longer than twice the slowest step before it.
 const REPLAY_MARGIN: Duration = Duration::from_millis(250);
+/// The CPU time that a step of the self-check can take. A test can have set a far shorter one for its own steps.
+const SELF_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of printed lines that are quoted for an abort. Rust names a stack overflow or a failed allocation in them.
 const LAST_LINES: usize = 2;
 
@@ -58,7 +61,11 @@ impl Isolation {
     }
 
     fn worker(&self, name: &str) -> Result<&Worker, String> {
-        let worker = self.worker.get_or_init(|| Worker::start(&self.origin, name));
+        let worker = self.worker.get_or_init(|| {
+            let worker = Worker::start(&self.origin, name)?;
+            check_simulator(&worker).map_err(|fault| io::Error::other(self_check::describe(&fault)))?;
+            Ok(worker)
+        });
         worker.as_ref().map_err(|error| cannot_play(name, error))
     }
 
@@ -66,7 +73,8 @@ impl Isolation {
     fn play_in(&self, worker: &Worker, name: &str, plan: &Plan, job: &Job) -> io::Result<(Played, String)> {
         let is_quiet = is_quiet();
         let step_timeout = self.replay_timeout.get().filter(|_| is_quiet).copied().unwrap_or(self.step_timeout);
-        let request = Request { plan: plan.clone(), job: job.clone(), is_quiet, step_timeout, stop: None };
+        let request =
+            Request { plan: plan.clone(), job: job.clone(), is_quiet, step_timeout, stop: None, is_self_check: false };
         let (files, death) = worker.run(&request)?;
         let printed = wire::text_of(&files.printed)?;
         let Some(death) = death else {
@@ -168,6 +176,31 @@ impl Sandbox for Isolation {
             result
         })
     }
+}
+
+/// Runs the self-check twice, in processes that are made as those of the scenario's runs are.
+fn check_simulator(worker: &Worker) -> Result<(), String> {
+    let run = || run_self_check(worker).unwrap_or_else(|error| Err(error.to_string()));
+    run()?.compare(run()?)
+}
+
+fn run_self_check(worker: &Worker) -> io::Result<Result<Draws, String>> {
+    let request = Request {
+        plan: Plan::calm(0),
+        job: Job::Play,
+        is_quiet: false,
+        step_timeout: SELF_CHECK_TIMEOUT,
+        stop: None,
+        is_self_check: true,
+    };
+    let (files, death) = worker.run(&request)?;
+    let printed = wire::text_of(&files.printed)?;
+    let result = match death {
+        Some(death) => Err(format!("its process has died: {:?}", death.cause)),
+        None => serde_json::from_str(&wire::text_of(&files.answer)?)?,
+    };
+    // A panic is the true cause of any fault that follows it.
+    Ok(result.map_err(|fault| if printed.is_empty() { fault } else { format!("{fault}. It printed:\n{printed}") }))
 }
 
 fn cannot_play(name: &str, error: &io::Error) -> String {

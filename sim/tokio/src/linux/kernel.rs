@@ -99,21 +99,13 @@ impl Kernel for SimulatedKernel {
         }
     }
 
-    fn eventfd_created(&self, fd: RawFd) {
-        if let Some(life) = Life::current() {
-            life.eventfd_created(fd);
-        }
-    }
-
     fn write(&self, fd: RawFd, bytes: &[u8]) -> bool {
-        if fd == raw_stdout() || fd == raw_stderr() {
-            let (now, _) = (self.true_time)();
-            let mut printer = self.printer.lock().unwrap_or_else(PoisonError::into_inner);
-            printer.write(now.saturating_duration_since(Instant::EPOCH), bytes);
-            return true;
+        if fd != raw_stdout() && fd != raw_stderr() {
+            return false;
         }
-        let Some(life) = Life::with_eventfd(fd) else { return false };
-        life.wake();
+        let (now, _) = (self.true_time)();
+        let mut printer = self.printer.lock().unwrap_or_else(PoisonError::into_inner);
+        printer.write(now.saturating_duration_since(Instant::EPOCH), bytes);
         true
     }
 

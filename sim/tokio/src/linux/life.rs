@@ -1,13 +1,11 @@
 //! The state of a host that the kernel and the host's tokio runtime share.
 //!
-//! Tokio does not tell when it has work. But it passes the time until its next timer to `epoll_wait`, and writes to an
-//! `eventfd` whenever that wait must end early. So a host needs no ticks, and costs nothing while it waits.
+//! Tokio does not tell when its next timer is due, but passes that time to `epoll_wait` when it has no task left to run.
+//! So a host needs no ticks.
 
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
-    os::fd::RawFd,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -19,8 +17,8 @@ use crate::host::{self, Host};
 const MAX_ROUNDS: u32 = 16;
 const BUSY_TIME: Duration = Duration::from_millis(1);
 
-/// The hosts that are up, by the `eventfd` of their runtime.
-static ALIVE: Mutex<BTreeMap<RawFd, Arc<Life>>> = Mutex::new(BTreeMap::new());
+/// The hosts that are up, in the order of their start.
+static ALIVE: Mutex<Vec<Arc<Life>>> = Mutex::new(Vec::new());
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Life>>> = const { RefCell::new(None) };
@@ -30,12 +28,11 @@ thread_local! {
 pub(super) struct Life {
     pub(super) host: Arc<Host>,
     pub(super) threads: Threads,
-    eventfd: OnceLock<RawFd>,
     state: Mutex<State>,
 }
 
 enum State {
-    /// Tokio is not running. The waker belongs to the simulator's task that runs it, unless that is already scheduled.
+    /// Tokio is not running. The waker belongs to the simulator's task that runs it, if that task needs waking.
     Asleep(Option<Waker>),
     /// Tokio runs its tasks. The waker makes it return.
     Running { rounds: u32, waker: Waker },
@@ -44,9 +41,11 @@ enum State {
 }
 
 impl Life {
-    pub(super) fn new(host: Arc<Host>) -> Arc<Self> {
+    pub(super) fn begin(host: Arc<Host>) -> Arc<Self> {
         let threads = Threads::new(host.runtime.clone());
-        Arc::new(Self { host, threads, eventfd: OnceLock::new(), state: Mutex::new(State::Asleep(None)) })
+        let life = Arc::new(Self { host, threads, state: Mutex::new(State::Asleep(None)) });
+        lock(&ALIVE).push(life.clone());
+        life
     }
 
     pub(super) fn current() -> Option<Arc<Self>> {
@@ -54,11 +53,7 @@ impl Life {
     }
 
     pub(super) fn all() -> Vec<Arc<Self>> {
-        lock(&ALIVE).values().cloned().collect()
-    }
-
-    pub(super) fn with_eventfd(fd: RawFd) -> Option<Arc<Self>> {
-        lock(&ALIVE).get(&fd).cloned()
+        lock(&ALIVE).clone()
     }
 
     /// Makes this the current life until the guard is dropped.
@@ -66,21 +61,16 @@ impl Life {
         Entered { previous: CURRENT.replace(Some(self.clone())), _host: self.host.enter() }
     }
 
-    /// The first `eventfd` of a life is that of its runtime.
-    pub(super) fn eventfd_created(self: Arc<Self>, fd: RawFd) {
-        if self.eventfd.set(fd).is_ok() {
-            lock(&ALIVE).insert(fd, self);
-        }
-    }
-
-    pub(super) fn end(&self) {
-        if let Some(fd) = self.eventfd.get() {
-            lock(&ALIVE).remove(fd);
-        }
+    pub(super) fn end(self: &Arc<Self>) {
+        lock(&ALIVE).retain(|life| !Arc::ptr_eq(life, self));
     }
 
     /// Schedules the simulator's task that runs tokio and the threads.
     pub(super) fn wake(&self) {
+        #[cfg(test)]
+        if super::tests::ARE_WAKES_LOST.load(std::sync::atomic::Ordering::Relaxed) {
+            return;
+        }
         if let State::Asleep(waker) = &mut *lock(&self.state)
             && let Some(waker) = waker.take()
         {

@@ -22,6 +22,7 @@ mod progress;
 mod run;
 mod runtime;
 mod supervisor;
+mod system_check;
 #[cfg(test)]
 mod tests;
 mod threads;

@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io::{self, BufWriter},
+    mem,
     panic::{self, PanicHookInfo},
     sync::{Arc, atomic::AtomicU64},
     thread,
@@ -18,7 +19,7 @@ use septa_sim_libc::set_kernel;
 use super::{
     kernel::SimulatedKernel,
     progress::Progress,
-    runtime,
+    runtime, system_check,
     threads::with_real_kernel,
     wire::{self, Answer, Files, Request},
 };
@@ -105,6 +106,13 @@ fn play(scenario: &dyn Scenario, request: &Request, files: &Files, counter: &'st
     });
 
     set_kernel(Some(kernel));
+    if request.is_self_check {
+        let result = system_check::run(&simulation);
+        set_kernel(None);
+        // Its thread could not be stopped without the kernel, and the process ends next.
+        mem::forget(simulation);
+        return wire::write(&files.answer, &result);
+    }
     let _logs = tracing::dispatcher::set_default(&logs::subscriber());
     let played = perform(simulation, scenario, &request.plan, &request.job, export);
     set_kernel(None);

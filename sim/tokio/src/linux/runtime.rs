@@ -1,12 +1,24 @@
 //! Gives each life of a host a tokio runtime, which one task of the simulator runs and a crash drops.
+//!
+//! Between the steps of that task, no thread is inside the runtime, so tokio has no reason to signal new work. The task
+//! runs again in these cases:
+//!
+//! * Tokio's next timer or one of the host's threads is due.
+//! * Tokio's global queue has a task. It gets all tasks that are spawned or woken from outside the runtime, as
+//!   [`RuntimeMetrics::global_queue_depth`] documents.
+//! * Time is about to advance, and other code of the host has run. That code may have set a timer.
+//! * The simulator wakes all hosts, which it does now and then. One host may have set a timer that another has created.
 
 use std::{
     future::poll_fn,
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
-    sync::{Arc, OnceLock, atomic::Ordering},
-    task::{Context, Poll},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Waker},
     time::Duration,
 };
 
@@ -14,7 +26,7 @@ use septa_core::Instant;
 use septa_driver::runtime::Timer;
 use septa_sim_engine::{Current, Environment, set_virtual_sleep};
 use septa_sim_libc::{Kernel, set_kernel};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 use tracing::{Dispatch, dispatcher};
 
 use super::{
@@ -31,9 +43,15 @@ pub(super) fn start(
     progress: Arc<Progress>,
     kernel: &'static SimulatedKernel,
 ) -> Arc<dyn Environment> {
-    let life = Life::new(host.clone());
+    let life = Life::begin(host.clone());
     let tokio = build(&life, kernel);
-    let environment = Arc::new(WithTokio { life, tokio: tokio.handle().clone(), progress });
+    let environment = Arc::new(WithTokio {
+        life,
+        tokio: tokio.handle().clone(),
+        metrics: tokio.metrics(),
+        may_have_new_timer: AtomicBool::new(false),
+        progress,
+    });
     let task = TokioTask {
         environment: environment.clone(),
         tokio: Some(tokio),
@@ -89,11 +107,14 @@ fn build(life: &Arc<Life>, kernel: &'static SimulatedKernel) -> Runtime {
 struct WithTokio {
     life: Arc<Life>,
     tokio: Handle,
+    metrics: RuntimeMetrics,
+    may_have_new_timer: AtomicBool,
     progress: Arc<Progress>,
 }
 
-impl Environment for WithTokio {
-    fn enter(&self, work: &mut dyn FnMut()) {
+impl WithTokio {
+    /// Runs code of the host.
+    fn step(&self, work: &mut dyn FnMut()) {
         let Some(_step) = self.progress.begin_step(&self.life.host) else { return };
         let _life = self.life.enter();
         let _tokio = self.tokio.enter();
@@ -102,6 +123,31 @@ impl Environment for WithTokio {
         } else {
             work();
         }
+    }
+
+    fn has_queued_tasks(&self) -> bool {
+        self.metrics.global_queue_depth() > 0
+    }
+}
+
+impl Environment for WithTokio {
+    fn enter(&self, work: &mut dyn FnMut()) {
+        self.may_have_new_timer.store(true, Ordering::Relaxed);
+        self.step(work);
+        // Without this, tokio's tasks would always come last at their instant, whatever order the seed draws.
+        if self.has_queued_tasks() {
+            self.life.wake();
+        }
+    }
+
+    fn wake_if_ready(&self) {
+        if self.may_have_new_timer.load(Ordering::Relaxed) || self.has_queued_tasks() {
+            self.life.wake();
+        }
+    }
+
+    fn wake(&self) {
+        self.life.wake();
     }
 }
 
@@ -121,17 +167,19 @@ struct TokioTask {
 
 impl TokioTask {
     /// Runs the threads and the tasks that can continue. Returns when that is needed again.
-    fn run(&self) -> Option<Instant> {
+    fn run(&self, waker: &Waker) -> Option<Instant> {
         let life = &self.environment.life;
         let threads = &life.threads;
         if life.host.runtime.now() < threads.now() {
-            // A task has slept on its thread.
+            // A task has slept on its thread. Until that sleep ends, new work must not wake the host.
             return Some(threads.now());
         }
 
         with_real_kernel(|| threads.run());
         let tokio = self.tokio.as_ref().expect("only `drop` takes it");
         let timeout = tokio.block_on(poll_fn(|cx| life.poll_parked(cx)));
+        self.environment.may_have_new_timer.store(false, Ordering::Relaxed);
+        life.sleep(waker);
 
         // Tokio counts whole milliseconds since its creation.
         let age = threads.now().saturating_duration_since(self.created);
@@ -146,12 +194,11 @@ impl Future for TokioTask {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let mut deadline = None;
-        self.environment.enter(&mut || deadline = self.run());
+        self.environment.step(&mut || deadline = self.run(cx.waker()));
 
-        self.environment.life.sleep(cx.waker());
         self.timer.reset(deadline);
         if self.timer.poll_expired(cx).is_ready() {
-            self.environment.life.wake();
+            cx.waker().wake_by_ref();
         }
         Poll::Pending
     }
@@ -161,7 +208,7 @@ impl Drop for TokioTask {
     fn drop(&mut self) {
         // This task is the first of its host to be dropped.
         self.environment.life.host.is_killed.store(true, Ordering::Relaxed);
-        self.environment.enter(&mut || {
+        self.environment.step(&mut || {
             if let Some(tokio) = self.tokio.take() {
                 tokio.shutdown_background();
             }

@@ -41,6 +41,8 @@ pub(super) struct Request {
     pub(super) step_timeout: Duration,
     /// Fails the run just before the step in which it has died, so that it gets an outcome and a timeline.
     pub(super) stop: Option<Stop>,
+    /// Runs the simulator's self-check in place of the scenario, and writes its result in place of an [`Answer`].
+    pub(super) is_self_check: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -66,7 +68,7 @@ pub(super) struct Death {
     pub(super) cause: Cause,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Cause {
     Timeout { longest_earlier_step: Duration },
     Deadlock,

@@ -5,8 +5,9 @@ mod faults;
 mod habits;
 mod processes;
 mod storage;
+mod wakes;
 
-use std::time::Duration;
+use std::{sync::atomic::AtomicBool, time::Duration};
 
 use septa_core::AnyError;
 use septa_sim_engine::{Scenario, check_with, plan::Plan, play};
@@ -14,6 +15,9 @@ use septa_sim_engine::{Scenario, check_with, plan::Plan, play};
 use crate::{Context, Test};
 
 const SECOND: Duration = Duration::from_secs(1);
+
+/// Makes the simulator blind to tokio's work. Only a worker can set it, since other tests share the test's process.
+pub(super) static ARE_WAKES_LOST: AtomicBool = AtomicBool::new(false);
 
 async fn wait(cx: Context) -> Result<(), AnyError> {
     cx.chaos().await;
