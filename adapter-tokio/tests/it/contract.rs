@@ -1,4 +1,6 @@
 //! The runtime contract on both of tokio's schedulers.
+//!
+//! The cases over TCP with several threads and on mio are among the quick tests, in the package `septa-tests`.
 
 use std::sync::Arc;
 
@@ -16,7 +18,6 @@ fn ends(mut builder: Builder) -> Ends {
 }
 
 mod multi_thread {
-    septa_driver::contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::contract!(quic crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::contract!(websocket crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
@@ -38,7 +39,6 @@ mod on_mio {
         super::ends(tokio::runtime::Builder::new_current_thread()).on_mio()
     }
 
-    septa_driver::contract!(nodes crate::contract::on_mio::ends());
     septa_driver::contract!(quic crate::contract::on_mio::ends());
     septa_driver::cluster_contract!(nodes crate::contract::on_mio::ends());
     septa_driver::mesh_contract!(nodes crate::contract::on_mio::ends());

@@ -141,6 +141,7 @@ fn when_full() -> impl Strategy<Value = WhenFull> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn an_outbox_follows_the_rules(ops in prop::collection::vec(op(), 1..150), when_full in when_full()) {
         let config = Config {
             watermarks: MARKS,

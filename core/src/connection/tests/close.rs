@@ -61,6 +61,7 @@ fn a_close_lets_other_implementations_read_a_long_stream_first() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn sixteen_mebibytes_and_then_a_close_lose_nothing() {
     let mut pair = Pair::open(PairConfig { latency: Duration::from_millis(5), ..echo_pair() });
     let id = open_stream_with_latency(&mut pair);

@@ -123,6 +123,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn framing_a_write_at_once_changes_no_byte_and_no_count(
         ops in proptest::collection::vec(op(), 1..40),
         max_frame_body in prop_oneof![Just(16 * 1024_usize), 500..20_000_usize],

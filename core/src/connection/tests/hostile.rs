@@ -238,6 +238,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn random_frames_behind_an_honest_handshake_end_well_or_with_a_named_rule(
         frames in proptest::collection::vec(
             (0u8..5, 0u8..16, prop_oneof![0u32..8, any::<u32>()], prop_oneof![0u32..300_000, any::<u32>()], 0usize..2000),

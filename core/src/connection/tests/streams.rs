@@ -392,6 +392,7 @@ fn events_of_a_released_stream_are_gone() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn applications_that_act_only_on_events_never_stall(
         seed: [u8; 32],
         sizes in proptest::collection::vec((any::<bool>(), 0usize..300_000), 1..5),

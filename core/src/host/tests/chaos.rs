@@ -124,6 +124,7 @@ fn run(net: &mut Net, applications: &mut [Application], seconds: u32) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn hosts_come_back_together_and_hold_nothing_after_the_shutdown() {
     let backoff = node::Backoff { max: 5 * SECOND, ..Default::default() };
     for seed in 0..20 {

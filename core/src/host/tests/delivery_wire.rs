@@ -133,6 +133,7 @@ fn an_impossible_receipt_hands_the_messages_back() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_peer_that_never_acknowledges_gets_only_what_the_node_can_lend() {
     const KIB: usize = 1024;
     let receiver = peer(1);

@@ -24,6 +24,7 @@ fn costs(peers: usize) -> [[usize; 3]; 4] {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn work_and_memory_grow_linearly_with_the_connections() {
     const FEW: usize = 10;
     let many = std::env::var("SEPTA_HOST_CONNECTIONS").map_or(1000, |count| count.parse().unwrap());

@@ -165,6 +165,7 @@ fn is_closed(event: &Event) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn closed_connections_that_nobody_reads_have_a_limit() {
     let limits =
         node::Config { backoff: node::Backoff { initial: LATENCY, ..Default::default() }, ..Default::default() };

@@ -92,6 +92,7 @@ fn silent_faults_hold_messages_back_and_only_a_crash_loses_them() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn ten_thousand_nodes_ask_and_answer() {
     let mut swarm = Swarm::of_exchanges(probes::<Questions>(10_000, Limits::default()), LATENCY);
     (0..10_000).for_each(|node| swarm.machine_mut(node).form.unasked.push_back(request((node * 7 + 1) % 10_000, "x")));

@@ -39,6 +39,7 @@ fn a_snapshot_is_read_whole_or_refused() {
 
 /// In quadratic time, each of these would take minutes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn nested_objects_are_passed_over_in_linear_time() {
     let entry = format!("{{\"removed_peer\":\"{}\"}}", peer(9));
     for part in ["{\"a\":", "{\"saved\":[", "{\\\"", &format!("{{\"a\":[{entry},")] {

@@ -274,6 +274,7 @@ fn a_task_that_died_is_a_connection_that_is_lost() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_latest_state_of_every_peer_is_told_however_late_the_application_asks() {
     let config = Config { max_dials: 10_000, ..Config::default() };
     let mut node =

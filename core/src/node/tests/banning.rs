@@ -232,6 +232,7 @@ fn what_comes_before_the_peer_is_known_speaks_against_nobody() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_crowd_of_identities_does_not_grow_what_is_held_against_them() {
     let mut driver = Driver::new(Config::default());
     for number in 0..MAX_SCORES as u64 + 10 {

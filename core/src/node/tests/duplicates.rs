@@ -255,6 +255,7 @@ fn closed(reason: CloseReason) -> ToNode {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn simultaneous_dials_end_with_the_same_survivor_in_every_order() {
     let mut every = Every::default();
     let mut runs = 0;
@@ -274,6 +275,7 @@ fn simultaneous_dials_end_with_the_same_survivor_in_every_order() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn simultaneous_dials_end_with_the_same_survivor_in_random_orders() {
     for seed in 0..3000 {
         let mut random = Random(seed);

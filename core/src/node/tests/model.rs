@@ -516,5 +516,6 @@ prop_state_machine! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn a_node_does_what_the_reference_does(sequential 1..200 => NodeTest);
 }

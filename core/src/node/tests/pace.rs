@@ -115,6 +115,7 @@ fn after(crowd: &Crowd, seconds: u64) -> Instant {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_thousand_peers_that_are_lost_at_once_come_back_spread() {
     let mut crowd = Crowd::restored(1000, 2);
     let end = after(&crowd, 10);
@@ -136,6 +137,7 @@ fn a_thousand_peers_that_are_lost_at_once_come_back_spread() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_thousand_peers_that_do_not_answer_are_dialed_spread() {
     let mut crowd = Crowd::restored(1000, 3);
     let end = after(&crowd, 20);
@@ -170,6 +172,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn no_window_holds_more_than_a_twentieth_of_the_dials(count in 40_usize..400, seed: u8, answer: bool) {
         let mut crowd = Crowd::restored(count, seed);
         crowd.run(true, Instant::NEVER);

@@ -201,6 +201,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn tables_stay_bounded_and_overall_holds(
         max in 1_usize..5, steps in proptest::collection::vec((0_u64..2, any::<IpAddr>()), 1..200),
     ) {

@@ -54,6 +54,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn our_initiator_talks_to_snow(
         keys in any::<[[u8; 32]; 3]>(),
         prologue in vec_of(any::<u8>(), 0..100),
@@ -86,6 +87,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn our_responder_talks_to_snow(
         keys in any::<[[u8; 32]; 3]>(),
         prologue in vec_of(any::<u8>(), 0..100),

@@ -100,6 +100,7 @@ where
 
 #[cfg(test)]
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_inputs_break_no_promise() {
     let (mut random, mut data) = (crate::Seed::from_bytes([1; 32]).public_stream(), [0; 2048]);
     for _ in 0..800 {

@@ -395,6 +395,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn any_schedule_delivers_every_byte_in_order(
         ops in proptest::collection::vec(op(), 1..120),
         extra in 0usize..4_000_000,
@@ -450,6 +451,7 @@ proptest! {
 
     /// An echo whose both ends act on nothing but events, `n` bytes at a time.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn an_application_that_acts_on_events_alone_never_stalls(
         streams in 1usize..5,
         total in 1usize..400_000,

@@ -316,6 +316,7 @@ proptest! {
     /// Whatever the pace, no stream stops for longer than a round trip while its reader reads, and no
     /// limit is passed.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn a_stream_never_gets_stuck_while_its_window_grows(
         delay in 0u64..120,
         paces in proptest::collection::vec((1u32..200, prop_oneof![Just(0usize), 1usize..500, 1usize..80_000]), 1..8),

@@ -29,6 +29,6 @@ fn the_page_shows_the_beginning_of_each_file_as_it_is() {
 fn the_page_on_fuzzing_shows_its_files_as_they_are() {
     let page = include_str!("../../../../docs/guide/fuzzing.md");
     let shown: Vec<_> = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    let files = [include_str!("../../../manual/tests/it/fuzzed_handler.rs"), include_str!("../../fuzz/fuzzer.rs")];
+    let files = [include_str!("../../../../tests/it/fuzzed_handler.rs"), include_str!("../../fuzz/fuzzer.rs")];
     assert_eq!(shown, files);
 }

@@ -187,6 +187,7 @@ impl World {
 
 proptest! {
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn each_request_ends_once_with_what_the_server_said(ops in prop::collection::vec(op(), 1..200)) {
         let mut world = World::new();
         for op in ops {

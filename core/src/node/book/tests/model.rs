@@ -275,6 +275,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn the_book_is_the_list(
         max_bytes in prop::sample::select(vec![900_usize, 1500, 2500, 10_000]),
         commands in prop::collection::vec((1..9_u8, 0..40_u64, command()), 1..80),

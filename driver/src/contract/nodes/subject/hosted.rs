@@ -43,6 +43,7 @@ impl<M: Protocol + 'static> Hosted<M> {
         picked.await
     }
 
+    #[cfg(feature = "cluster")]
     pub(super) fn stop(&self) {
         self.embedded.with(|host, now, _| host.stop(now, self.running));
     }

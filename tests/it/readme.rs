@@ -1,6 +1,6 @@
 //! Runs the programs of the README, which build.rs has extracted.
 
-const README: &str = include_str!("../../../../README.md");
+const README: &str = include_str!("../../README.md");
 
 fn report_of(test: fn()) -> String {
     let panic = std::panic::catch_unwind(test).unwrap_err();

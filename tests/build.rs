@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::Path};
 
-const README: &str = "../../README.md";
+const README: &str = "../README.md";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={README}");

@@ -1,0 +1,9 @@
+//! The three uses of Septa: on real sockets, in the simulator and under the fuzzer.
+//!
+//! `cargo quick` runs these. Tests of the protocols on top belong to their own crates.
+
+mod fuzzed_handler;
+mod fuzzing;
+mod readme;
+mod sockets;
+mod typed;
