@@ -28,7 +28,9 @@ where
     let test = Test::new()
         .faults([])
         .host("neighbour", move |cx| async move {
-            neighbour(cx).await;
+            neighbour(cx.clone()).await;
+            // Before a longer jump of time the simulator wakes all hosts, which would hide a lost wake.
+            cx.sleep(5 * SECOND).await;
             std::future::pending().await
         })
         .client("app", move |cx| async move {
@@ -105,7 +107,10 @@ fn a_blocking_thread_wakes_a_task_and_sets_a_timer() {
 #[test]
 fn a_host_waits_for_a_timer_that_another_has_created() {
     static TIMER: Mutex<Option<Pin<Box<Sleep>>>> = Mutex::new(None);
-    let create = |_| async { *TIMER.lock().unwrap() = Some(Box::pin(sleep(3 * SECOND))) };
+    let create = |_| async {
+        *TIMER.lock().unwrap() = Some(Box::pin(sleep(3 * SECOND)));
+        std::future::pending().await
+    };
     let program = |_| TIMER.lock().unwrap().take().unwrap();
     assert_eq!(end_of(program, create), "3s");
 }
