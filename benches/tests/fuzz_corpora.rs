@@ -1,10 +1,14 @@
 //! Runs every fuzz target on its committed corpus, with the heap counted.
 
+#[path = "../../fuzz/corpus.rs"]
+mod corpus;
+
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
+use corpus::names;
 use septa_benches::CountingAllocator;
 use septa_core::testing::fuzz::{Heap, MAX_INPUT, TARGETS, Target, check};
 
@@ -12,7 +16,7 @@ use septa_core::testing::fuzz::{Heap, MAX_INPUT, TARGETS, Target, check};
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Corpora stay small: they are read in every run of the tests.
-const MAX_FILES: usize = 128;
+const MAX_INPUTS: usize = 128;
 const MAX_BYTES: usize = 256 * 1024;
 
 /// The target whose body is written in C. `capi/sanitize` runs its corpus.
@@ -31,14 +35,6 @@ const PROGRAM_TARGETS: [&str; 8] = [
 
 fn fuzz() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz")
-}
-
-/// File names in a folder, in order.
-fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
-    let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-    names.sort();
-    names
 }
 
 fn targets() -> impl Iterator<Item = &'static Target> {
@@ -62,26 +58,55 @@ fn target_names() -> Vec<String> {
 #[test]
 fn every_committed_input_keeps_the_promises_of_its_target() {
     for target in targets() {
-        let folder = fuzz().join("corpus").join(target.name);
-        let inputs = names(&folder);
-        assert!(!inputs.is_empty(), "the corpus of {} is empty", target.name);
-        let mut bytes = 0;
-        for name in &inputs {
-            let input = fs::read(folder.join(name)).unwrap();
-            assert!(input.len() <= MAX_INPUT, "{}/{name} is too long to count", target.name);
-            bytes += input.len();
+        for input in corpus::inputs(target.name) {
             // Shown by the test runner only if this input fails.
-            println!("{}/{name}", target.name);
-            target.check(&input, &ALLOCATOR);
+            println!("{}", input.place);
+            target.check(&input.bytes, &ALLOCATOR);
         }
-        assert!(inputs.len() <= MAX_FILES && bytes <= MAX_BYTES, "minimise the corpus of {}", target.name);
     }
+}
+
+/// Reading a corpus also refuses a missing pack, and files that are named by a hash.
+#[test]
+fn every_corpus_is_packed_and_small() {
+    for target in target_names() {
+        let inputs = corpus::inputs(&target);
+        for input in &inputs {
+            assert!(input.bytes.len() <= MAX_INPUT, "{} is too long to count", input.place);
+        }
+        let bytes: usize = inputs.iter().map(|input| input.bytes.len()).sum();
+        assert!(inputs.len() <= MAX_INPUTS && bytes <= MAX_BYTES, "minimise the corpus of {target}");
+    }
+}
+
+#[test]
+fn a_pack_has_one_input_on_each_line() {
+    assert_eq!(corpus::unpack("0x\n0x00\n0x000aff\n"), Ok(vec![vec![], vec![0], vec![0, 10, 255]]));
+    assert_eq!(corpus::unpack("none\n"), Ok(Vec::new()));
+}
+
+#[test]
+fn an_empty_or_damaged_pack_is_refused() {
+    for text in ["", "\n", "0x00", "00\n", "0x0\n", "0xFF\n", "0x01\n0x00\n", "0x00\n0x00\n", "none\n0x00\n"] {
+        assert!(corpus::unpack(text).is_err(), "{text:?}");
+    }
+}
+
+#[test]
+fn the_names_that_libfuzzer_gives_are_recognised() {
+    let hash = "da39a3ee5e6b4b0d3255bfef95601890afd80709";
+    assert!(corpus::has_hash(hash));
+    assert!(corpus::has_hash(&format!("crash-{hash}")));
+    assert!(!corpus::has_hash("added"));
 }
 
 #[test]
 fn every_target_has_a_corpus_and_a_program_and_nothing_else_has() {
     let expected = target_names();
-    assert_eq!(names(&fuzz().join("corpus")), expected);
+    let mut corpora = names(&corpus::folder());
+    corpora.retain(|name| !expected.contains(name));
+    assert_eq!(corpora, Vec::from_iter(expected.iter().map(|name| format!("{name}.hex"))));
+
     let programs: Vec<_> = expected.iter().map(|name| format!("{name}.rs")).collect();
     assert_eq!(names(&fuzz().join("fuzz_targets")), programs);
     let manifest = fs::read_to_string(fuzz().join("Cargo.toml")).unwrap();

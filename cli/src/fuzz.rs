@@ -37,23 +37,24 @@ pub(crate) fn assert_short(error: impl Display) {
 mod counting_allocator;
 
 #[cfg(test)]
+#[path = "../../fuzz/corpus.rs"]
+mod corpus;
+
+#[cfg(test)]
 #[global_allocator]
 pub(crate) static ALLOCATOR: counting_allocator::CountingAllocator = counting_allocator::CountingAllocator;
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, path::Path};
-
     use super::*;
 
     #[test]
     fn every_committed_input_keeps_the_promises_of_its_target() {
         for target in TARGETS {
-            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(target.name);
-            for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            for input in corpus::inputs(target.name) {
                 // Shown by the test runner only if an input fails.
-                println!("{}", path.display());
-                target.check(&fs::read(path).unwrap(), &ALLOCATOR);
+                println!("{}", input.place);
+                target.check(&input.bytes, &ALLOCATOR);
             }
         }
     }
