@@ -12,16 +12,17 @@ IGNORED_METHODS = {"__del__", "__repr__", "__slots__"}
 
 
 class Package:
-    """A folder of modules. Those without a leading underscore are public."""
+    """A folder of modules and subpackages. Those without a leading underscore are public."""
 
-    def __init__(self, folder: Path) -> None:
-        self.name = folder.name
+    def __init__(self, folder: Path, prefix: str = "") -> None:
+        self.name = prefix + folder.name
+        self.subpackages = [Package(file.parent, f"{self.name}.") for file in folder.glob("[!_]*/__init__.py")]
         files = [*folder.glob("*.py"), *folder.glob("*.pyi")]
         self.modules = {file.stem: _bindings(ast.parse(file.read_bytes()).body) for file in files}
 
     def names(self) -> Listing:
         """List the names, with the parameters of functions and the members of classes."""
-        listing: Listing = set()
+        listing = {line for package in self.subpackages for line in package.names()}
         for module, bindings in self.modules.items():
             if module.startswith("_") and module != "__init__":
                 continue
@@ -44,7 +45,7 @@ class Package:
         node = self.modules.get(module, {}).get(name)
         if isinstance(node, ast.ImportFrom):
             original = next(alias.name for alias in node.names if (alias.asname or alias.name) == name)
-            return self._find(node.module, original) if node.level and node.module else None
+            return self._find(node.module, original) if node.level == 1 and node.module else None
         return (module, node) if node else None
 
     def _describe(self, path: str, module: str, node: ast.stmt) -> Iterator[str]:

@@ -72,6 +72,7 @@ RUST_ADDITIONS = [
     ("pub a: u8", "#[doc(hidden)] pub a: u8"),
     ("X, Y", "X, #[doc(hidden)] Y"),
     ("impl Iterator", "#[doc(hidden)] impl Iterator"),
+    ("tools as kit;", "tools as kit; pub use base::tools::tool as gadget;"),
     ("extra = []", 'extra = ["part"], part = []'),
 ]
 RUST_BREAKS = [
@@ -141,6 +142,11 @@ class Node(Base):
 @dataclass
 class Pong:
     peer: str
+--- p/testing/__init__.py
+from ._test import check
+__all__ = ["check"]
+--- p/testing/_test.py
+def check(seeds): ...
 """
 PYTHON_ADDITIONS = [("_inner", "_other"), ("SIZE", "CHUNK"), ("key=None", "new=1, key=None"), ("name)", "name=0, b=1)")]
 PYTHON_BREAKS = [
@@ -153,6 +159,7 @@ PYTHON_BREAKS = [
     ("peer, seconds", "peer, *, seconds", "ban(seconds)"),
     ("name)", "name, mode)", "open requires mode"),
     ("peer: str", "peer: str\n    seconds: float", "Pong requires seconds"),
+    ("check(seeds)", "check(runs)", "p.testing.check(seeds)"),
 ]
 
 NPM = """
@@ -269,8 +276,11 @@ def _test(
     lister: Callable[[str, Listing], Listing], text: str, additions: list[tuple[str, str]], planted: list[Break]
 ) -> int:
     released = lister(text, set())
-    if found := list(breaks(released, lister(_edited(text, additions), released))):
+    recorded = lister(_edited(text, additions), released)
+    if found := list(breaks(released, recorded)):
         raise SystemExit("\n".join(["error: the self-test's compatible changes were reported:", *found]))
+    if changed := sorted(recorded ^ lister(_edited(text, additions), recorded)):
+        raise SystemExit("\n".join(["error: the self-test's next release differs from its own listing:", *changed]))
     found = list(breaks(released, lister(_edited(text, [each[:2] for each in planted]), released)))
     if missed := [words for _, _, words in planted if not any(words in message for message in found)]:
         raise SystemExit("\n".join([*found, f"error: the self-test's breaks were not reported: {missed}"]))
@@ -278,7 +288,7 @@ def _test(
 
 
 def run() -> None:
-    """Fail unless compatible changes pass and every planted break is reported."""
+    """Fail unless compatible changes pass, also once they are released, and every planted break is reported."""
     count = _test(_list_rust, RUST, RUST_ADDITIONS, RUST_BREAKS)
     count += _test(lambda text, _: header.declarations(text), HEADER, HEADER_ADDITIONS, HEADER_BREAKS)
     count += _test(_list_python, PYTHON, PYTHON_ADDITIONS, PYTHON_BREAKS)
