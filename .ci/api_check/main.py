@@ -11,7 +11,7 @@ from . import header, npm, program, rust, self_test, semver
 from .listing import Listing, breaks
 from .package import Package
 
-RELEASE = "f49c62b8"
+RELEASE = "6db5465c"
 
 ROOT = Path(__file__).resolve().parents[2]
 LISTINGS = ROOT / ".ci/api_listings"

@@ -11,7 +11,7 @@ use super::{
     topics::{Follower, publish},
 };
 use crate::support::{
-    PROGRAM,
+    PROGRAM, RELEASES,
     node::{Node, eventually},
     released_program,
 };
@@ -84,9 +84,11 @@ fn eighty_members_agree() {
 #[test]
 #[ignore = "needs the released program: .ci/run released-tests"]
 fn the_released_program_is_updated_member_by_member_without_a_loss() {
-    // The third owner must wait for the last update, because this release knows only two.
-    update_from("50724da2", 2);
-    update_from("f49c62b8", 3);
+    for commit in RELEASES {
+        // The third owner must wait for the last update if a release knows only two.
+        let mixed_owners = if commit == "50724da2" { 2 } else { 3 };
+        update_from(commit, mixed_owners);
+    }
 }
 
 /// Updates five members under load. While both versions run, each key has `mixed_owners` copies.
