@@ -1,19 +1,23 @@
 //! Files that releases have stored. The samples in `tests/formats` never change; a new format gets a new one.
 
-use std::{fs, time::Duration};
+use std::{fs, num::NonZeroU32, time::Duration};
 
-use septa_core::group::Key;
+use septa_core::{SwarmKey, group::Key};
 use septa_sim::{
     Crypto, Cut, LinkOptions, Order,
-    plan::{FaultKind, Plan},
+    plan::{Fault, FaultKind, PathFault, Plan},
 };
 
+#[cfg(unix)]
+use crate::support::node::Node;
 use crate::support::{Folder, Listen, septa, stderr, stdout};
 
 pub(crate) const PEER: &str = "12D3KooWS9CAKX1qgCnzpVBPUkLxbqXaHNvADV3BLJn68kNuToVe";
 pub(crate) const CLUSTER_KEY: &str = "449415588c21780b8016dab8fe719afb0e97ba5b1866bf5df730c4b328cdec63";
+#[cfg(feature = "secp256k1")]
+pub(crate) const SECP256K1_PEER: &str = "16Uiu2HAm29cLWvDgYRMa9vXGC9E4GuTXSbqt95Hf8uVSE4Y9vQ6g";
 
-fn sample(name: &str) -> String {
+pub(crate) fn sample(name: &str) -> String {
     format!("{}/tests/formats/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
@@ -29,10 +33,40 @@ fn an_identity_of_version_1_has_its_peer_id() {
     assert_eq!(stdout(&output).trim_end(), PEER, "{}", stderr(&output));
 }
 
+#[cfg(feature = "secp256k1")]
+#[test]
+fn a_secp256k1_identity_of_version_1_proves_its_peer_id() {
+    let listen = Listen::start(&["--identity", &sample("identity-1-secp256k1.bin")]);
+    assert_eq!(listen.parts().1, SECP256K1_PEER);
+
+    let output = septa(&["identify", &listen.address]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_swarm_key_of_version_1_is_read() {
+    let key = SwarmKey::from_saved(&fs::read(sample("swarm-key-1.txt")).unwrap()).unwrap();
+    let digits = "f5699d7f7a296ad8640b9d5db7174afdbd0ff98cb45735a9f52e38af6aa989d1";
+    assert_eq!(*key.to_saved(), format!("/key/swarm/psk/1.0.0/\n/base16/\n{digits}\n"));
+}
+
 #[test]
 fn a_cluster_key_of_version_1_is_read() {
     let key = Key::from_saved(&fs::read(sample("cluster-key-1.txt")).unwrap()).unwrap();
     assert_eq!(*key.to_hex(), CLUSTER_KEY);
+}
+
+/// Starts a member on a sample, which is one snapshot or the archive of a store.
+#[cfg(unix)]
+fn start_on_snapshots(folder: &Folder, name: &str, key: &str) -> Node {
+    let store = folder.file("store");
+    if name.ends_with(".tar.gz") {
+        unpack(name, folder.file(""));
+    } else {
+        fs::create_dir(&store).unwrap();
+        fs::copy(sample(name), format!("{store}/backup.snapshot")).unwrap();
+    }
+    Node::start(folder, "a", &["--cluster", "shop", "--key-file", key, "--join-timeout", "1ms", "--snapshots", &store])
 }
 
 /// The sample has the value `checkout`, the deletion of `banner`, and a clear of the cache `prices`.
@@ -40,30 +74,51 @@ fn a_cluster_key_of_version_1_is_read() {
 #[test]
 fn a_snapshot_of_version_1_is_loaded_whole() {
     let folder = Folder::for_sockets("snapshot-1");
-    let (store, key) = (folder.file("store"), folder.key("key"));
-    fs::create_dir(&store).unwrap();
-    fs::copy(sample("snapshot-1.bin"), format!("{store}/backup.snapshot")).unwrap();
-    let args = ["--cluster", "shop", "--key-file", &key, "--join-timeout", "1ms", "--snapshots", &store];
-    let node = crate::support::node::Node::start(&folder, "a", &args);
+    let node = start_on_snapshots(&folder, "snapshot-1.bin", &folder.key("key"));
     assert_eq!(node.ask(&["state", "list"])["entries"], serde_json::json!([{ "key": "checkout", "value": "on" }]));
     node.ask(&["state", "flush"]);
     // The name is the state's digest, which also covers the deletion and the clear.
-    assert!(fs::exists(format!("{store}/20ad796d9e3d0b40105aea2b2896145f.snapshot")).unwrap());
+    assert!(fs::exists(folder.file("store/20ad796d9e3d0b40105aea2b2896145f.snapshot")).unwrap());
+}
+
+/// The sample has the values `checkout` and `greeting`, the deletion of `banner`, and a clear of the cache `prices`.
+#[cfg(unix)]
+#[test]
+fn an_export_of_version_1_is_restored_whole() {
+    let folder = Folder::for_sockets("export-1");
+    let node = start_on_snapshots(&folder, "export-1.bin", &sample("cluster-key-1.txt"));
+    let entries = serde_json::json!([{ "key": "checkout", "value": "on" }, { "key": "greeting", "value": "hello" }]);
+    assert_eq!(node.ask(&["state", "list"])["entries"], entries);
+    node.ask(&["state", "flush"]);
+    // The name is the state's digest, which also covers the deletion and the clear.
+    assert!(fs::exists(folder.file("store/fae2005b9bdc075914e552e55cf9661e.snapshot")).unwrap());
+    assert!(!node.log().contains("another key"));
 }
 
 /// The base has the keys `large` and `banner`. The changes set `checkout` and delete `banner`.
+///
+/// The writer of the first sample had one key. That of the other had two, of which `cluster-key-1.txt` is the second.
 #[cfg(unix)]
 #[test]
 fn a_snapshot_with_changes_and_fingerprints_is_loaded_whole() {
-    let folder = Folder::for_sockets("snapshot-changes-1");
-    unpack("snapshot-changes-1.tar.gz", folder.file(""));
-    let (store, key) = (folder.file("store"), sample("cluster-key-1.txt"));
-    let args = ["--cluster", "shop", "--key-file", &key, "--snapshots", &store];
-    let node = crate::support::node::Node::start(&folder, "a", &args);
-    let entries =
-        serde_json::json!([{ "key": "checkout", "value": "on" }, { "key": "large", "value": "v".repeat(40_000) }]);
-    assert_eq!(node.ask(&["state", "list"])["entries"], entries);
-    assert!(!node.log().contains("another key"));
+    for name in ["snapshot-changes-1.tar.gz", "snapshot-changes-1-6db5465c.tar.gz"] {
+        let folder = Folder::for_sockets("snapshot-changes-1");
+        let node = start_on_snapshots(&folder, name, &sample("cluster-key-1.txt"));
+        let entries =
+            serde_json::json!([{ "key": "checkout", "value": "on" }, { "key": "large", "value": "v".repeat(40_000) }]);
+        assert_eq!(node.ask(&["state", "list"])["entries"], entries, "{name}");
+        assert!(!node.log().contains("another key"), "{name}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn the_stored_fingerprints_reveal_another_key() {
+    for name in ["export-1.bin", "snapshot-changes-1-6db5465c.tar.gz"] {
+        let folder = Folder::for_sockets("fingerprints-1");
+        let node = start_on_snapshots(&folder, name, &folder.key("key"));
+        node.after("was saved with another key");
+    }
 }
 
 #[test]
@@ -107,6 +162,44 @@ fn a_plan_with_the_faults_of_f49c62b8_is_read_whole_and_played() {
     let plan: Plan = text.parse().unwrap();
     assert_eq!(plan.faults.len(), 15);
     assert_eq!(plan.to_string(), text);
+
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// This scenario has no points, and needs all its nodes back. `examples/zoo/tests/points.rs` has the sample that names
+/// points, and whose faults outlast `heal`.
+#[test]
+fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
+    let file = sample("plan-1-6db5465c.plan");
+    let text = fs::read_to_string(&file).unwrap();
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.to_string(), text);
+
+    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    let paths = [
+        PathFault::BlockUdp,
+        PathFault::BlockUdpFrom,
+        PathFault::BlockTcp,
+        PathFault::NewIp,
+        PathFault::ExtraIp,
+        PathFault::RouterRestart,
+        PathFault::SlowLink(8000),
+    ];
+    assert_eq!(faults[..7], paths.map(|how| Fault::Path { host: NonZeroU32::MIN, how }));
+    assert!(
+        matches!(
+            faults[7..],
+            [
+                Fault::Aimed { kind: FaultKind::Partition, after: 0, points: Some(_), .. },
+                Fault::Aimed { kind: FaultKind::Pause, after: 4, points: Some(_), .. },
+                Fault::Aimed { kind: FaultKind::Crash, after: 5, points: Some(_), .. },
+                Fault::FailPoint { percent: 30, .. },
+                Fault::Lockstep { .. },
+            ]
+        ),
+        "{faults:?}"
+    );
 
     let output = septa(&["sim", "--plan", &file]);
     assert!(output.status.success(), "{output:?}");

@@ -1,4 +1,4 @@
-//! An address book that a release has stored, with every kind of line. `src/storage/tests` has version 1.
+//! Address books that releases have stored, with every kind of line. `src/storage/tests` has version 1.
 
 use std::{fs, time::Duration};
 
@@ -46,4 +46,33 @@ fn a_book_of_version_2_is_read_whole() {
             ban(network("2001:db8::/64"), BanReason::Score, 1, BanPhase::Over { remembered: Duration::from_secs(300) }),
         ]
     );
+}
+
+/// The first four bans are in the snapshot, and the others in the changes of a minute later.
+#[test]
+fn a_book_with_the_causes_of_bans_is_read_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("book");
+    fs::write(&path, include_bytes!("../data/book-2-6db5465c.jsonl")).unwrap();
+    let found = FileStorage::open(&path).unwrap().recover().unwrap();
+    assert_eq!(found.damage, None);
+
+    let reasons = [
+        BanReason::ProtocolViolation,
+        BanReason::BadSignature,
+        BanReason::Flood,
+        BanReason::HandshakeRejected,
+        BanReason::HandshakeTimeout,
+        BanReason::InvalidMessage,
+        BanReason::ForgedData,
+        BanReason::TooManyRequests,
+    ];
+    let expected = (1..).zip(reasons).map(|(n, reason)| BanRecord {
+        subject: PeerId::from_bytes(&[0, 1, n]).unwrap().into(),
+        reason,
+        offences: n.into(),
+        saved: WallTime::from_secs(1_700_000_060),
+        phase: BanPhase::Running { rest: Duration::from_secs(540) },
+    });
+    assert_eq!(found.snapshot.bans, Vec::from_iter(expected));
 }

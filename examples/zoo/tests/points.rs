@@ -94,6 +94,26 @@ fn a_fail_point_fires_only_during_its_fault() {
     assert_eq!(outcome.fired[&FaultKind::FailPoint], 2);
 }
 
+/// The release 6db5465c has written the sample, which never changes. It needs the names of its two points.
+#[test]
+fn a_stored_plan_with_named_points_and_unhealed_faults_is_read_whole_and_played() {
+    let text = include_str!("plan-1-points.plan");
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.with_legend(&["bank", "branch", "judge"]), text);
+
+    let test = Test::new().observer("judge", wait).host("branch", wait).host("bank", |cx| async move {
+        loop {
+            cx.sleep(SECOND).await;
+            sometimes!(true, "money moves");
+            let _ = fail_point!("the \"second\"  one");
+        }
+    });
+    let outcome = play(&test, &plan);
+    assert_eq!(outcome.result, Ok(()));
+    assert_eq!(outcome.fired[&FaultKind::Crash], 2);
+    assert_eq!(outcome.fired[&FaultKind::FailPoint], 3);
+}
+
 #[test]
 fn a_crash_is_aimed_at_a_rare_point_beside_a_frequent_one() {
     let test = Test::new().observer("judge", wait).host("bank", |cx| async move {

@@ -128,6 +128,40 @@ fn a_home_folder_of_version_1_opens_whole() {
     relay.wait_for("/p2p/12D3KooWH31vfihq7FM5RebLFaVh4eajaTbACQRa731qGeWVn8CM");
 }
 
+/// The home folder of a follower with a secp256k1 key, in a private network, who has also opened a chat to guests.
+#[test]
+#[cfg(all(feature = "secp256k1", feature = "ssh"))]
+fn a_home_folder_of_6db5465c_opens_whole() {
+    use crate::formats::{SECP256K1_PEER, sample};
+
+    const OWNER: &str = "12D3KooWHCUTDQkfKk4idpeZqPXXsoVgsjWd6xeSPAXdQgWKCfMA";
+    let bob = Person::new("bob");
+    unpack("home-1-6db5465c.tar.gz", bob.path(""));
+    let lock = bob.read("septa.lock");
+    let node = bob.node("");
+
+    let registry = &bob.ok("follow")["registries"][0];
+    assert_eq!(registry["key"], SECP256K1_PEER);
+    assert_eq!(registry["publishers"], json!([{"key": OWNER, "name": "alice"}]));
+    assert_eq!(bob.list("search --category text --tag cli"), ["alice/tool@1.0.0"]);
+    assert_eq!(bob.list("get"), ["alice/tool@1.0.0"]);
+    assert_eq!(bob.read("septa_packages/alice/tool@1.0.0/data"), "tool@1.0.0");
+
+    // The node was started without the flag, so it has the key from its folder.
+    bob.write("swarm.key", fs::read(sample("swarm-key-1.txt")).unwrap());
+    let identify = format!("identify {}/p2p/{SECP256K1_PEER}", bob.address);
+    bob.fails(&identify, "add --swarm-key");
+    bob.obeys(&format!("septa {identify} --swarm-key swarm.key"));
+    node.stop();
+
+    assert_eq!(bob.read("septa.lock"), lock);
+    assert!(bob.read(".septa/book").contains(OWNER) && !bob.path(".septa/book.corrupt-1").exists());
+
+    bob.write("guests", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINttaoiBNGLdT1h7RqQIFCp/1FUuGE6Cxh+CVu5Jo56v");
+    let chat = bob.spawn(bob.command("chat --no-mdns --listen 127.0.0.1:0 --ssh 127.0.0.1:0 --authorized-keys guests"));
+    chat.wait_for("SHA256:S5x14BCCiEQrBCxhJ4cTY6o1vwSerEFuCfo0qltR+ME");
+}
+
 #[test]
 fn the_next_command_deletes_the_keys_that_a_killed_one_has_left() {
     let bob = Person::new("bob");

@@ -104,15 +104,24 @@ fn the_releases_of_a_removed_key_leave_the_lock_file_and_its_owners_are_named() 
     alice.warns(&format!("admit bob {new_key}"), "tool (from alice and carol to alice and bob and carol)");
 }
 
-/// The home folder of a registry's owner, whose publishers are away. It has every kind of record that removals leave.
+#[test]
+fn the_removals_and_labels_of_a_stored_registry_are_read() {
+    check_stored_removals("removals-1.tar.gz");
+}
+
+#[test]
+fn the_removals_and_labels_that_6db5465c_has_stored_are_read() {
+    check_stored_removals("removals-1-6db5465c.tar.gz");
+}
+
+/// Opens the home folder of a registry's owner, whose publishers are away. It has every kind of record that removals leave.
 ///
 /// Bob's key is removed, and has yanked `tool@1.0.0`. Eve's was stolen, and has yanked `tool@1.1.0`. Dan is a former
 /// owner of `lib`, and has since yanked 1.0.0 and published 0.9.0. Dan has also replaced Alice by Carol as an
 /// owner of `web`, which Alice's node has not confirmed, and Carol has published `web@9.0.0`.
-#[test]
-fn the_removals_and_labels_of_a_stored_registry_are_read() {
+fn check_stored_removals(sample: &str) {
     let alice = Person::new("alice");
-    unpack("removals-1.tar.gz", alice.path(""));
+    unpack(sample, alice.path(""));
     let _node = alice.node("");
 
     let versions = alice.ok("versions tool");
