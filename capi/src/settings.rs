@@ -19,6 +19,8 @@ pub(crate) struct Settings {
     serve_relay: bool,
     #[cfg(not(target_os = "unknown"))]
     pub(crate) congestion: Option<connection::Congestion>,
+    #[cfg(not(target_os = "unknown"))]
+    pub(crate) several_sockets: Option<bool>,
 }
 
 /// The place of a setting.
@@ -28,6 +30,8 @@ enum Field<'a> {
     Count(&'a mut u32),
     Millis(&'a mut Duration),
     Switch(&'a mut bool),
+    #[cfg(not(target_os = "unknown"))]
+    OptionalSwitch(&'a mut Option<bool>),
     #[cfg(not(target_os = "unknown"))]
     Congestion(&'a mut Option<connection::Congestion>),
 }
@@ -47,6 +51,8 @@ impl Default for Settings {
             serve_relay: false,
             #[cfg(not(target_os = "unknown"))]
             congestion: None,
+            #[cfg(not(target_os = "unknown"))]
+            several_sockets: None,
         }
     }
 }
@@ -98,6 +104,8 @@ impl Settings {
             ("serve_relay", Field::Switch(serve_relay)),
             #[cfg(not(target_os = "unknown"))]
             ("congestion", Field::Congestion(&mut self.congestion)),
+            #[cfg(not(target_os = "unknown"))]
+            ("several_sockets", Field::OptionalSwitch(&mut self.several_sockets)),
         ]
     }
 
@@ -108,13 +116,18 @@ impl Settings {
             return Err(ErrorKind::Unknown.because(format_args!("there is no setting {name:?}; there are {names}")));
         };
         let too_large = |_| ErrorKind::Invalid.because(format_args!("{value} is too large for {name}"));
+        let switch = || match value {
+            0 | 1 => Ok(value == 1),
+            _ => Err(ErrorKind::Invalid.because(format_args!("{name} is 0 or 1"))),
+        };
         match field {
             Field::Size(size) => **size = value.try_into().map_err(too_large)?,
             Field::OptionalSize(size) => **size = Some(value.try_into().map_err(too_large)?),
             Field::Count(count) => **count = value.try_into().map_err(too_large)?,
             Field::Millis(time) => **time = Duration::from_millis(value),
-            Field::Switch(_) if value > 1 => return Err(ErrorKind::Invalid.because(format_args!("{name} is 0 or 1"))),
-            Field::Switch(is_on) => **is_on = value == 1,
+            Field::Switch(is_on) => **is_on = switch()?,
+            #[cfg(not(target_os = "unknown"))]
+            Field::OptionalSwitch(is_on) => **is_on = Some(switch()?),
             #[cfg(not(target_os = "unknown"))]
             Field::Congestion(congestion) => {
                 **congestion = match value {
@@ -176,6 +189,7 @@ mod tests {
             Field::Count(count) => (name, count.to_string()),
             Field::Millis(time) => (name, time.as_millis().to_string()),
             Field::Switch(is_on) => (name, u8::from(*is_on).to_string()),
+            Field::OptionalSwitch(is_on) => (name, is_on.map_or("unset".to_owned(), |it| u8::from(it).to_string())),
             Field::Congestion(chosen) => (name, chosen.map_or("0", connection::Congestion::name).to_owned()),
         });
         assert_eq!(listed.collect::<Vec<_>>(), defaults.collect::<Vec<_>>());

@@ -229,6 +229,10 @@ impl Host {
         let mut core = builder.build(now).map_err(|errors| ErrorKind::Invalid.because(errors))?;
 
         #[cfg(not(target_os = "unknown"))]
+        if let Some(has_several) = self.settings.several_sockets {
+            core.set_several_sockets(has_several);
+        }
+        #[cfg(not(target_os = "unknown"))]
         core.node_mut().enable_websocket(Default::default());
         #[cfg(target_os = "unknown")]
         core.node_mut().delegate_websocket();

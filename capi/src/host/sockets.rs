@@ -203,7 +203,10 @@ impl Host {
 
     /// Sets the value that requests about a socket return. It is 0 at first.
     pub fn set_socket_user(&mut self, socket: u64, user: u64) -> Result<()> {
-        self.running()?.socket(socket)?.user = user;
+        let running = self.running()?;
+        running.socket(socket)?.user = user;
+        // A tag shows the core that the loop tells several sockets apart.
+        running.core.set_tag(ConnectionId::from_bits(socket), user);
         Ok(())
     }
 }

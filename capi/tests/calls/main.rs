@@ -15,6 +15,7 @@ macro_rules! take {
 
 mod delivery;
 mod dht;
+mod failover;
 #[cfg(feature = "capi")]
 mod ffi;
 mod messages;

@@ -83,7 +83,11 @@ pub(crate) struct Pair {
 
 impl Pair {
     pub(crate) fn apart(settings_of_b: &[(&str, u64)]) -> Self {
-        Self { a: End::new(1, &[]), b: End::new(2, settings_of_b) }
+        Self::with_settings(&[], settings_of_b)
+    }
+
+    pub(crate) fn with_settings(of_a: &[(&str, u64)], of_b: &[(&str, u64)]) -> Self {
+        Self { a: End::new(1, of_a), b: End::new(2, of_b) }
     }
 
     pub(crate) fn joined(settings_of_b: &[(&str, u64)]) -> Self {

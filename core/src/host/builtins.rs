@@ -103,6 +103,9 @@ impl Host {
         let public_key = Some(self.credentials.public_key().clone());
         let info = Info { public_key, protocols: self.config.protocols.iter().cloned().collect(), ..info };
         let (_, omitted) = Listener::with_omissions(&info)?;
+        if !info.listen_addrs.is_empty() {
+            self.node.note_several_sockets();
+        }
         if let Some(builtins) = self.builtins.as_mut().filter(|builtins| builtins.info != info) {
             builtins.info = info;
             self.wake_machines();

@@ -49,7 +49,7 @@ use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed, ToMultiaddr,
     collections::{OrdMap, OrdSet},
     connection::{self, ConfigErrors, Congestion},
-    node::{AttemptId, KeepError, Node},
+    node::{AttemptId, KeepError, LoopSockets, Node},
     noise::Credentials,
     protocol::{
         identify::{self, Info},
@@ -181,7 +181,8 @@ impl Host {
     /// It runs neither ping nor identify, and accepts no streams. Every event of a connection is passed on as
     /// [`Event::Connection`], and the connection is dropped at the [`poll`](Self::poll) after its
     /// [`Closed`](connection::Event::Closed). Like [`Connection::new`], this does not validate `config`.
-    pub fn bare(node: Node, config: connection::Config, credentials: Arc<Credentials>, now: Instant) -> Self {
+    pub fn bare(mut node: Node, config: connection::Config, credentials: Arc<Credentials>, now: Instant) -> Self {
+        node.set_loop_sockets(LoopSockets::Unknown);
         Self {
             node,
             config: Arc::new(config),

@@ -198,6 +198,11 @@ impl Host {
             return Some(Output::Event(Event::Node(event)));
         }
 
+        // A loop that blocks in `connect` has reported the result before it polls again.
+        if !self.dialing.is_empty() {
+            self.node.note_several_sockets();
+        }
+
         self.backlog.give_back_if_empty();
         self.dialing.give_back_if_empty();
         self.node_deadline = self.find_node_deadline();

@@ -6,7 +6,7 @@ use super::{Action, Entry, Host, Output, slots::index_of, traversal::Request};
 use crate::{
     Connection, ConnectionId, Instant, Link, Multiaddr,
     connection::{Congestion, DenyReason},
-    node::{AttemptId, DialFailure, Endpoints},
+    node::{AttemptId, DialFailure, Endpoints, LoopSockets},
 };
 
 impl Host {
@@ -18,6 +18,22 @@ impl Host {
     /// Returns the congestion control that the event loop should set on each TCP socket, once that is connected.
     pub fn congestion(&self) -> Option<Congestion> {
         self.congestion
+    }
+
+    /// Declares whether the event loop can serve several sockets at once.
+    ///
+    /// Only then does the host dial beside a connection that has fallen silent, in order to replace it. Otherwise that
+    /// connection recovers or times out, and a channel redials only once the socket is closed.
+    ///
+    /// Default: one socket, until the loop shows that it serves several. Any of these shows it:
+    ///
+    /// * it polls again before it has answered an [`Action::Connect`], as every loop with non-blocking sockets does;
+    /// * it accepts a socket, has two at once, or adds a UDP socket;
+    /// * it [tags](Self::set_tag) a socket, [shares ports](Self::share_ports), or [announces](Self::announce) an address;
+    /// * it has given several addresses of the peer.
+    #[doc(alias = "failover")]
+    pub fn set_several_sockets(&mut self, has_several: bool) {
+        self.node.set_loop_sockets(if has_several { LoopSockets::Several } else { LoopSockets::One });
     }
 
     /// Adds the addresses of new listeners to those that are [announced](Self::announce).
@@ -157,6 +173,7 @@ impl Host {
     /// Tags a socket. [`Transmit`](super::Transmit) and the actions about the socket return the tag, so that an event
     /// loop finds it without a table of ids. Without a call, it is 0.
     pub fn set_tag(&mut self, id: ConnectionId, tag: u64) {
+        self.node.note_several_sockets();
         if let Some(entry) = self.slots.get_mut(id) {
             entry.tag = tag;
         } else if let Some(reserved) = self.slots.reserved(id) {

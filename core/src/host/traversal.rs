@@ -187,6 +187,7 @@ impl Host {
     /// Your listeners and these sockets must share their ports: `SO_REUSEPORT`, or `SO_REUSEADDR` on Windows.
     pub fn share_ports(&mut self) {
         self.shares_ports = true;
+        self.node.note_several_sockets();
     }
 
     /// Begins an attempt of the node, by the route that it has chosen.

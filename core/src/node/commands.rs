@@ -228,7 +228,10 @@ impl Node {
             return false;
         }
         match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
-            DialState::Idle => self.book.is_redialable(&id) && self.connect_for_machine(now, id).is_ok(),
+            DialState::Idle if !self.book.is_redialable(&id) => false,
+            // The loop's only socket is in use. The caller asks again after a pause.
+            DialState::Idle if !self.is_idle() && !self.can_add_socket(&id) => true,
+            DialState::Idle => self.connect_for_machine(now, id).is_ok(),
             DialState::Waiting | DialState::Dialing => true,
             DialState::Cooldown => false,
         }

@@ -185,6 +185,10 @@ impl Entry {
 impl Node {
     /// Adds a connection whose transport has just connected.
     pub(super) fn add_connection(&mut self, id: ConnectionId, mut entry: Entry) {
+        if entry.role == Role::Listener || !self.connections.is_empty() {
+            self.note_several_sockets();
+        }
+
         let now = self.now;
         let target = entry.attempt.and_then(|attempt| self.attempts.get(&attempt).copied());
         let none = Span::default();

@@ -39,6 +39,7 @@ impl Node {
     #[doc(hidden)]
     pub fn enable_quic(&mut self) {
         self.transports.set(Transport::Quic, true);
+        self.note_several_sockets();
     }
 
     /// The transports whose addresses the node learns from peers.

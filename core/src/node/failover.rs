@@ -7,6 +7,7 @@
 //! 4. If the old one is still silent, it is abandoned, so that the protocols on it start again on the new one.
 //!
 //! A connection that falls silent after it has retired, as a circuit does after a punch, needs only the last step.
+//! An event loop with [one socket](super::loop_sockets) gets no failover: its connection recovers or times out.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
@@ -120,6 +121,7 @@ impl Node {
 
         if let [old] = *self.present(&id)
             && self.connection(&old).is_some_and(is_silent)
+            && self.can_add_socket(&id)
             && let Some(peer) = self.peers.get_mut(&id)
         {
             crate::log!(DEBUG, "connection is silent", peer = id);

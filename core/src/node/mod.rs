@@ -37,6 +37,7 @@ mod invalid_value;
 mod learning;
 mod limits;
 mod logging;
+mod loop_sockets;
 mod loss;
 mod metrics;
 mod migration;
@@ -92,6 +93,7 @@ pub use inspection::{BanInfo, ConnectionInfo, ConnectionPhase, DebugSnapshot, Pe
 pub use intent::Intent;
 pub use invalid_value::{InvalidValue, InvalidValues};
 pub use limits::{LimitName, LimitNear};
+pub(crate) use loop_sockets::LoopSockets;
 pub use path::{Circuit, CircuitLimit, Path};
 pub use peer_state::PeerState;
 pub use polling::MAX_EVENTS;
@@ -190,7 +192,8 @@ pub struct Endpoints {
 /// # A path that dies
 ///
 /// If a connection in use is silent for 3 s, the node dials every address of its peer beside it. If the peer answers
-/// there but not on the old connection, the new one opens and the old one fails. Otherwise the old one stays.
+/// there but not on the old connection, the new one opens and the old one fails. Otherwise the old one stays. The node
+/// of a host does this only in a loop that [serves several sockets](crate::Host::set_several_sockets).
 #[derive(Debug)]
 #[doc(alias("ConnManager", "connection manager"))]
 pub struct Node {
@@ -256,6 +259,7 @@ pub struct Node {
     websockets: Option<Box<websocket::WebSockets>>,
     /// The head start of a given address over its [fallback](Self::set_transport_fallback).
     fallback_delay: Option<core::time::Duration>,
+    loop_sockets: LoopSockets,
     dials_circuits: bool,
     reports_handshakes: bool,
     shutting_down: bool,
@@ -316,6 +320,7 @@ impl Node {
             transports: Default::default(),
             fallback_delay: None,
             websockets: None,
+            loop_sockets: LoopSockets::Several,
             dials_circuits: false,
             reports_handshakes: false,
             shutting_down: false,

@@ -231,6 +231,15 @@ impl Net {
         self.others.retain(|from, _| from.0 != host);
     }
 
+    /// Connects the socket that `dialer` asks for, before that host is polled again.
+    #[cfg(test)]
+    pub(crate) fn connect_blocking(&mut self, dialer: usize, listener: usize) {
+        let output = self.hosts[dialer].poll(self.now, &mut self.buffer);
+        let Some(Output::Action(Action::Connect { id, .. })) = output else { panic!("{output:?} is no dial") };
+        self.sockets.push((dialer, id));
+        self.connect((dialer, id), listener);
+    }
+
     fn happens(&mut self, one_in: u64) -> bool {
         one_in > 0 && self.random.next_u64().is_multiple_of(one_in)
     }

@@ -258,6 +258,7 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   allow_limited_relays    0          use circuits that their relay cuts after some time or bytes
  *   serve_relay             0          be a relay for any peer; it cuts a circuit after 2 minutes or 128 KiB
  *   congestion              0          the congestion control of QUIC: SEPTA_CUBIC or SEPTA_BBR
+ *   several_sockets         unset      whether your loop serves several sockets at once; see septa_connect
  */
 int septa_set(septa_host *host, const char *name, uint64_t value);
 
@@ -433,7 +434,12 @@ int septa_websocket(septa_host *host, const char *listeners, const char *origins
  * A `peer` is a peer id, or an address that ends in one. ---- */
 
 /* Dials a peer once. Returns 1 if it is connected already. Otherwise returns 0, and SEPTA_OPENED or SEPTA_DIAL_FAILED
- * follows, unless you disconnect, ban or shut down first. For a peer whose address is known, its id is enough. */
+ * follows, unless you disconnect, ban or shut down first. For a peer whose address is known, its id is enough.
+ *
+ * If the connection falls silent, the host dials beside it to replace it. A loop with sockets of its own is asked for
+ * that second socket only if the setting several_sockets is 1, or if it is unset and the loop has shown that it serves
+ * several. Any of these shows it: septa_poll before a SEPTA_CONNECT is answered, two sockets at once, several addresses
+ * of the peer, a relay, septa_accepted, septa_announce, septa_udp_socket and septa_set_socket_user. */
 int septa_connect(septa_host *host, uint64_t now, const char *address);
 
 /* Keeps a connection to a peer until septa_disconnect: dials now, and with growing delays after each failure or loss.

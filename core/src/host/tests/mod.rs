@@ -10,6 +10,7 @@ mod failover;
 mod heap;
 mod machines;
 mod messages;
+mod one_socket;
 mod plain;
 mod scale;
 mod services;
