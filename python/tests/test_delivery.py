@@ -164,3 +164,45 @@ async def test_no_loop_of_calls_on_a_stream_starves_other_tasks() -> None:
         assert await calls_until_a_turn(lambda: far.read(1)) < 128
         assert await calls_until_a_turn(lambda: far.readexactly(1)) < 128
         assert await calls_until_a_turn(far.readline) < 128
+
+
+async def test_a_node_that_has_only_dialed_once_replaces_a_silent_connection() -> None:
+    writers: list[asyncio.StreamWriter] = []
+    copies: list[asyncio.Task[None]] = []
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(ConnectionError):
+            while data := await reader.read(65536):
+                writer.write(data)
+        writer.close()
+
+    async with septa.Node() as far:
+        port = int(far.addresses[0].split("/")[4])
+
+        async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            far_reader, far_writer = await asyncio.open_connection("127.0.0.1", port)
+            writers.extend([writer, far_writer])
+            copies.append(asyncio.create_task(copy(reader, far_writer)))
+            copies.append(asyncio.create_task(copy(far_reader, writer)))
+
+        seen: list[events.PeerEvent] = []
+        proxy = await asyncio.start_server(forward, "127.0.0.1")
+        async with septa.Node(listen=None, on_event=seen.append) as near:
+            peer = await near.connect(f"127.0.0.1:{proxy.sockets[0].getsockname()[1]}/p2p/{far.peer_id}")
+            await near.ping(peer)
+            for task in copies:
+                task.cancel()
+
+            inbox = far.channel("chat")
+            await near.channel("chat").send(peer, b"hi")
+            assert await take(inbox, 1) == [b"hi"]
+            await until(lambda: any(isinstance(event, events.Closed) for event in seen))
+            assert [type(event) for event in seen if isinstance(event, events.Opened | events.Closed)][:3] == [
+                events.Opened,
+                events.Opened,
+                events.Closed,
+            ]
+
+        proxy.close()
+        for writer in writers:
+            writer.close()

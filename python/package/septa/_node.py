@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import logging
 import os
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
 from typing import Self
@@ -30,6 +31,10 @@ from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamRe
 
 # Seconds. A peer need not answer identify at all.
 IDENTIFY_TIMEOUT = 30
+# After a cancellation, a node ends within this time plus `drain_timeout_ms`, which makes 3 seconds by default.
+CANCEL_TIMEOUT_MS, DEFAULT_DRAIN_TIMEOUT_MS = 2000, 1000
+# The part of that time that is left for reporting the losses and closing the sockets.
+CLEANUP_MS = 200
 
 
 class Node:
@@ -116,6 +121,9 @@ class Node:
         self._pid = os.getpid()
         # Otherwise handlers would inherit the variables of the task that happened to dial.
         self._context = copy_context()
+        drain_timeout_ms = settings.get("drain_timeout_ms", DEFAULT_DRAIN_TIMEOUT_MS)
+        self._cancel_timeout = (CANCEL_TIMEOUT_MS + drain_timeout_ms - CLEANUP_MS) / 1000
+        self._exception_at_start: BaseException | None = None
         self._closing = False
         self._stopped = asyncio.Event()
         for protocol, handler in (serve or {}).items():
@@ -289,6 +297,7 @@ class Node:
         """Start the node, as `async with` does. Raise OSError if it cannot listen."""
         if self._driver or self._closing:
             raise RuntimeError("a node starts only once; create another with the same key")
+        self._exception_at_start = sys.exception()
         driver = self._driver = Driver(self._host, self._handle)
         driver.sockets.congestion = self._congestion
         self._mailboxes.start(driver)
@@ -327,16 +336,24 @@ class Node:
         accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
         cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`.
 
+        If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
+        2 seconds and `drain_timeout_ms`.
+
         Messages and bytes that have arrived can still be read afterwards.
         """
         if timeout is not None:
             if not timeout >= 0:
                 raise ValueError("the timeout must be at least 0 seconds")
             timeout = min(timeout, NO_TIMEOUT)
+        default_timeout = self._cancel_timeout if self._is_cancelled() else None
         if self._closing or not self._driver:
+            is_handler = asyncio.current_task() in self._handler_tasks()
+            # It is the close in progress that has cancelled the handlers.
+            if timeout is None and not is_handler:
+                timeout = default_timeout
             if self._closing and timeout is not None:
                 self._mailboxes.command_even_if_closed().shutdown(timeout)
-            if self._driver and asyncio.current_task() not in self._handler_tasks():
+            if self._driver and not is_handler:
                 await self._stopped.wait()
             return
         driver = self._running()
@@ -360,7 +377,7 @@ class Node:
             await asyncio.sleep(0)
             for stream in list(self._streams):
                 stream._close_with_node()
-            self._host.shutdown(None if timeout is None else max(0, began + timeout - driver.loop.time()))
+            self._host.shutdown(default_timeout if timeout is None else max(0, began + timeout - driver.loop.time()))
             driver.poll_soon()
             await self._stopped.wait()
         finally:
@@ -390,6 +407,17 @@ class Node:
 
     def __repr__(self) -> str:
         return f"<septa.Node {self.peer_id}>"
+
+    def _is_cancelled(self) -> bool:
+        """Return whether the caller is handling a cancellation or Ctrl-C that came after the start of the node."""
+        # `Task.cancelling` would also count old cancellations, such as those that a TaskGroup leaves behind.
+        error = sys.exception()
+        while error is not None and error is not self._exception_at_start:
+            if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
+                return True
+            # `asyncio.timeout` and TaskGroup turn a cancellation into another exception.
+            error = error.__context__
+        return False
 
     def _running(self) -> Driver:
         if self._closing:
