@@ -1,0 +1,75 @@
+"""The peer of .ci/released-faults: it echoes streams and chat lines, and is a relay.
+
+    faulty_peer.py KEY_FILE IP PORT [opened | stream]
+
+With the last argument, the process stops itself when a connection opens, or when a
+stream has brought its first bytes. A client is done too soon for a signal from outside.
+"""
+
+import asyncio
+import logging
+import signal
+import sys
+
+import septa
+
+
+def stop() -> None:
+    """Stop this process until SIGCONT."""
+    print("stopping", flush=True)
+    signal.raise_signal(signal.SIGSTOP)
+
+
+class Peer(logging.Handler):
+    """Follows the node's log, because `on_event` comes after a ping is answered."""
+
+    def __init__(self, stop_at: str | None) -> None:
+        super().__init__()
+        self.stop_at = stop_at
+
+    def reach(self, point: str) -> None:
+        if point == self.stop_at:
+            self.stop_at = None
+            stop()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        print(record.getMessage(), flush=True)
+        if record.getMessage().startswith("Opened("):
+            self.reach("opened")
+
+    async def echo(self, stream: septa.Stream) -> None:
+        async for chunk in stream:
+            self.reach("stream")
+            await stream.write(chunk)
+
+
+async def answer_on_topic(topic: septa.Topic) -> None:
+    async for message in topic:
+        await topic.publish(b"heard " + message.data)
+
+
+async def answer_on_channel(channel: septa.Channel) -> None:
+    async for message in channel:
+        await channel.send(message.sender, b"heard " + message.data)
+
+
+async def main(key_file: str, ip: str, port: str, stop_at: str | None = None) -> None:
+    peer = Peer(stop_at)
+    logging.basicConfig(level=logging.INFO, handlers=[peer])
+
+    address = f"/ip4/{ip}/tcp/{port}"
+    node = septa.Node(
+        key=septa.load_or_create_key(key_file),
+        listen=[address, f"{address}/ws"],
+        serve={"/echo/1": peer.echo, "/echo": peer.echo},
+        serve_relay=True,
+    )
+    topic = node.subscribe("septa-chat")
+    channel = node.channel("chat")
+    async with node:
+        print("listening on", node.addresses[0], flush=True)
+        await asyncio.gather(answer_on_topic(topic), answer_on_channel(channel))
+
+
+if __name__ == "__main__":
+    asyncio.run(main(*sys.argv[1:]))
