@@ -24,6 +24,7 @@ pub mod mdns;
 pub mod offer;
 pub mod registry;
 mod sample;
+mod take;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod topics;

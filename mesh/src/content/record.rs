@@ -2,9 +2,12 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 
-use crate::hash::{ContentId, Hash, HashList, Kind, Layout};
+use crate::{
+    hash::{ContentId, Hash, HashList, Kind, Layout},
+    take::Take,
+};
 
 /// Everything that a node needs to serve content again after a restart, without hashing it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,12 +51,12 @@ impl<'a> Record<'a> {
     /// Decodes the record of `id`. Returns `None` if it is malformed, or its hashes do not fit the id.
     pub fn decode(id: ContentId, mut rest: &'a [u8]) -> Option<Self> {
         // Damage must not exhaust the counter.
-        let used = rest.try_get_u64().ok()? & (u64::MAX >> 1);
-        let is_own = rest.try_get_u8().ok()? != 0;
-        let kind = *[Kind::File, Kind::Folder].get(usize::from(rest.try_get_u8().ok()?))?;
-        let layout = Layout::new(rest.try_get_u64().ok()?)?;
-        let files = rest.try_get_u32().ok()?;
-        let path_len = rest.try_get_u32().ok()?;
+        let used = rest.take_u64()? & (u64::MAX >> 1);
+        let is_own = rest.take_u8()? != 0;
+        let kind = *[Kind::File, Kind::Folder].get(usize::from(rest.take_u8()?))?;
+        let layout = Layout::new(rest.take_u64()?)?;
+        let files = rest.take_u32()?;
+        let path_len = rest.take_u32()?;
         let path = rest.split_off(..path_len as usize)?;
         let hashes = rest.split_off(..(layout.pieces() as usize).checked_mul(size_of::<Hash>())?)?.as_chunks().0;
         let list = HashList::single(id, layout).or_else(|| HashList::new(kind, layout, hashes.to_vec()))?;

@@ -3,10 +3,10 @@
 use alloc::{string::String, vec::Vec};
 use core::ops::Range;
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 
 use super::path::{PathError, caseless, check_path};
-use crate::hash::Layout;
+use crate::{hash::Layout, take::Take};
 
 /// The most files in a folder, at all depths.
 pub const MAX_FILES: usize = 100_000;
@@ -208,11 +208,11 @@ impl Listing {
 }
 
 fn decode_entry(rest: &mut &[u8]) -> Option<Entry> {
-    let tag = rest.try_get_u8().ok()?;
+    let tag = rest.take_u8()?;
     let kinds = [EntryKind::File, EntryKind::Executable, EntryKind::EmptyFolder];
     let kind = kinds.into_iter().find(|&kind| kind as u8 == tag)?;
-    let size = rest.try_get_u64().ok()?;
-    let len = rest.try_get_u16().ok()?;
+    let size = rest.take_u64()?;
+    let len = rest.take_u16()?;
     let path = str::from_utf8(rest.split_off(..usize::from(len))?).ok()?.into();
     Some(Entry { path, kind, size })
 }

@@ -2,10 +2,10 @@
 
 use alloc::{string::String, vec::Vec};
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 
 use super::listing::{Entry, EntryKind, Listing, ListingError};
-use crate::hash::MAX_SIZE;
+use crate::{hash::MAX_SIZE, take::Take};
 
 const VERSION: u8 = 1;
 /// The most bytes in a name. macOS and Windows allow 255 characters.
@@ -95,8 +95,8 @@ impl Manifest {
     /// # Errors
     /// See [`new`](Self::new). Or it has a later version.
     pub fn decode(mut bytes: &[u8]) -> Result<Self, ListingError> {
-        match bytes.try_get_u8() {
-            Ok(VERSION) => {}
+        match bytes.take_u8() {
+            Some(VERSION) => {}
             version => return Err(version.map_or(ListingError::Malformed, ListingError::Version)),
         }
 
@@ -215,10 +215,10 @@ impl Item {
 
     fn decode(rest: &mut &[u8]) -> Option<Self> {
         let path = take_text(rest)?;
-        let mode = rest.try_get_u16().ok()?;
-        let modified = (rest.try_get_i64().ok()?, rest.try_get_u32().ok()?);
-        let kind = match rest.try_get_u8().ok()? {
-            0 => ItemKind::File { size: rest.try_get_u64().ok()?, holes: rest.try_get_u64().ok()? },
+        let mode = rest.take_u16()?;
+        let modified = (rest.take_i64()?, rest.take_u32()?);
+        let kind = match rest.take_u8()? {
+            0 => ItemKind::File { size: rest.take_u64()?, holes: rest.take_u64()? },
             1 => ItemKind::Folder,
             2 => ItemKind::Link(take_text(rest)?),
             3 => ItemKind::Special,
@@ -238,6 +238,6 @@ fn put_text(bytes: &mut Vec<u8>, text: &[u8]) {
 }
 
 fn take_text(rest: &mut &[u8]) -> Option<Vec<u8>> {
-    let len = rest.try_get_u16().ok()?;
+    let len = rest.take_u16()?;
     rest.split_off(..usize::from(len)).map(<[u8]>::to_vec)
 }

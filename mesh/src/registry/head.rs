@@ -2,11 +2,11 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 use septa_core::{Identity, PeerId, PublicKey, crypto::Provider};
 
 use super::{InvalidKey, MAX_INDEX_LEN};
-use crate::hash::ContentId;
+use crate::{hash::ContentId, take::Take};
 
 /// Keeps a signature made for another purpose from passing as a head.
 const DOMAIN: &[u8] = b"septa-registry-head:";
@@ -63,9 +63,9 @@ impl Head {
     /// Does not check the signature.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (signature, mut rest) = bytes.split_first_chunk()?;
-        let number = rest.try_get_u64().ok()?;
-        let time = rest.try_get_u64().ok()?;
-        let size = Some(rest.try_get_u32().ok()? as usize).filter(|size| (1..=MAX_INDEX_LEN).contains(size))?;
+        let number = rest.take_u64()?;
+        let time = rest.take_u64()?;
+        let size = Some(rest.take_u32()? as usize).filter(|size| (1..=MAX_INDEX_LEN).contains(size))?;
         let (id, key) = rest.split_first_chunk()?;
         let id = ContentId::from_bytes(*id);
         let key = PeerId::from_bytes(key).ok()?;

@@ -3,11 +3,11 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 use septa_core::{PeerId, machine::Violation};
 
 use super::{Head, MAX_INDEX_LEN, MAX_PUBLISHERS, head::Mark};
-use crate::hash::ContentId;
+use crate::{hash::ContentId, take::Take};
 
 /// The length of each part of an index but the last. Stops a peer from showing progress a byte at a time.
 pub(super) const PART_LEN: usize = 16 * 1024;
@@ -84,12 +84,12 @@ impl<'a> Message<'a> {
             return PeerId::from_bytes(rest).ok().map(Self::Watch);
         }
 
-        let number = rest.try_get_u32().ok()?;
+        let number = rest.take_u32()?;
         match (tag, rest.as_chunks()) {
             (COMPARE, (marks, [])) => Some(Self::Compare { round: number, marks }),
             (COMPARED, ([], [])) => Some(Self::Compared { round: number }),
             (WANT, _) => {
-                let range = rest.try_get_u32().ok()? as usize..rest.try_get_u32().ok()? as usize;
+                let range = rest.take_u32()? as usize..rest.take_u32()? as usize;
                 let (id, key) = rest.split_first_chunk().filter(|_| !range.is_empty() && range.end <= MAX_INDEX_LEN)?;
                 let id = ContentId::from_bytes(*id);
                 let key = PeerId::from_bytes(key).ok()?;
