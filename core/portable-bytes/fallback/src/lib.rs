@@ -1,0 +1,3 @@
+//! Stands in for `septa-portable-bytes` in projects whose `bytes` is older than 1.10.
+
+#![no_std]
