@@ -3,12 +3,15 @@
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     sync::mpsc::{self, Receiver},
     thread,
 };
 
 use super::{responses::MAX_TEXT_LEN, *};
+
+/// A self-signed certificate for 127.0.0.1 with `CA:TRUE`, and its key.
+const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/s3/authority.pem");
 
 fn bucket(variables: &[(&str, &str)]) -> Result<SnapshotBucket, String> {
     // Without the endpoint the client would call AWS, and without the keys a cloud's metadata service.
@@ -38,6 +41,21 @@ fn serve(responses: Vec<(u16, String)>) -> (String, Receiver<String>) {
 
 fn served(responses: Vec<(u16, String)>) -> SnapshotBucket {
     bucket(&[("AWS_ENDPOINT_URL", &serve(responses).0)]).unwrap()
+}
+
+/// Returns the error of a listing by HTTPS, from a server that passes each connection to `respond`.
+async fn failure_of_https(respond: fn(&mut TcpStream)) -> String {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}", server.local_addr().unwrap());
+    thread::spawn(move || {
+        for client in server.incoming() {
+            let mut client = client.unwrap();
+            respond(&mut client);
+            // A close with unread input would reset the connection.
+            let _ = client.read_to_end(&mut Vec::new());
+        }
+    });
+    bucket(&[("AWS_ENDPOINT_URL", &url), ("AWS_CA_BUNDLE", AUTHORITY)]).unwrap().list().await.unwrap_err()
 }
 
 fn listing(keys: &[&str], rest: &str) -> (u16, String) {
@@ -145,4 +163,31 @@ async fn a_page_of_a_listing_has_a_limit() {
         let padding = " ".repeat(len - page.len());
         assert_eq!(served(vec![(status, page + &padding)]).list().await.is_ok(), len == MAX_TEXT_LEN);
     }
+}
+
+#[tokio::test]
+async fn a_server_without_tls_is_named() {
+    let error = failure_of_https(|client| client.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap()).await;
+    assert!(error.contains("does not speak TLS"), "{error}");
+}
+
+/// Other systems verify certificates themselves, and have other texts.
+#[cfg(all(feature = "wss", target_os = "linux"))]
+#[tokio::test]
+async fn a_server_with_the_certificate_of_an_authority_is_named() {
+    use septa_core::{Instant, websocket::Tls};
+    use septa_driver::websocket::SystemTls;
+
+    let error = failure_of_https(|client| {
+        let mut session = SystemTls::with_certificate(AUTHORITY, AUTHORITY).server(Instant::EPOCH).unwrap();
+        let mut buffer = [0; 8192];
+        while let Ok(len @ 1..) = client.read(&mut buffer)
+            && session.handle_recv(&buffer[..len], &mut Vec::new()).is_ok()
+        {
+            let len = session.poll_transmit(&mut buffer);
+            client.write_all(&buffer[..len]).unwrap();
+        }
+    })
+    .await;
+    assert!(error.contains("invalid peer certificate") && error.contains("CA:FALSE"), "{error}");
 }

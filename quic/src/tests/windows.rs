@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use septa_core::{
-    connection::{Config, StreamId},
+    connection::{Config, Congestion, StreamId},
     quic::{BASE_WINDOW, STREAM_WINDOW},
     yamux,
 };
+use septa_tls::testing::fuzz::Clear;
 
-use super::{close_reason, connected, stream};
+use super::{close_reason, connect, connected, stream};
 use crate::testing::Net;
 
 const MIB: usize = 1024 * 1024;
@@ -123,4 +124,37 @@ fn paused_streams_stay_within_the_budget() {
     }
     assert!((8 * MIB..=config.memory_budget).contains(&held), "{held}");
     assert!(held <= BASE_WINDOW + config.memory.lent() + config.memory.used());
+}
+
+/// Sends with BBR through a line that loses some datagrams. Returns the number of bytes that were sent in each step.
+fn lossy_upload() -> Vec<usize> {
+    let mut net = Net::new(2, &Config::default(), &(Arc::new(Clear) as _));
+    net.hosts[0].set_congestion(Congestion::Bbr);
+    connect(&mut net, 0, 1);
+    let mut flow = Flow::open(&mut net);
+
+    let mut sent = Vec::new();
+    let mut datagrams = 0;
+    while flow.read < 6 * MIB {
+        assert!(sent.len() < 2000, "the stream has stalled at {} bytes", flow.read);
+        flow.write(&mut net);
+        net.step();
+        flow.read(&mut net);
+
+        sent.push(net.in_flight.iter().map(|datagram| datagram.data.len()).sum());
+        net.in_flight.retain(|_| {
+            datagrams += 1;
+            datagrams % 100 != 0
+        });
+    }
+    sent
+}
+
+/// After its first loss, quinn's BBR draws one of seven values from the system's randomness.
+#[test]
+fn an_upload_with_bbr_survives_loss_and_repeats() {
+    let first = lossy_upload();
+    for _ in 0..3 {
+        assert_eq!(lossy_upload(), first);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use septa::{Format, Multiaddr, PeerId, fuzz::Fuzzer, protocol::peer_id};
+use septa::{Format, Multiaddr, PeerId, fuzz::Fuzzer, host::Snapshot, protocol::peer_id};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{SeqAccess, Visitor},
@@ -124,4 +124,12 @@ fn mutated_input_causes_no_panic() {
             .samples([sample])
             .check(0..50);
     }
+}
+
+/// The reader knows a ban by the text of serde's error, and cuts serde_json's position from that text.
+#[test]
+fn a_damaged_ban_in_a_book_is_named_with_its_line() {
+    let book = b"{\"version\":2}\n{\"offences\":1}\n";
+    let error = Snapshot::from_json(book).unwrap_err().to_string();
+    assert!(error.ends_with("line 2: missing field `subject`"), "{error}");
 }
