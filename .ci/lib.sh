@@ -38,3 +38,14 @@ find_browser() {
     done
     return 1
 }
+
+# conda_program PACKAGE VERSION
+#
+# Prints the path of a package's program of the same name, which it installs from conda-forge below `target`.
+conda_program() {
+    local root=${CARGO_TARGET_DIR:-$PWD/target}/tools/$1-$2
+    [[ -x $root/bin/$1 ]] ||
+        micromamba create --quiet --yes --prefix "$root" --override-channels --channel conda-forge "$1==$2" >/dev/null ||
+        fail "micromamba is not found, or cannot install $1 $2"
+    echo "$root/bin/$1"
+}
