@@ -24,7 +24,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: list
         env:
           FULL: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}
@@ -37,34 +37,36 @@ jobs:
     needs: stages
     name: ${{ matrix.stage }}
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    # On two cores, all short stages together have taken up to 70 minutes, and so has the long stage `large` alone.
+    # GitHub ends any job after 360.
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 180 || 90 }}
     strategy:
       fail-fast: false
       matrix:
         stage: ${{ fromJSON(needs.stages.outputs.names) }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # Several stages build earlier commits, or install from this clone.
           fetch-depth: 0
       - if: contains(fromJSON('["firmware", "interop"]'), matrix.stage)
-        uses: actions/setup-go@v5
+        uses: actions/setup-go@v6
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/*.sum
       - if: contains(fromJSON('["api", "interop", "semver", "web", "web-lint"]'), matrix.stage)
-        uses: actions/setup-node@v4
+        uses: actions/setup-node@v6
         with:
           node-version: 22
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      # For cargo-c, Kubo, other Rust toolchains, and the oldest and newest CPython.
-      - uses: mamba-org/setup-micromamba@v2
+      # For cargo-c, Kubo, linters, other Rust toolchains, and the oldest and newest CPython.
+      - uses: mamba-org/setup-micromamba@v3
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: rustfmt, clippy
-      - uses: Swatinem/rust-cache@v2
+      - uses: Swatinem/rust-cache@v2.9.1
         with:
           key: ${{ matrix.stage }}
       # Ubuntu 24.04 forbids the user namespaces in which tests make networks of their own.
@@ -76,25 +78,26 @@ jobs:
   fuzz:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
+    # Two hours of fuzzing, and the build.
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
       # A cache never changes, so each run saves a new one and restores the latest.
       - id: corpus
-        uses: actions/cache/restore@v4
+        uses: actions/cache/restore@v5
         with:
           path: fuzz/kept
           key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: fuzz-corpus-
       - run: fuzz/run --all 2h
       - if: ${{ !cancelled() }}
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: fuzz/kept
           key: ${{ steps.corpus.outputs.cache-primary-key }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz-findings
           path: fuzz/artifacts
@@ -102,20 +105,14 @@ jobs:
   test:
     name: test on ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    # On Linux, these tests have taken 49 minutes of CPU time.
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
-      - uses: Swatinem/rust-cache@v2
+      - uses: Swatinem/rust-cache@v2.9.1
       - run: cargo test --workspace --locked --no-fail-fast
-
-  deny:
-    runs-on: ubuntu-latest
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@v4
-      - uses: EmbarkStudios/cargo-deny-action@v2
