@@ -19,11 +19,11 @@
 enum { SHORT_ONE_IN = 20, SHORT_MAX_MICROS = 3000, LONG_ONE_IN = 500, LONG_MAX_MICROS = 50000 };
 
 // Calls the function of this name in libc. Threads can race to fill the cache, but all store the same address.
-#define ORIGINAL(name, ...)                                        \
-    ({                                                             \
-        static void *_Atomic address;                              \
-        if (!address) address = dlsym(RTLD_NEXT, #name);           \
-        ((__typeof__(&name))address)(__VA_ARGS__);                 \
+#define ORIGINAL(name, ...)                                                                                            \
+    ({                                                                                                                 \
+        static void *_Atomic address;                                                                                  \
+        if (!address) address = dlsym(RTLD_NEXT, #name);                                                               \
+        ((__typeof__(&name))address)(__VA_ARGS__);                                                                     \
     })
 
 // SplitMix64. Each thread has a sequence of its own.
@@ -56,11 +56,11 @@ static void maybe_delay(void) {
 }
 
 // The delay follows the call: the thread that it has woken gets ahead, or the one that was woken falls behind.
-#define DELAYED(name, ...)                                \
-    ({                                                    \
-        __auto_type result = ORIGINAL(name, __VA_ARGS__); \
-        maybe_delay();                                    \
-        result;                                           \
+#define DELAYED(name, ...)                                                                                             \
+    ({                                                                                                                 \
+        __auto_type result = ORIGINAL(name, __VA_ARGS__);                                                              \
+        maybe_delay();                                                                                                 \
+        result;                                                                                                        \
     })
 
 int epoll_wait(int epoll, struct epoll_event *events, int count, int timeout) {
@@ -83,7 +83,8 @@ long syscall(long number, ...) {
     for (int i = 0; i < 6; i++) argument[i] = va_arg(list, long);
     va_end(list);
 
-    long result = ORIGINAL(syscall, number, argument[0], argument[1], argument[2], argument[3], argument[4], argument[5]);
+    long result =
+        ORIGINAL(syscall, number, argument[0], argument[1], argument[2], argument[3], argument[4], argument[5]);
     if (number == SYS_futex) maybe_delay();
     return result;
 }
