@@ -1,13 +1,14 @@
 """Accepted data arrives, or the program is told."""
 
 import asyncio
+import signal
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 import pytest
 import septa
-from nodes import cancel, settle, stream_pair, until, waiting
+from nodes import EXAMPLE, PROTOCOL, cancel, server_process, settle, stream_pair, until, waiting
 from septa import events
 
 
@@ -166,43 +167,15 @@ async def test_no_loop_of_calls_on_a_stream_starves_other_tasks() -> None:
         assert await calls_until_a_turn(far.readline) < 128
 
 
-async def test_a_node_that_has_only_dialed_once_replaces_a_silent_connection() -> None:
-    writers: list[asyncio.StreamWriter] = []
-    copies: list[asyncio.Task[None]] = []
+async def test_a_node_that_has_only_dialed_once_dials_beside_a_silent_connection() -> None:
+    with server_process(EXAMPLE, "listen") as (server, address):
+        async with septa.Node(listen=None) as node, await node.open(address, PROTOCOL) as stream:
+            server.send_signal(signal.SIGSTOP)
+            await stream.write(b"hi")
+            async with asyncio.timeout(15):
+                while "\nsepta_dials_begun_total 1\n" in node.metrics():  # noqa: ASYNC110 - a dial has no event
+                    await asyncio.sleep(0.1)
+            assert "\nsepta_dials_begun_total " in node.metrics()
 
-    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with suppress(ConnectionError):
-            while data := await reader.read(65536):
-                writer.write(data)
-        writer.close()
-
-    async with septa.Node() as far:
-        port = int(far.addresses[0].split("/")[4])
-
-        async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            far_reader, far_writer = await asyncio.open_connection("127.0.0.1", port)
-            writers.extend([writer, far_writer])
-            copies.append(asyncio.create_task(copy(reader, far_writer)))
-            copies.append(asyncio.create_task(copy(far_reader, writer)))
-
-        seen: list[events.PeerEvent] = []
-        proxy = await asyncio.start_server(forward, "127.0.0.1")
-        async with septa.Node(listen=None, on_event=seen.append) as near:
-            peer = await near.connect(f"127.0.0.1:{proxy.sockets[0].getsockname()[1]}/p2p/{far.peer_id}")
-            await near.ping(peer)
-            for task in copies:
-                task.cancel()
-
-            inbox = far.channel("chat")
-            await near.channel("chat").send(peer, b"hi")
-            assert await take(inbox, 1) == [b"hi"]
-            await until(lambda: any(isinstance(event, events.Closed) for event in seen))
-            assert [type(event) for event in seen if isinstance(event, events.Opened | events.Closed)][:3] == [
-                events.Opened,
-                events.Opened,
-                events.Closed,
-            ]
-
-        proxy.close()
-        for writer in writers:
-            writer.close()
+            server.send_signal(signal.SIGCONT)
+            assert await stream.readexactly(2) == b"hi"
