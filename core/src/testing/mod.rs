@@ -42,6 +42,18 @@ pub fn providers() -> Vec<Arc<dyn Provider>> {
     ])
 }
 
+/// Returns the provider of a [`Pair`] or a [`RawPeer`] that names none.
+///
+/// This crate's own tests take the assembly of AWS-LC. They are often unoptimised, and RustCrypto's generic cipher would
+/// then take most of their time. The tests of `crypto` and `noise` run with each provider.
+pub(crate) fn default_provider() -> Arc<dyn Provider> {
+    #[cfg(feature = "aws-lc-rs")]
+    if cfg!(test) {
+        return Arc::new(AwsLc);
+    }
+    Arc::new(RustCrypto)
+}
+
 /// Returns credentials of [`identity`]`(number)` with a static key that depends on `number` only.
 pub fn credentials(number: u8) -> Arc<Credentials> {
     credentials_with(number, Arc::new(RustCrypto))

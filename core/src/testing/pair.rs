@@ -7,7 +7,7 @@ use super::credentials_with;
 use crate::{
     Connection, ExpectedPeer, Instant, Link, Seed,
     connection::{Config, Event, MIN_TRANSMIT, NoRoom, RecordOpener, RecordSealer, TRANSMIT_BUFFER},
-    crypto::{Provider, RustCrypto},
+    crypto::Provider,
     seed::SeedStream,
 };
 
@@ -86,7 +86,7 @@ pub struct PairConfig {
     pub seed: Seed,
     /// The ends that detach their record side as soon as they can. Default: none.
     pub detached: &'static [End],
-    /// The cryptography provider of both ends. Default: [`RustCrypto`].
+    /// The cryptography provider of both ends. Default: [`RustCrypto`](crate::crypto::RustCrypto).
     pub provider: Arc<dyn Provider>,
 }
 
@@ -99,7 +99,7 @@ impl Default for PairConfig {
             cuts: Cuts::Whole,
             seed: Seed::from_bytes([9; 32]),
             detached: &[],
-            provider: Arc::new(RustCrypto),
+            provider: super::default_provider(),
         }
     }
 }

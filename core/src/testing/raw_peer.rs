@@ -2,11 +2,11 @@
 
 use alloc::{sync::Arc, vec, vec::Vec};
 
-use super::credentials_with;
+use super::{credentials_with, default_provider};
 use crate::{
     Connection, ExpectedPeer, Instant, Link, ProtocolId, Role, Seed,
     connection::{Config, NOISE, TRANSMIT_BUFFER, YAMUX},
-    crypto::{Provider, RustCrypto},
+    crypto::Provider,
     multistream::{Dialer, Listener, Progress},
     noise::{Handshake, Opener, RECORD_HEADER_LEN, RECORD_OVERHEAD, Sealer},
 };
@@ -35,7 +35,7 @@ pub struct RawPeer {
 impl RawPeer {
     /// Creates a connection with the given `role`, and a peer that negotiates the muxer early.
     pub fn new(role: Role, config: Config) -> Self {
-        Self::with_provider(role, config, Arc::new(RustCrypto))
+        Self::with_provider(role, config, default_provider())
     }
 
     /// Works like [`new`](Self::new), with `provider` at both ends.
@@ -45,7 +45,7 @@ impl RawPeer {
 
     /// Creates a peer that offers no muxer inside the handshake, like rust-libp2p.
     pub fn without_early_muxer(role: Role, config: Config) -> Self {
-        Self::with_muxers(role, config, Vec::new(), Arc::new(RustCrypto))
+        Self::with_muxers(role, config, Vec::new(), default_provider())
     }
 
     fn with_muxers(role: Role, config: Config, muxers: Vec<ProtocolId>, provider: Arc<dyn Provider>) -> Self {

@@ -765,7 +765,6 @@ fn a_change_of_what_is_served_during_the_handshake_counts_from_ready_on() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_flood_of_messages_stays_in_the_window_until_they_are_taken() {
     let mut pair = Pair::open(shaking_pair());
     let now = pair.now;

@@ -185,7 +185,6 @@ impl Proxied {
 const WINDOW: usize = 256 * 1024;
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn streams_wait_for_minutes_behind_data_in_a_proxy() {
     for (asker, first) in End::BOTH.into_iter().flat_map(|end| [(end, 0), (end, 1)]) {
         let mut line = Proxied::new(20_000);

@@ -236,7 +236,6 @@ fn a_backlog_redials_a_lost_peer() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_disconnect_delivers_the_backlog_and_later_messages_do_not_redial() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
@@ -274,7 +273,6 @@ fn messages_that_were_never_sent_are_not_blamed_on_the_reader() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_shutdown_delivers_to_a_slow_reader_through_a_break() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
@@ -328,7 +326,6 @@ fn a_shutdown_does_not_wait_for_a_peer_that_has_shut_down() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_deadline_of_a_shutdown_hands_back_the_rest() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);

@@ -1,6 +1,11 @@
-use std::{sync::Arc, vec::Vec};
+use std::vec::Vec;
 
-use crate::{Host, Instant, connection, crypto::RustCrypto, host::Output, node, testing::hosts::Net};
+use crate::{
+    Host, Instant, connection,
+    host::Output,
+    node,
+    testing::{default_provider, hosts::Net},
+};
 
 mod bare;
 mod chaos;
@@ -20,8 +25,7 @@ mod typed;
 
 /// Hosts with real cryptography.
 fn net(hosts: usize, seed: u8, node: &node::Config, connection: &connection::Config) -> Net {
-    let provider: Arc<dyn crate::crypto::Provider> = Arc::new(RustCrypto);
-    Net::new(hosts, seed, node, connection, &provider)
+    Net::new(hosts, seed, node, connection, &default_provider())
 }
 
 /// Takes all outputs of a host, without reporting any write.

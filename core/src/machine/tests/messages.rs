@@ -53,7 +53,6 @@ fn a_machine_can_take_a_long_message_in_parts() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_full_machine_holds_the_sender_back_and_loses_nothing() {
     let mut world = star(2, 2, Limits::default());
     world.net.trouble = Trouble { full: 5, reset: 0 };

@@ -59,7 +59,6 @@ fn compare(proposed: &[ProtocolId], seconds: u32) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn dialogues_end_as_they_do_on_hosts() {
     compare(&[PROBE], 1);
     compare(&[PROBE], 3);

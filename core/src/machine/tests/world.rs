@@ -1,13 +1,12 @@
 //! Machines on hosts, with real connections.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use core::{iter, mem, time::Duration};
 
 use bytes::Bytes;
 
 use crate::{
     connection,
-    crypto::{Provider, RustCrypto},
     host::{Event, StreamId},
     machine::{Carrier, Limits, Protocol, Runnable},
     node::{self, Misbehaviour},
@@ -41,7 +40,7 @@ impl<M: Protocol> World<M> {
         M: Runnable<F>,
     {
         let carriers: Vec<_> = machines.into_iter().map(Carrier::new).collect();
-        let provider: Arc<dyn Provider> = Arc::new(RustCrypto);
+        let provider = crate::testing::default_provider();
         let mut net = Net::new(hosts, 1, &node::Config::default(), &connection::Config::default(), &provider);
         for (host, carrier) in net.hosts.iter_mut().zip(carriers.iter().cycle()) {
             host.serve(net.now, &carrier.machine().served().iter().cloned().collect());
