@@ -98,6 +98,13 @@ replace! {
         Some(0)
     }
 
+    fn eventfd(kernel, count: c_uint, flags: c_int) -> c_int {
+        // SAFETY: it takes no pointers. This calls the original, since the thread has no kernel during a body.
+        let fd = unsafe { eventfd(count, flags) };
+        kernel.eventfd_created(fd);
+        Some(fd)
+    }
+
     fn write(kernel, fd: c_int, bytes: *const u8, len: usize) -> isize {
         // SAFETY: the caller provides `len` bytes.
         let is_taken = len > 0 && kernel.write(fd, unsafe { slice::from_raw_parts(bytes, len) });

@@ -24,6 +24,9 @@ pub trait Kernel {
     /// Handles a call of `epoll_wait`, which then returns without events.
     fn wait_for_events(&self, timeout: Option<Duration>);
 
+    /// Receives each `eventfd` that the thread creates.
+    fn eventfd_created(&self, _fd: RawFd) {}
+
     /// Returns true if it has taken these bytes, and false if they go to the real descriptor.
     fn write(&self, fd: RawFd, bytes: &[u8]) -> bool;
 
