@@ -59,6 +59,8 @@ async fn explicit_peers_forward_without_a_mesh_and_reconnect(program: Program) {
 
 /// A bridge passes messages between its mesh and a peer that speaks only floodsub.
 async fn bridge_to_floodsub(bridge: Program, edge: Program) {
+    // The heartbeat of js-libp2p also takes floodsub peers into its mesh, without a GRAFT from them.
+    let meshes_floodsub = matches!(bridge, Program::Js);
     let mut bridge = subscriber(bridge, 1, "also-floodsub").await;
     let mut edge = subscriber(edge, 2, "only-floodsub").await;
     let mut member = subscriber(Program::septa(), 3, "").await;
@@ -66,7 +68,9 @@ async fn bridge_to_floodsub(bridge: Program, edge: Program) {
     link(&mut member, &mut bridge).await;
 
     both_ways(&mut member, &mut edge, TOPIC, "flooded:2000").await;
-    assert_eq!(bridge.ask(&format!("mesh {TOPIC}")).await, member.id());
+    if !meshes_floodsub {
+        assert_eq!(bridge.ask(&format!("mesh {TOPIC}")).await, member.id());
+    }
 }
 
 async fn septa_serves_a_floodsub_peer(program: Program) {
