@@ -133,6 +133,7 @@ pub mod multistream;
 pub mod node;
 #[doc(hidden)]
 pub mod noise;
+pub mod opener;
 pub mod peer_record;
 pub mod pnet;
 #[doc(hidden)]

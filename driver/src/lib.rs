@@ -73,6 +73,7 @@ pub mod nat;
 pub mod node;
 #[cfg(all(feature = "content", feature = "discovery"))]
 pub mod offer;
+mod open;
 pub mod prelude;
 #[cfg(feature = "packages")]
 pub mod registry;

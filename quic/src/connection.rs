@@ -30,6 +30,8 @@ use crate::{
 
 /// The reason of a close that may have lost data. It tells the peer what a reset of TCP would.
 const ABORTED: &[u8] = b"aborted";
+/// The reason of a graceful close begins with this. The number of the last stream that may have been handled follows.
+const LAST_STREAM: &str = "last stream ";
 /// The most datagrams in one batch, which is also the limit of Linux for GSO.
 const MAX_SEGMENTS: usize = 64;
 
@@ -60,6 +62,7 @@ pub(crate) struct Connection {
     earliest: Instant,
     /// Whether waiting after the close is useless: the peer has closed, too, or has never been heard.
     is_alone: bool,
+    last_stream_of_close: Option<u32>,
 }
 
 impl Connection {
@@ -91,7 +94,15 @@ impl Connection {
             deadline: None,
             earliest: Instant::EPOCH,
             is_alone: false,
+            last_stream_of_close: None,
         }
+    }
+
+    fn close_with(&mut self, now: Instant, code: u32, reason: Bytes) {
+        // A peer that has never acknowledged anything may not exist.
+        self.is_alone |= self.quinn.stats().frame_rx.acks == 0;
+        self.quinn.close(self.shared.clock.to_std(now), code.into(), reason);
+        self.settle();
     }
 
     /// Follows every call that can concern the endpoint or the timers.
@@ -212,6 +223,7 @@ impl quic::Connection for Connection {
                 quinn_proto::Event::Connected => self.secured(),
                 quinn_proto::Event::ConnectionLost { reason } => {
                     self.is_alone |= !matches!(reason, ConnectionError::TransportError(_));
+                    self.last_stream_of_close = last_stream_of(&reason);
                     Event::Ended(reason_of(reason, &self.starter))
                 }
                 quinn_proto::Event::Stream(event) => match event {
@@ -266,11 +278,17 @@ impl quic::Connection for Connection {
     }
 
     fn close(&mut self, now: Instant, code: Option<u32>) {
-        // A peer that has never acknowledged anything may not exist.
-        self.is_alone |= self.quinn.stats().frame_rx.acks == 0;
         let (code, reason) = code.map_or((codes::connection::INTERNAL_ERROR, ABORTED), |code| (code, &[]));
-        self.quinn.close(self.shared.clock.to_std(now), code.into(), Bytes::from_static(reason));
-        self.settle();
+        self.close_with(now, code, Bytes::from_static(reason));
+    }
+
+    fn close_after(&mut self, now: Instant, code: u32, last_stream: u32) {
+        // A reason is shortened to fit its packet. The full stop shows that the number is whole.
+        self.close_with(now, code, format!("{LAST_STREAM}{last_stream}.").into());
+    }
+
+    fn last_stream_of_close(&self) -> Option<u32> {
+        self.last_stream_of_close
     }
 
     fn is_over(&self) -> bool {
@@ -346,6 +364,11 @@ impl quic::Connection for Connection {
     fn is_acknowledged(&mut self, unfinished: u64) -> bool {
         send_window::is_empty(&mut self.quinn, stream_id(unfinished))
     }
+}
+
+fn last_stream_of(error: &ConnectionError) -> Option<u32> {
+    let ConnectionError::ApplicationClosed(close) = error else { return None };
+    str::from_utf8(&close.reason).ok()?.strip_prefix(LAST_STREAM)?.strip_suffix('.')?.parse().ok()
 }
 
 impl Drop for Connection {

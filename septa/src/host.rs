@@ -46,6 +46,7 @@ pub use septa_core::{
     host::{Action, Datagrams, Event, Host, HostBuilder, Output, Running, StreamId},
     node::{DialFailure, Endpoints, Snapshot, WallTime},
     noise::Credentials,
+    opener::{OpenFailure, OpenId, OpenOutcome, Opener},
     protocol::identify::Info,
     requests::{Event as RequestsEvent, Requests},
     sync::Arc,

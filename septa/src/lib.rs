@@ -120,7 +120,7 @@ pub use septa_core::{
         CloseReason, Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, ReadError, WriteError,
     },
     machine::InboundLimits,
-    node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered},
+    node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered, UndeliveredCause},
     requests::{CircuitBreaker, RequestOptions},
     trace::Propagator,
     websocket::Config as WebSocketConfig,

@@ -2,6 +2,7 @@
 //!
 //! `cargo quick` runs these. Tests of the protocols on top belong to their own crates.
 
+mod draining;
 mod fuzzed_handler;
 mod fuzzing;
 mod readme;

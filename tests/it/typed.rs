@@ -15,7 +15,7 @@ const MIB: usize = 1024 * 1024;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs `test` with the node of a server, which the client has only begun to dial.
-fn with_server<F>(test: fn(Context, Node) -> F)
+pub(crate) fn with_server<F>(test: fn(Context, Node) -> F)
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {
@@ -51,7 +51,7 @@ fn reports<'a>(cx: &'a Context, node: &Node) -> impl Future<Output = Vec<String>
 }
 
 #[test]
-fn five_hundred_requests_at_once_are_served_64_at_a_time() {
+fn five_hundred_requests_at_once_are_served_224_at_a_time() {
     with_server(|cx, server| async move {
         let clock = cx.clone();
         server.typed_requests("/length/1", Format::Cbor)?.serve(move |_peer, text: String| {
@@ -79,7 +79,7 @@ fn five_hundred_requests_at_once_are_served_64_at_a_time() {
         for task in tasks {
             task.await;
         }
-        assert_eq!(cx.shared(|counts: &mut (u32, u32)| *counts), (0, 64));
+        assert_eq!(cx.shared(|counts: &mut (u32, u32)| *counts), (0, 224));
         Ok(())
     });
 }
@@ -150,14 +150,14 @@ async fn a_request_can_have_1_mib_and_a_response_10() -> Result<()> {
 }
 
 #[test]
-fn a_handler_that_never_ends_delays_neither_its_client_nor_a_shutdown() {
+fn a_cancelled_handler_delays_neither_its_client_nor_a_shutdown() {
     with_server(|cx, server| async move {
-        server.typed_requests::<(), ()>("/wait/1", Format::Json)?.serve(|_peer, ()| pending());
+        server.typed_requests::<(), ()>("/wait/1", Format::Json)?.with_cancellation().serve(|_peer, ()| pending());
         let wait = cx.node().typed_requests::<(), ()>("/wait/1", Format::Json)?;
         let response = cx.timeout(11 * SECOND, wait.request(server.peer_id(), &())).await?;
         assert_eq!(response.unwrap_err().code(), "timed_out");
 
-        cx.timeout(5 * SECOND, server.shutdown(60 * SECOND)).await?;
+        cx.timeout(5 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
         Ok(())
     });
 }

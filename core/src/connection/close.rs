@@ -10,7 +10,7 @@ use super::{
     streams::{RETIRE_CHECKS, Retiring},
 };
 use crate::{
-    Instant, Role,
+    Instant, ProtocolId, Role,
     node::UndeliveredCause,
     time::TimerTable,
     yamux::{self, Outstanding},
@@ -98,6 +98,12 @@ impl Connection {
             }
             _ => self.close(now, code),
         }
+    }
+
+    /// Returns until when a shutdown waits for the inbound streams whose protocols `is_work` selects.
+    pub(crate) fn busy_until(&mut self, now: Instant, is_work: &dyn Fn(&ProtocolId) -> bool) -> Instant {
+        let Phase::Open(streams) = &mut self.phase else { return Instant::EPOCH };
+        streams.inbound_busy_until(now, self.role, is_work)
     }
 
     /// Checks whether the streams of a retiring connection still carry data, and drains it if they do not.
@@ -285,11 +291,26 @@ impl Connection {
             _ => false,
         };
         if speaks_yamux && !self.is_holding_back() {
-            self.sealed_output.extend_from_slice(&yamux::go_away_frame(code));
+            let frame = yamux::go_away_frame(code, self.is_septa() && self.has_answered_all());
+            self.sealed_output.extend_from_slice(&frame);
             self.linger(reason);
         } else {
             self.closed(reason);
         }
+    }
+
+    /// Whether each inbound stream that the application can have seen was answered or reset before a GoAway sent now.
+    fn has_answered_all(&self) -> bool {
+        match &self.phase {
+            Phase::Open(streams) => streams.draining.is_some() && streams.session.is_flushed(),
+            _ => true,
+        }
+    }
+
+    /// Whether the peer has shown in the handshake that it runs Septa.
+    #[doc(hidden)]
+    pub fn is_septa(&self) -> bool {
+        self.secured.as_ref().is_some_and(|secured| secured.takes_early_end)
     }
 
     /// Records why the connection ends. Only the first reason counts.

@@ -1,6 +1,6 @@
 //! Advisory codes of stream resets and of GoAway, as go-libp2p defines them.
 //!
-//! A peer can send any number. Codes are reported but never acted upon. Error texts explain them in words.
+//! A peer can send any number. Error texts explain the codes in words.
 
 use core::fmt;
 
@@ -32,6 +32,10 @@ pub mod stream {
     pub(crate) const UNSENDABLE: u32 = 0x5e02;
     /// The application's handler has failed. This code is Septa's own, from outside the range of libp2p.
     pub const HANDLER_FAILED: u32 = 0x5e03;
+    /// Septa's own: the node is ending its service, and its application has not seen the stream.
+    ///
+    /// The peer sends a request again after this code, so never use it for one that was acted on.
+    pub const NOT_HANDLED: u32 = 0x5e04;
 
     /// Returns what to try after the peer has sent `code`.
     pub(crate) fn hint(code: u32) -> Option<&'static str> {
@@ -55,6 +59,7 @@ pub mod stream {
             SHUTDOWN => "it is shutting down",
             GATED => "its policy forbids it",
             HANDLER_FAILED => "its handler has failed",
+            NOT_HANDLED => "it is shutting down, and has not handled the stream",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",
             _ => return None,
         })

@@ -69,20 +69,24 @@ impl Connection {
         }
 
         self.drain_if_retired();
+        let now = self.now;
+        let mut refusals = None;
         if let Phase::Open(streams) = &mut self.phase
             && let Mux::Quic(session) = &mut streams.session
         {
             session.pump();
             if let Some(code) = streams.draining {
+                // A close drops the frames that have not left, and the peer would be in doubt about refused streams.
+                refusals = session.poll_refusals(now, out);
                 session.check_flushed();
-                if streams.is_flushed() {
+                if refusals.is_none() && streams.is_flushed() {
                     self.send_go_away(code, CloseReason::Local);
                 }
             }
         }
 
-        let now = self.now;
-        let datagrams = self.quic()?.poll_transmit(now, out);
+        let session = self.quic()?;
+        let datagrams = refusals.or_else(|| session.poll_transmit(now, out));
         self.update_path();
         match datagrams {
             Some(datagrams) => self.count_sent(datagrams.len),
@@ -245,8 +249,13 @@ impl Connection {
     /// Tells the peer of the end, unless it knows. Without a code, it learns that data may be lost.
     pub(super) fn close_quic(&mut self, code: Option<u32>) {
         let now = self.now;
+        let is_septa = self.is_septa();
         if let Some(session) = self.quic() {
-            session.quic.close(now, code);
+            let last_taken = session.last_taken();
+            match code {
+                Some(code) if is_septa => session.quic.close_after(now, code, last_taken),
+                _ => session.quic.close(now, code),
+            }
             if code.is_none() {
                 session.quic.leave();
             }

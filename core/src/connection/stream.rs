@@ -12,7 +12,7 @@ use super::{
     streams::{Entry, EntryState},
 };
 use crate::{
-    ProtocolId,
+    Instant, ProtocolId,
     yamux::{self, Outstanding, Priority, Purpose, StreamId},
 };
 
@@ -160,6 +160,26 @@ impl Stream<'_> {
         if let Phase::Open(streams) = &mut self.connection.phase {
             streams.delay_close(self.id, &mut self.connection.events);
         }
+    }
+
+    /// Whether the stream has failed before the peer's application could see it. False if that is not certain.
+    #[doc(hidden)]
+    pub fn is_unhandled(&self) -> bool {
+        self.connection.streams().is_some_and(|streams| streams.is_unhandled(self.id))
+    }
+
+    /// Keeps the loss of further output from being reported. On a new stream, this lasts until the protocol is agreed.
+    #[doc(hidden)]
+    pub fn excuse_output(&mut self) {
+        if let Phase::Open(streams) = &mut self.connection.phase {
+            streams.excuse_output(self.id);
+        }
+    }
+
+    /// Returns until when a shutdown waits for the handler of this stream, unless more input comes.
+    #[doc(hidden)]
+    pub fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
+        self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
     /// Undoes [`hold`](Self::hold).

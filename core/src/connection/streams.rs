@@ -13,6 +13,7 @@ mod negotiating;
 mod outstanding;
 mod retiring;
 mod unfinished;
+mod work;
 
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::time::Duration;
@@ -231,6 +232,7 @@ impl Streams {
 
     fn handle_readable(&mut self, id: StreamId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
+        entry.active_at = cx.now;
         match entry.state {
             EntryState::Negotiating(_) => self.drive_negotiation(id, cx),
             EntryState::Agreed(_) | EntryState::Refused(_) => entry.wake_readable(id, cx.events),

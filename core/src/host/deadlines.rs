@@ -38,7 +38,7 @@ impl Host {
         if node_deadline.is_some_and(|deadline| deadline <= now) {
             self.node_mut().handle_timeout(now);
         }
-        if self.cut_at.take_if(|at| *at <= now).is_some() {
+        if self.ending.as_mut().and_then(|ending| ending.cut_at.take_if(|at| *at <= now)).is_some() {
             self.cut_off();
         }
         while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {

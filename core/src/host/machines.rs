@@ -9,13 +9,13 @@ use core::{
     ops::{Index, IndexMut},
 };
 
-use super::{Event, Host, MAX_CLOSED, Output, Shutdown, StreamId, traversal::Companion};
+use super::{Event, Host, MAX_CLOSED, Output, StreamId, traversal::Companion};
 use crate::{
     Connection, ConnectionId, Instant, ProtocolId,
     connection::codes,
     machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
     metrics::Metrics,
-    node::Path,
+    node::{Path, Stage},
     time::earlier,
 };
 
@@ -64,6 +64,8 @@ trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
+    fn drain(&mut self);
+    fn work(&self) -> Option<usize>;
     fn backlog(&self) -> usize;
     fn stop(&mut self, now: Instant, host: &mut Host);
     fn has_output(&self) -> [bool; 2];
@@ -89,6 +91,14 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         let Some(companion) = companion else { return carrier.drive(now, host) };
         // Also before the round, so that the machine does not act on an outdated view of the host.
         companion.drive(now, carrier, host) | carrier.drive(now, host) | companion.drive(now, carrier, host)
+    }
+
+    fn drain(&mut self) {
+        self.carrier.drain();
+    }
+
+    fn work(&self) -> Option<usize> {
+        self.carrier.work()
     }
 
     fn backlog(&self) -> usize {
@@ -141,7 +151,7 @@ impl Host {
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
         self.builtins.as_ref().ok_or(AcceptError::Bare)?;
-        if self.shutdown != Shutdown::Running {
+        if Host::is_shutting_down(self) {
             return Err(AcceptError::ShutDown);
         }
         let others = self.config.protocols.clone();
@@ -219,7 +229,7 @@ impl Host {
 
     pub(super) fn machines_deadline(&self) -> Option<Instant> {
         let deadline = |slot: &Slot| if slot.is_due { Some(self.now) } else { slot.carrier.poll_timeout() };
-        self.slots_of_machines().filter_map(deadline).min().filter(|_| self.shutdown != Shutdown::Reported)
+        self.slots_of_machines().filter_map(deadline).min().filter(|_| self.stage() != Stage::Stopping)
     }
 
     /// Works like [`poll`](Self::poll), for a host with machines.
@@ -231,7 +241,7 @@ impl Host {
                 if rounds.next().is_some() && self.drive_machines() {
                     continue;
                 }
-                if self.shutdown != Shutdown::Running && self.advance_shutdown() {
+                if self.ending.is_some() && self.advance_shutdown() {
                     continue;
                 }
                 return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle());
@@ -285,6 +295,23 @@ impl Host {
         self.parting = None;
     }
 
+    /// Makes the machines refuse new work for the application.
+    pub(super) fn drain_machines(&mut self) {
+        for slot in self.machines.iter_mut().flat_map(|machines| &mut machines.slots) {
+            slot.carrier.drain();
+        }
+    }
+
+    pub(super) fn work_of_machines(&self) -> usize {
+        self.slots_of_machines().filter_map(|slot| slot.carrier.work()).fold(0, usize::saturating_add)
+    }
+
+    /// Whether a peer's stream would be new work for the application: a request, or a stream that no machine serves.
+    pub(super) fn brings_work(&self, protocol: &ProtocolId) -> bool {
+        let server = self.slots_of_machines().find(|slot| slot.carrier.served().contains(protocol));
+        server.is_none_or(|slot| slot.carrier.work().is_some())
+    }
+
     pub(super) fn backlog_of_machines(&self) -> usize {
         self.slots_of_machines().map(|slot| slot.carrier.backlog()).fold(0, usize::saturating_add)
     }
@@ -306,7 +333,8 @@ impl Host {
 
     /// Gives each machine that is due one round. False if none was.
     fn drive_machines(&mut self) -> bool {
-        let Some(mut machines) = self.machines.take_if(|_| self.shutdown != Shutdown::Reported) else { return false };
+        let has_stopped = self.stage() == Stage::Stopping;
+        let Some(mut machines) = self.machines.take_if(|_| !has_stopped) else { return false };
 
         let now = self.now;
         let mut has_driven = false;
@@ -352,6 +380,10 @@ impl Host {
 }
 
 impl Machines {
+    pub(super) fn serves(&self, protocol: &ProtocolId) -> bool {
+        self.slots.iter().any(|slot| slot.carrier.served().contains(protocol))
+    }
+
     /// Passes an event to the machines. Returns it unless it is about a stream of theirs.
     fn offer(&mut self, mut event: Event) -> Option<Event> {
         let is_for_all = matches!(

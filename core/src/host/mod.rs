@@ -63,7 +63,7 @@ use circuits::Circuits;
 use entry::Entry;
 use heap::Heap;
 use machines::Machines;
-use shutdown::Shutdown;
+use shutdown::Ending;
 use slots::Slots;
 use traversal::Traversing;
 use udp::Udp;
@@ -141,9 +141,8 @@ pub struct Host {
     heap: Option<Box<Heap>>,
     shares_ports: bool,
     congestion: Option<Congestion>,
-    shutdown: Shutdown,
-    /// When a shutdown cuts off the connections that are left.
-    cut_at: Option<Instant>,
+    /// Set once a shutdown has begun.
+    ending: Option<Box<Ending>>,
     /// The connection that machines can still use, during their last round before it closes.
     parting: Option<Box<(PeerId, ConnectionId)>>,
 }
@@ -205,8 +204,7 @@ impl Host {
             heap: None,
             shares_ports: false,
             congestion: None,
-            shutdown: Shutdown::Running,
-            cut_at: None,
+            ending: None,
             parting: None,
         }
     }

@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::Socket, traversal::Request};
+use super::{Action, Event, Host, Output, StreamId, Transmit, entry::Socket, traversal::Request};
 use crate::{
     Instant, connection,
     link::ConnectionMessage,
@@ -192,7 +192,7 @@ impl Host {
             }
         }
 
-        if self.shutdown != Shutdown::Reported
+        if self.stage() != node::Stage::Stopping
             && let Some(event) = self.node.poll_event()
         {
             return Some(Output::Event(Event::Node(event)));
@@ -223,7 +223,7 @@ impl Host {
                     None => self.request(Request::Cancel(id)),
                 },
                 node::Action::Send { to, message } => {
-                    if let (ConnectionMessage::Close { code }, Shutdown::Running) = (&message.0, self.shutdown) {
+                    if let (ConnectionMessage::Close { code }, false) = (&message.0, self.is_shutting_down()) {
                         self.flush_before_close(to, *code);
                     }
                     if let Some(connection) = self.connection(to) {
@@ -240,14 +240,11 @@ impl Host {
         if self.queue.capacity() > KEPT_CAPACITY {
             self.queue = VecDeque::new();
         }
-        if self.shutdown != Shutdown::Closing || !self.is_idle() {
+        if self.stage() != node::Stage::Closing || !self.is_idle() {
             return None;
         }
 
-        self.shutdown = Shutdown::Reported;
-        self.cut_at = None;
-        self.node_deadline = self.node.poll_timeout();
-        self.find_next_deadline();
+        self.end_shutdown();
         Some(Output::Event(Event::ShutDown))
     }
 }

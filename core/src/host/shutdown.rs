@@ -1,107 +1,194 @@
-//! The two phases of a shutdown: machines deliver what they have accepted, and then connections close.
+//! Measures what each stage of a shutdown waits for on a host, and tells the machines of the stages.
 
 use core::time::Duration;
 
-use super::Host;
-use crate::{Instant, time::earlier};
+use super::{Event, Host, Output};
+use crate::{
+    ConnectionId, Instant, ProtocolId,
+    node::{self, Shutdown, Stage, Undelivered, UndeliveredCause},
+    protocol::perf,
+    services,
+    time::earlier,
+};
 
-/// How long a shutdown without a deadline waits for machines that make no progress. Stops a peer that takes nothing, or
-/// cannot be reached, from delaying the end forever.
-const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Progress of [`Host::shutdown`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Shutdown {
-    Running,
-    /// Holds the lowest backlog of the machines so far, and when they reached it.
-    Delivering {
-        backlog: usize,
-        since: Instant,
-    },
-    Closing,
-    Reported,
+/// A shutdown, with the timers that a host needs for it.
+#[derive(Default, Debug)]
+pub(super) struct Ending {
+    stages: Shutdown,
+    /// The deadline, until the connections are cut off.
+    pub(super) cut_at: Option<Instant>,
+    /// When a stream that counts as work becomes idle.
+    idle_at: Option<Instant>,
+    /// Whether the application has yet to ask for the stages after [`Stage::Draining`].
+    is_held: bool,
 }
 
 impl Host {
-    /// Shuts the node down: delivers what its machines and streams have accepted, and closes every connection.
+    /// Shuts the node down: waits for the requests that were taken, delivers what was sent, and closes every connection.
     ///
-    /// New connections are refused, and the application can no longer dial or send. The shutdown goes on while data
-    /// makes progress. After 10 s without any, dials end, and the connections [close](crate::Connection::close) within
-    /// their own limits. [`Undelivered`](crate::node::Event::Undelivered) reports the rest.
-    /// [`Event::ShutDown`](super::Event::ShutDown) follows once the last socket is closed.
+    /// New connections, requests and streams of peers are refused. Once the application has answered its requests, it
+    /// can no longer dial or send. Each wait ends after 10 s without progress, and the connections then
+    /// [close](crate::Connection::close) within their own limits. [`Undelivered`](crate::node::Event::Undelivered)
+    /// reports the rest. [`Event::ShutDown`](super::Event::ShutDown) follows once the last socket is closed.
     pub fn shutdown(&mut self, now: Instant) {
-        self.advance(now);
-        if self.shutdown == Shutdown::Running {
-            self.flush_machines();
-            self.shutdown = Shutdown::Delivering { backlog: usize::MAX, since: self.now };
-            self.node_mut().prepare_shutdown();
-            self.wake_machines();
-            self.flush_machines();
-            self.advance_shutdown();
-        }
+        self.begin_shutdown(now, None, false);
     }
 
-    /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not data makes progress.
+    /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not there is progress.
     ///
-    /// Then it reports what is left, and cuts off the connections. Of several calls, the earliest deadline counts.
+    /// It also waits until the application has finished or released the streams that peers have opened, except those on
+    /// which it has awaited input for 2 s. At the deadline it reports what is left, and cuts off the connections. Of
+    /// several calls, the earliest deadline counts.
     ///
     /// It ends sooner if a peer has received the messages of a channel, but its application takes none. To wait for
     /// such a reader, flush the channel first.
     pub fn shutdown_within(&mut self, now: Instant, deadline: Duration) {
-        self.advance(now);
-        let cut_at = self.now.saturating_add(deadline).min(self.cut_at.unwrap_or(Instant::NEVER));
-        self.cut_at = Some(cut_at);
-        self.node_mut().set_drain_deadline(cut_at);
-        self.shutdown(now);
+        self.begin_shutdown(now, Some(deadline), false);
+    }
+
+    /// Refuses new work as a shutdown does, but keeps the node usable until [`shutdown`](Self::shutdown) is called.
+    ///
+    /// In between, a binding waits while the host [has work](Self::has_work), and ends its tasks and streams.
+    #[doc(hidden)]
+    pub fn drain(&mut self, now: Instant) {
+        if self.ending.is_none() {
+            self.begin_shutdown(now, None, true);
+        }
+    }
+
+    /// Whether a shutdown is waiting for requests or streams that the application has taken.
+    #[doc(hidden)]
+    pub fn has_work(&mut self) -> bool {
+        self.stage() == Stage::Draining && self.work() > 0
+    }
+
+    #[inline]
+    pub(super) fn stage(&self) -> Stage {
+        self.ending.as_ref().map_or(Stage::Running, |ending| ending.stages.stage())
     }
 
     /// The earlier of the deadlines of the node and of a shutdown.
     pub(super) fn find_node_deadline(&self) -> Option<Instant> {
-        earlier(self.node.poll_timeout(), self.cut_at.or(self.stalls_at()))
+        let of_shutdown = |ending: &Ending| earlier(ending.cut_at.or(ending.stages.poll_timeout()), ending.idle_at);
+        earlier(self.node.poll_timeout(), self.ending.as_deref().and_then(of_shutdown))
     }
 
     /// Takes the next step of a shutdown, after the machines have had their rounds. True if there was one.
     pub(super) fn advance_shutdown(&mut self) -> bool {
-        match self.shutdown {
-            Shutdown::Delivering { backlog: lowest, .. } => {
-                let backlog = self.backlog_of_machines();
-                if (1..lowest).contains(&backlog) {
-                    self.shutdown = Shutdown::Delivering { backlog, since: self.now };
-                    self.has_backlog = true;
-                } else if backlog == 0 || self.stalls_at().is_some_and(|at| at <= self.now) {
-                    // Machines run on, because a connection sees finer progress and waits for the streams they hold.
-                    self.close_connections();
-                } else {
-                    return false;
-                }
-                true
-            }
-            Shutdown::Closing => self.is_idle() && self.stop_undelivered_machines(),
-            Shutdown::Running | Shutdown::Reported => false,
+        let deadline = self.find_node_deadline();
+        let left = match self.stage() {
+            Stage::Draining if self.ending.as_ref().is_some_and(|ending| ending.is_held) => return false,
+            Stage::Draining => self.work(),
+            Stage::Delivering => self.backlog_of_machines(),
+            Stage::Closing => return self.is_idle() && self.stop_undelivered_machines(),
+            Stage::Running | Stage::Stopping => return false,
+        };
+
+        if self.ending.as_mut().is_some_and(|ending| ending.stages.is_stage_over(self.now, left)) {
+            self.enter_next_stage();
+            return true;
         }
+        let has_moved = deadline != self.find_node_deadline();
+        self.has_backlog |= has_moved;
+        has_moved
     }
 
     /// Ends a shutdown whose deadline has passed.
     pub(super) fn cut_off(&mut self) {
-        let now = self.now;
+        if self.stage() == Stage::Draining {
+            self.enter_next_stage();
+        }
         self.stop_undelivered_machines();
-        self.close_connections();
+        if self.stage() == Stage::Delivering {
+            self.enter_next_stage();
+        }
+
+        let now = self.now;
         for id in self.slots.connections() {
             self.end_input(now, id, |connection| connection.cut_off(now));
         }
     }
 
-    fn stalls_at(&self) -> Option<Instant> {
-        let (Shutdown::Delivering { since, .. }, None) = (self.shutdown, self.cut_at) else { return None };
-        Some(since.saturating_add(STALL_TIMEOUT))
+    /// Ends a shutdown whose connections have closed.
+    #[cold]
+    pub(super) fn end_shutdown(&mut self) {
+        if let Some(ending) = &mut self.ending {
+            ending.stages.advance(self.now, &mut self.node);
+            ending.cut_at = None;
+        }
+        self.node_deadline = self.node.poll_timeout();
+        self.find_next_deadline();
     }
 
-    fn close_connections(&mut self) {
-        if let Shutdown::Delivering { .. } = self.shutdown {
-            let now = self.now;
-            self.shutdown = Shutdown::Closing;
-            self.wake_machines();
-            self.node_mut().shutdown(now);
+    fn begin_shutdown(&mut self, now: Instant, deadline: Option<Duration>, is_held: bool) {
+        self.advance(now);
+        match self.stage() {
+            Stage::Running => self.flush_machines(),
+            Stage::Stopping => return,
+            Stage::Draining | Stage::Delivering | Stage::Closing => {}
+        }
+
+        let ending = self.ending.get_or_insert_default();
+        ending.stages.begin(deadline.map(|deadline| self.now.saturating_add(deadline)), &mut self.node);
+        ending.cut_at = ending.stages.deadline();
+        ending.is_held = is_held;
+        self.has_backlog = true;
+        self.drain_machines();
+
+        while self.stage() < Stage::Closing && self.advance_shutdown() {}
+        if self.stage() == Stage::Draining {
+            // Only the poll of a host with machines goes through the stages.
+            self.machines.get_or_insert_default();
+        }
+    }
+
+    fn enter_next_stage(&mut self) {
+        if self.stage() == Stage::Draining {
+            self.report_busy_streams();
+        }
+        if let Some(ending) = &mut self.ending {
+            ending.stages.advance(self.now, &mut self.node);
+            ending.idle_at = None;
+        }
+        self.has_backlog = true;
+
+        // Machines run on while connections close, because those wait for the streams that machines hold.
+        self.wake_machines();
+        if self.stage() == Stage::Delivering {
+            self.flush_machines();
+        }
+    }
+
+    /// Counts the requests that the application holds. Its streams count as one more.
+    fn work(&mut self) -> usize {
+        let busy_until = self.slots.connections().into_iter().filter_map(|id| self.busy_until(id)).max();
+        if let Some(ending) = &mut self.ending {
+            ending.idle_at = busy_until.filter(|until| *until != Instant::NEVER && !ending.is_held);
+        }
+        self.work_of_machines().saturating_add(busy_until.is_some().into())
+    }
+
+    /// Returns until when the application's streams on a connection count as work, if they do.
+    fn busy_until(&mut self, id: ConnectionId) -> Option<Instant> {
+        // Without a deadline, a stream that the application has forgotten would always delay the end.
+        self.ending.as_ref().filter(|ending| ending.is_held || ending.stages.deadline().is_some())?;
+        self.builtins.as_ref()?;
+
+        let is_work = |protocol: &ProtocolId| {
+            let is_built_in = services::PROTOCOLS.contains(protocol) || *protocol == perf::PROTOCOL;
+            !is_built_in && !self.machines.as_ref().is_some_and(|machines| machines.serves(protocol))
+        };
+        let until = self.slots.get_mut(id)?.connection.busy_until(self.now, &is_work);
+        (until > self.now).then_some(until)
+    }
+
+    fn report_busy_streams(&mut self) {
+        for id in self.slots.connections() {
+            if self.busy_until(id).is_some() {
+                let peer = self.connection_ref(id).and_then(|connection| connection.peer());
+                let report = Undelivered::new(peer, None, 0, UndeliveredCause::Stopped);
+                self.push(Output::Event(Event::Node(node::Event::Undelivered(report))));
+            }
         }
     }
 }

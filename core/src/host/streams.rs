@@ -109,7 +109,16 @@ impl Host {
             self.with_services(index, |services, connection| accept(services, connection, now, stream, max_download));
             return None;
         }
-        Some(Event::Accepted { peer, stream: StreamId { connection: entry.id, stream }, protocol })
+
+        let stream = StreamId { connection: entry.id, stream };
+        let is_handshake = entry.connection.own_handshake_protocol() == Some(&protocol);
+        if self.ending.is_some() && !is_handshake && self.brings_work(&protocol) {
+            let mut refused = self.stream(stream)?;
+            refused.reset(connection::codes::stream::NOT_HANDLED);
+            refused.release();
+            return None;
+        }
+        Some(Event::Accepted { peer, stream, protocol })
     }
 
     /// Turns an event of a connection into one for the application, unless the host handles it itself.

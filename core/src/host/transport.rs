@@ -5,12 +5,12 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::{Event, Host, Output, Shutdown, StreamId};
+use super::{Event, Host, Output, StreamId};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
     machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
-    node::{self, DialFailure, DialId, Endpoints, MessageCounts, Scope},
+    node::{self, DialError, DialFailure, DialId, Endpoints, MessageCounts, Scope},
     services::Services,
     yamux::MemoryPool,
 };
@@ -101,6 +101,28 @@ impl Transport for Host {
         self.node_mut().redial(now, peer)
     }
 
+    fn dial_for_call(&mut self, now: Instant, peer: PeerId, is_explicit: bool) -> Result<(), DialError> {
+        self.node_mut().dial_for_call(now, peer, is_explicit)
+    }
+
+    fn is_expected(&mut self, peer: &PeerId) -> bool {
+        self.node().is_expected(peer)
+    }
+
+    fn is_septa(&mut self, connection: ConnectionId) -> bool {
+        self.connection_ref(connection).is_some_and(|connection| connection.is_septa())
+    }
+
+    fn is_unhandled(&mut self, stream: StreamId) -> bool {
+        self.stream(stream).is_some_and(|stream| stream.is_unhandled())
+    }
+
+    fn excuse_output(&mut self, stream: StreamId) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.excuse_output();
+        }
+    }
+
     fn memory(&mut self) -> MemoryPool {
         self.config.yamux.memory.clone()
     }
@@ -110,7 +132,7 @@ impl Transport for Host {
     }
 
     fn is_shutting_down(&mut self) -> bool {
-        self.shutdown != Shutdown::Running
+        Host::is_shutting_down(self)
     }
 
     fn report(&mut self, event: node::Event) {

@@ -122,9 +122,9 @@ impl Host {
         }
     }
 
-    /// Whether [`shutdown`](Self::shutdown) was called.
+    /// Whether [`shutdown`](Self::shutdown) was called, and no longer waits for the application's work.
     pub fn is_shutting_down(&self) -> bool {
-        self.shutdown != super::Shutdown::Running
+        self.stage() >= node::Stage::Delivering
     }
 
     /// Sets up a connection on a circuit that an attempt has asked for, if it is still wanted.

@@ -34,8 +34,12 @@ mod tests;
 mod transport;
 
 pub use buffers::Buffers;
+#[doc(hidden)]
+pub use carrier::Unreached;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, AsUnmanaged, Carrier, Runnable};
-pub(crate) use carrier::{Deadlines, Excess, Hold, Io, UniqueQueue, Unmanaged, Verdict, report_loss};
+pub(crate) use carrier::{
+    Deadlines, Excess, Hold, Io, Obstacle, Redial, Route, UniqueQueue, Unmanaged, Verdict, report_loss,
+};
 pub use command::Wish;
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};

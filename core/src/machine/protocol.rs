@@ -73,7 +73,10 @@ pub trait Protocol {
     /// Handles the response to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}
 
-    /// Handles the beginning of the node's shutdown. Messages that the machine writes in response are still sent.
+    /// Handles the node's shutdown. Messages that the machine writes in response are still sent.
+    ///
+    /// It comes once the application has answered the requests and streams that it had taken, since those can need
+    /// the machine.
     fn handle_shutdown(&mut self, now: Instant) {}
 
     /// Whether the protocol recovers from lost messages by itself. Must not change.

@@ -9,7 +9,7 @@ use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, WriteError},
-    node::{DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope},
+    node::{DialError, DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope},
     stream_id::StreamId,
     yamux::MemoryPool,
 };
@@ -83,6 +83,34 @@ pub trait Transport {
         false
     }
 
+    /// Calls [`Node::dial_for_call`].
+    #[doc(hidden)]
+    fn dial_for_call(&mut self, _now: Instant, _peer: PeerId, _is_explicit: bool) -> Result<(), DialError> {
+        Ok(())
+    }
+
+    /// Calls [`Node::is_expected`].
+    #[doc(hidden)]
+    fn is_expected(&mut self, _peer: &PeerId) -> bool {
+        false
+    }
+
+    /// Calls [`Connection::is_septa`](crate::Connection::is_septa).
+    #[doc(hidden)]
+    fn is_septa(&mut self, _connection: ConnectionId) -> bool {
+        false
+    }
+
+    /// Calls [`Stream::is_unhandled`](crate::connection::Stream::is_unhandled).
+    #[doc(hidden)]
+    fn is_unhandled(&mut self, _stream: StreamId) -> bool {
+        false
+    }
+
+    /// Calls [`Stream::excuse_output`](crate::connection::Stream::excuse_output).
+    #[doc(hidden)]
+    fn excuse_output(&mut self, _stream: StreamId) {}
+
     /// The memory that the node's connections share.
     #[doc(hidden)]
     fn memory(&mut self) -> MemoryPool {
@@ -92,7 +120,7 @@ pub trait Transport {
     /// Calls [`Node::dial_candidates`].
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId>;
 
-    /// Whether a shutdown of the node has begun.
+    /// Whether the node is shutting down, and no longer waits for the application's work.
     fn is_shutting_down(&mut self) -> bool {
         false
     }

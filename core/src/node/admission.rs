@@ -84,7 +84,7 @@ impl Node {
 
     /// Checks whether an inbound transport from `remote` can be admitted. The IP of a trusted proxy does not count.
     fn admit_transport(&mut self, remote: &Multiaddr, is_proxy: bool) -> Result<Slot, DenyReason> {
-        if self.is_leaving {
+        if self.is_draining {
             return Err(DenyReason::ShuttingDown);
         }
         if !is_proxy && self.is_banned_addr(remote) {

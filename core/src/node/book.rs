@@ -301,12 +301,23 @@ impl Book {
     }
 
     pub(super) fn is_redialable(&self, peer: &PeerId) -> bool {
-        self.peers.get(peer).is_some_and(|entry| entry.is_redialable)
+        self.peers.get(peer).is_some_and(|entry| entry.is_redialable == Some(true))
+    }
+
+    /// Whether the application has disconnected the peer or cancelled its dials, since it last connected.
+    pub(super) fn is_dismissed(&self, peer: &PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|entry| entry.is_redialable == Some(false))
+    }
+
+    pub(super) fn end_dismissal(&mut self, peer: &PeerId) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.is_redialable.take_if(|is_redialable| !*is_redialable);
+        }
     }
 
     pub(super) fn set_redialable(&mut self, peer: &PeerId, is_redialable: bool) {
         if let Some(entry) = self.peers.get_mut(peer) {
-            entry.is_redialable = is_redialable;
+            entry.is_redialable = Some(is_redialable);
         }
     }
 

@@ -110,6 +110,7 @@ impl Node {
             self.peer_entry(id).intent = intent;
         }
         if intent == Intent::Persistent {
+            self.book.end_dismissal(&id);
             // In this order, a dial that fails at once is not followed immediately by another one.
             if has_new {
                 let _ = self.step(id, Input::NewAddr);
@@ -237,6 +238,38 @@ impl Node {
         }
     }
 
+    /// Dials a peer for a call that waits, even during a backoff. The caller paces these dials.
+    ///
+    /// With `is_explicit`, the application has asked for the dial. Otherwise there is none for a peer that it has
+    /// disconnected, or while the only socket of its loop is in use.
+    ///
+    /// # Errors
+    /// See [`DialError`]. No dial has begun.
+    #[doc(hidden)]
+    pub fn dial_for_call(&mut self, now: Instant, id: PeerId, is_explicit: bool) -> Result<(), DialError> {
+        self.advance(now);
+        self.check(id)?;
+        if is_explicit {
+            self.book.end_dismissal(&id);
+        } else if self.book.is_dismissed(&id) || !(self.is_idle() || self.can_add_socket(&id)) {
+            return Ok(());
+        }
+
+        // These dials would use up the attempts of a transient peer within seconds.
+        if let Some(peer) = self.peers.get_mut(&id)
+            && (peer.intent, peer.dial_state) == (Intent::Transient, DialState::Waiting)
+        {
+            peer.failures = peer.failures.saturating_sub(1);
+        }
+        self.connect(now, id).map(drop)
+    }
+
+    /// Whether a peer that is away is likely to return: it is kept or has been connected, and was not disconnected.
+    #[doc(hidden)]
+    pub fn is_expected(&self, id: &PeerId) -> bool {
+        self.book.is_redialable(id) || (self.book.intent(id) == Some(Intent::Persistent) && !self.book.is_dismissed(id))
+    }
+
     /// Aborts dialing a peer.
     ///
     /// Its connections and its intent stay. A persistent peer is dialed again when its connection is next lost, or
@@ -283,6 +316,7 @@ impl Node {
     /// Refuses inbound connections and the application's dials, while machines deliver their last messages.
     #[doc(hidden)]
     pub fn prepare_shutdown(&mut self) {
+        self.is_draining = true;
         self.is_leaving = true;
     }
 

@@ -167,7 +167,7 @@ impl Node {
             peers: self.peers.keys().filter_map(|peer| self.peer_info(peer)).collect(),
             others: others.filter_map(|id| self.connection_info(*id)).collect(),
             bans: self.ban_infos().collect(),
-            shutting_down: self.is_leaving,
+            shutting_down: self.is_draining,
         }
     }
 

@@ -53,6 +53,7 @@ mod rate_limit;
 mod retry;
 mod scope;
 mod score;
+mod shutdown;
 mod silence;
 mod snapshot;
 mod stats;
@@ -103,6 +104,8 @@ pub use punching::{MAX_PUNCH_ADDRS, Punch};
 pub use rate_limit::{Limited, RateLimits};
 pub use scope::Scope;
 pub use score::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold};
+#[doc(hidden)]
+pub use shutdown::{Shutdown, Stage};
 pub use snapshot::{KnownAddr, KnownPeer, Provenance, Snapshot};
 pub use stats::{Counters, NodeStats, Refusals};
 pub use token_bucket::{MAX_FILL_TIME, Rate};
@@ -267,6 +270,8 @@ pub struct Node {
     drain_deadline: Option<Instant>,
     /// Whether the first phase of a shutdown has begun, in which only machines can dial.
     is_leaving: bool,
+    /// Whether a shutdown has begun, so that inbound connections are refused.
+    is_draining: bool,
 }
 
 impl Node {
@@ -326,6 +331,7 @@ impl Node {
             shutting_down: false,
             drain_deadline: None,
             is_leaving: false,
+            is_draining: false,
         })
     }
 

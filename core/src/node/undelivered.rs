@@ -62,18 +62,36 @@ pub enum UndeliveredCause {
     /// A typed response was not sent, and its request was refused.
     #[error("the response is too long or cannot be encoded")]
     Unsendable,
+    /// A shutdown has ended before the application answered requests that it had taken.
+    #[error("the shutdown has cut off work on requests; {}", self.advice())]
+    Unanswered,
+    /// The peer has turned this node away several times in a row.
+    #[error("the peer denies this node: it is full, or its bans or its allow-list keep this node out")]
+    Denied,
+    /// Another peer has answered at the peer's addresses.
+    #[error("another peer answers at its address; {}", self.advice())]
+    WrongPeer,
+    /// The nodes have no protocol or swarm key in common, or the application's handshake was rejected.
+    #[error("the handshake with the peer is rejected; {}", self.advice())]
+    Incompatible,
 }
 
 crate::error_hints!(UndeliveredCause {
     Self::Refused => "check its name, and that both ends or neither compress",
     Self::Rejected => "check that both ends have the same type, format and length limit",
     Self::Stopped => "give its shutdown more time",
+    Self::Unanswered => "give it more time",
+    Self::WrongPeer => "check whether the peer has a new key",
+    Self::Incompatible => "dial it to learn the cause",
 });
 
 impl Undelivered {
     /// Creates the report of messages that are no longer queued.
     pub fn new(peer: Option<PeerId>, protocol: Option<ProtocolId>, messages: u64, cause: UndeliveredCause) -> Self {
-        let is_in_doubt = !matches!(cause, UndeliveredCause::NoSubscriber | UndeliveredCause::Unsendable);
+        let is_in_doubt = !matches!(
+            cause,
+            UndeliveredCause::NoSubscriber | UndeliveredCause::Unsendable | UndeliveredCause::Unanswered
+        );
         Self { peer, protocol, messages, cause, is_queued: false, is_in_doubt }
     }
 

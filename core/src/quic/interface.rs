@@ -98,6 +98,14 @@ pub trait Connection: Send + Sync {
     fn ping(&mut self);
     /// Closes at once with `code`, or without one as a failure. Unacknowledged data is lost.
     fn close(&mut self, now: Instant, code: Option<u32>);
+    /// Works like [`close`](Self::close), and tells the peer that no stream with a higher number was handled.
+    fn close_after(&mut self, now: Instant, code: u32, _last_stream: u32) {
+        self.close(now, Some(code));
+    }
+    /// The number that the peer has given to [`close_after`](Self::close_after).
+    fn last_stream_of_close(&self) -> Option<u32> {
+        None
+    }
     /// Whether it has closed, and has nothing more to tell the peer.
     fn is_over(&self) -> bool;
     /// Makes the endpoint forget it, as dropping does. Received data stays readable.

@@ -181,7 +181,13 @@ impl Session {
         self.now = self.now.max(now);
         let datagrams = self.quic.poll_transmit(self.now, out);
         self.may_transmit = datagrams.is_some();
+        self.has_unsent_refusals &= datagrams.is_some();
         datagrams
+    }
+
+    /// Works like [`poll_transmit`](Self::poll_transmit), but only while refusals of streams may be waiting.
+    pub(crate) fn poll_refusals(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
+        if self.has_unsent_refusals { self.poll_transmit(now, out) } else { None }
     }
 
     pub(crate) fn wants_transmit(&self) -> bool {

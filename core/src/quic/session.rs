@@ -67,6 +67,9 @@ pub(crate) struct Session {
     pub(crate) loss: Option<UndeliveredCause>,
     check_released_at: Option<Instant>,
     refusing: Option<u32>,
+    /// The highest number of a forgotten inbound stream that may have been handled.
+    last_forgotten: u32,
+    pub(super) has_unsent_refusals: bool,
     /// Once the connection drains: since when, and the acknowledgements at the last check.
     draining: Option<(Instant, u64)>,
     open_armed: bool,
@@ -100,6 +103,8 @@ impl Session {
             loss: None,
             check_released_at: None,
             refusing: None,
+            last_forgotten: 0,
+            has_unsent_refusals: false,
             draining: None,
             open_armed: false,
             incoming_armed: true,
@@ -240,10 +245,23 @@ impl Session {
     }
 
     pub(crate) fn reset(&mut self, id: StreamId, code: u32) {
-        if self.held(id).is_some() {
-            self.abort(to_wire(id), code);
-            self.forget(id);
+        if self.held(id).is_none() {
+            return;
         }
+
+        let last_forgotten = self.last_forgotten;
+        self.abort(to_wire(id), code);
+        self.forget(id);
+        if code == codes::stream::NOT_HANDLED {
+            self.last_forgotten = last_forgotten;
+            self.has_unsent_refusals = true;
+        }
+    }
+
+    /// The highest number of an inbound stream that may have been handled, or 0.
+    pub(crate) fn last_taken(&self) -> u32 {
+        let inbound = self.streams.iter().filter(|(_, stream)| stream.is_inbound);
+        inbound.map(|(id, _)| id.get()).fold(self.last_forgotten, u32::max)
     }
 
     pub(crate) fn release(&mut self, id: StreamId) {
@@ -308,6 +326,7 @@ impl Session {
         }
 
         if stream.is_inbound {
+            self.last_forgotten = self.last_forgotten.max(id.get());
             self.quic.grant_stream();
             self.may_transmit = true;
         } else {

@@ -63,7 +63,7 @@ impl Breakers {
                     log!(INFO, "a peer answers requests again", peer = peer);
                 }
             }
-            Some(RequestError::TimedOut { .. } | RequestError::NotConnected { .. }) => {
+            Some(error) if error.is_at_deadline() => {
                 if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&peer) {
                     self.peers.pop_first();
                 }

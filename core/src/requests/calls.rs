@@ -35,7 +35,11 @@ pub(super) struct Call {
     pub(super) peer: PeerId,
     pub(super) began: Instant,
     pub(super) deadline: Instant,
-    /// Once it is sent: its stream, and its number there if that is multiplexed.
+    /// Kept until the end, since the peer may turn the request away.
+    pub(super) body: Bytes,
+    /// Whether the application has asked for a dial with it.
+    pub(super) is_dial_explicit: bool,
+    /// While it is sent: its stream, and its number there if that is multiplexed.
     pub(super) sent: Option<(StreamId, Option<RequestId>)>,
     pub(super) span: Span,
 }

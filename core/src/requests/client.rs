@@ -9,7 +9,8 @@ use super::{
     calls::{Call, Calls},
     error::RequestError,
     event::{Event, OutboundId},
-    outbound::{Exchange, Multiplexed, Next},
+    outbound::{Attempt, Exchange, Multiplexed, Next},
+    peer::{MAX_PENDING, MAX_STREAMS, Peer},
     setup::Setup,
 };
 use crate::{
@@ -21,32 +22,23 @@ use crate::{
     },
     collections::OrdMap,
     connection::codes::stream::NO_ERROR,
-    machine::{Io, Status, UniqueQueue},
-    node::MessageCounts,
+    machine::{Deadlines, Io, Obstacle, UniqueQueue},
+    node::{self, MessageCounts},
     stream_id::StreamId,
+    time::earlier,
 };
 
 /// Bounded by `max_peers`, and for each peer by `max_waiting` and `max_pending`.
 #[derive(Default)]
 pub(super) struct Client {
-    peers: OrdMap<PeerId, Peer>,
+    peers: OrdMap<PeerId, Box<Peer>>,
     streams: OrdMap<StreamId, (PeerId, Outbound)>,
     pub(super) calls: Calls,
     due_peers: UniqueQueue<PeerId>,
     due_streams: UniqueQueue<StreamId>,
+    /// When the peers with waiting requests are dialed or asked again.
+    attempts: Deadlines<PeerId>,
     is_closed: bool,
-}
-
-/// The requests to one peer. Exists while one waits or a stream is open.
-#[derive(Default)]
-struct Peer {
-    /// Requests that have no stream yet, in order of arrival.
-    waiting: OrdMap<OutboundId, Bytes>,
-    /// The multiplexed stream that takes new requests. Others, whose connections are being replaced, await responses.
-    current: Option<StreamId>,
-    streams: usize,
-    /// The connection for new streams may have changed since the last turn.
-    is_changed: bool,
 }
 
 enum Outbound {
@@ -61,6 +53,7 @@ impl Client {
         peer: PeerId,
         body: Payload<'_>,
         (now, timeout): (Instant, Duration),
+        is_dial_explicit: bool,
     ) -> Result<OutboundId, RequestError> {
         let checked = self.check(setup, peer, body.as_bytes().len());
         let checked = checked.and_then(|()| self.calls.breakers.as_mut().map_or(Ok(()), |it| it.check(now, peer)));
@@ -74,8 +67,12 @@ impl Client {
             Payload::Shared(bytes) => bytes.clone(),
             Payload::Copied(bytes) => Bytes::copy_from_slice(bytes),
         };
-        let id = self.calls.begin(Call { peer, began: now, deadline: now.saturating_add(timeout), sent: None, span });
-        self.peers.entry(peer).or_default().waiting.insert(id, body);
+        let deadline = now.saturating_add(timeout);
+        let id = self.calls.begin(Call { peer, began: now, deadline, body, is_dial_explicit, sent: None, span });
+
+        let to = self.peers.entry(peer).or_default();
+        to.waiting.insert(id);
+        to.route.is_dial_explicit |= is_dial_explicit;
         self.due_peers.push(peer);
         Ok(id)
     }
@@ -103,11 +100,7 @@ impl Client {
                 let current = self.current(peer).filter(|current| current.client.is_ready());
                 current.map_or(0, |current| config.max_pending.saturating_sub(current.calls.len()))
             }
-            Mode::Exchange => {
-                // A peer with the same options would refuse further ones.
-                let accepted = config.max_answering.saturating_add(setup.options.max_waiting_streams);
-                config.max_pending.min(accepted).saturating_sub(peer.streams)
-            }
+            Mode::Exchange => peer.max_exchanges(setup).saturating_sub(peer.streams),
         }
     }
 
@@ -128,7 +121,9 @@ impl Client {
     /// Takes a request that has ended out of its queue or its stream.
     fn withdraw(&mut self, id: OutboundId, Call { peer, sent, .. }: Call) {
         let Some((stream, number)) = sent else {
-            self.peers.get_mut(&peer).and_then(|peer| peer.waiting.remove(&id));
+            if let Some(peer) = self.peers.get_mut(&peer) {
+                peer.waiting.remove(&id);
+            }
             return self.forget_if_idle(peer);
         };
         if let (Some((_, Outbound::Multiplexed(shared))), Some(number)) = (self.streams.get_mut(&stream), number) {
@@ -154,7 +149,7 @@ impl Client {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0;
-        if is_due { Some(Instant::EPOCH) } else { self.calls.deadlines.next() }
+        if is_due { Some(Instant::EPOCH) } else { earlier(self.calls.deadlines.next(), self.attempts.next()) }
     }
 
     /// Fails every request. The next round resets the streams.
@@ -166,6 +161,7 @@ impl Client {
         }
 
         self.peers.clear();
+        self.attempts = Deadlines::default();
         for stream in self.streams.keys() {
             self.due_streams.push(*stream);
         }
@@ -187,6 +183,15 @@ impl Client {
         is_known
     }
 
+    pub(super) fn handle_node_event(&mut self, id: PeerId, event: &node::Event) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        peer.route.redial.handle_event(event);
+        if let node::Event::Opened { .. } = event {
+            // The peer may have restarted as another program.
+            peer.takes_surplus = None;
+        }
+    }
+
     pub(super) fn handle_change(&mut self, id: Option<PeerId>) {
         let peers = match id {
             Some(id) => self.peers.range_mut(id..=id),
@@ -200,11 +205,15 @@ impl Client {
 
     /// Gives each peer and stream that is due one turn, and then handles deadlines.
     pub(super) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
+        while let Some(peer) = self.attempts.pop_due(io.now) {
+            self.due_peers.push(peer);
+        }
         while let Some(peer) = self.due_peers.pop() {
             match setup.mode {
                 Mode::Multiplexed => self.send_multiplexed(io, setup, peer),
                 Mode::Exchange => self.send_exchanges(io, setup, peer),
             };
+            self.wait_or_give_up(io.now, peer);
         }
         for _ in 0..self.due_streams.len() {
             if let Some(stream) = self.due_streams.pop() {
@@ -214,6 +223,21 @@ impl Client {
         while let Some(id) = self.calls.deadlines.pop_due(io.now) {
             self.expire(io, setup, id);
         }
+    }
+
+    /// Schedules the next attempt for a peer's waiting requests, or fails them if none would help.
+    fn wait_or_give_up(&mut self, now: Instant, id: PeerId) {
+        let Some(peer) = self.peers.get_mut(&id).filter(|peer| !peer.waiting.is_empty()) else { return };
+        let Some(cause) = peer.route.redial.final_cause().filter(|_| peer.current.is_none()) else {
+            return self.attempts.update(id, peer.route.next_attempt(now));
+        };
+
+        let error = RequestError::CannotConnect { peer: id, cause: Box::new(cause.clone()), is_in_doubt: false };
+        while let Some(call) = peer.waiting.pop_first() {
+            self.calls.finish(now, call, Err(error.clone()));
+        }
+        peer.route.redial.take_failure();
+        self.forget_if_idle(id);
     }
 
     /// Moves waiting requests to the peer's stream, after opening one if it has none that will last.
@@ -228,10 +252,13 @@ impl Client {
         }
 
         if peer.current.is_none() && !peer.waiting.is_empty() {
-            let connection = io.connection_to(id)?;
+            let connection = peer.route.connection(io, id)?;
             let versions = setup.tracing.as_ref().map(|(_, [plain, traced])| [traced.clone(), plain.clone()]);
             let protocols = versions.as_ref().map_or(slice::from_ref(&setup.protocol), |both| both);
-            let stream = io.open((id, connection), protocols, setup.options.priority)?;
+            let Some(stream) = io.open((id, connection), protocols, setup.options.priority) else {
+                peer.route.obstacle = Some(MAX_STREAMS);
+                return None;
+            };
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
             let shared = Multiplexed { client, calls: OrdMap::new(), takes_contexts, uncounted: 0 };
@@ -241,6 +268,7 @@ impl Client {
         }
 
         let stream = peer.current?;
+        peer.route.is_dial_explicit = false;
         let (_, Outbound::Multiplexed(shared)) = self.streams.get_mut(&stream)? else { return None };
         if shared.takes_contexts.is_none() {
             // After a refusal, the requests still move to the stream, whose next turn fails them with the reason.
@@ -250,40 +278,58 @@ impl Client {
 
         let propagator = setup.propagator().filter(|_| shared.takes_contexts == Some(true));
         while shared.client.is_ready() {
-            let (id, body) = peer.waiting.pop_first()?;
+            let id = peer.waiting.pop_first()?;
             let call = self.calls.open.get_mut(&id)?;
             let timeout = call.deadline.saturating_duration_since(io.now);
-            let number = shared.client.request_in(call.span.context(propagator), io.now, &body, timeout).ok()?;
+            let number = shared.client.request_in(call.span.context(propagator), io.now, &call.body, timeout).ok()?;
             shared.calls.insert(number, id);
             shared.uncounted = shared.uncounted.saturating_add(1);
             call.sent = Some((stream, Some(number)));
             self.due_streams.push(stream);
         }
+
+        let is_at_max = shared.calls.len() >= setup.options.config.max_pending;
+        peer.route.obstacle = Some(if is_at_max { MAX_PENDING } else { Obstacle::Own("this node's watermarks") });
         None
     }
 
     /// Opens a stream for each waiting request that there is room for.
     fn send_exchanges(&mut self, io: &mut Io<'_>, setup: &Setup, id: PeerId) -> Option<()> {
-        let room = self.room(setup, self.peers.get(&id)?);
         let peer = self.peers.get_mut(&id)?;
-        for _ in 0..room {
-            let waiting = peer.waiting.first_entry()?;
-            let call = self.calls.open.get_mut(waiting.key())?;
-            let connection = io.connection_to(id)?;
-            let stream = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)?;
-            let (call_id, body) = waiting.remove_entry();
+        loop {
+            let call_id = *peer.waiting.first()?;
+            let call = self.calls.open.get_mut(&call_id)?;
+            let connection = peer.route.connection(io, id)?;
+
+            let is_surplus = peer.streams >= setup.safe_exchanges();
+            if is_surplus && peer.takes_surplus.is_none() {
+                peer.takes_surplus = Some(io.transport.is_septa(connection));
+            }
+            if peer.streams >= peer.max_exchanges(setup) {
+                peer.route.obstacle = Some(peer.limit_of_exchanges(setup));
+                return None;
+            }
+            let Some(stream) = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)
+            else {
+                peer.route.obstacle = Some(MAX_STREAMS);
+                return None;
+            };
+            // A request that the peer never saw is sent again or fails, so it is no loss for the node to report.
+            io.transport.excuse_output(stream);
+
             // Its length was checked, and its deadline is kept here.
-            let mut requester = Requester::new(&setup.options.config, io.now, &body, Duration::MAX).ok()?;
+            let mut requester = Requester::new(&setup.options.config, io.now, &call.body, Duration::MAX).ok()?;
             requester.set_max_response_len(setup.max_response_len);
             let requester = if setup.has_length_prefix { requester } else { requester.without_length_prefix() };
 
-            self.streams.insert(stream, (id, Outbound::Exchange(Box::new(Exchange::new(call_id, requester)))));
+            let exchange = Exchange::new(call_id, requester, is_surplus);
+            self.streams.insert(stream, (id, Outbound::Exchange(Box::new(exchange))));
             call.sent = Some((stream, None));
             io.count_messages(&id, stream, MessageCounts::sent(1));
+            peer.waiting.remove(&call_id);
             peer.streams = peer.streams.saturating_add(1);
             self.due_streams.push(stream);
         }
-        None
     }
 
     /// Returns the peer of a stream that takes new requests once its version is agreed.
@@ -302,22 +348,22 @@ impl Client {
 
         let Some((id, outbound)) = self.streams.get_mut(&stream) else { return };
         let id = *id;
-        let peer = self.peers.get_mut(&id);
+        let mut peer = self.peers.get_mut(&id);
+        let is_current = peer.as_ref().is_some_and(|peer| peer.current == Some(stream));
         let is_abandoned =
             matches!(outbound, Outbound::Exchange(exchange) if !self.calls.open.contains_key(&exchange.id));
         let calls = &mut self.calls;
         let now = io.now;
         let mut messages = MessageCounts::default();
-        let mut finish = |id, result: Result<Bytes, RequestError>| {
-            messages.add(MessageCounts::received(result.is_ok().into()));
-            let _ = calls.finish(now, id, result);
+        let mut finish = |id, attempt| {
+            messages.add(MessageCounts::received(matches!(attempt, Attempt::Ended(Ok(_))).into()));
+            if let Some(peer) = &mut peer {
+                peer.end_attempt(calls, id, (now, stream.connection), attempt);
+            }
         };
         let next = match outbound {
             _ if self.is_closed => Next::Release(Some(NO_ERROR)),
-            Outbound::Multiplexed(shared) => {
-                let is_current = peer.as_ref().is_some_and(|peer| peer.current == Some(stream));
-                shared.drive(io, (id, stream), is_current, &mut finish)
-            }
+            Outbound::Multiplexed(shared) => shared.drive(io, (id, stream), is_current, &mut finish),
             // Merely giving up a finished stream would leave it waiting, and the peer would go on working.
             Outbound::Exchange(_) if is_abandoned => Next::Release(Some(NO_ERROR)),
             Outbound::Exchange(exchange) => exchange.drive(io, (id, stream), &mut finish),
@@ -328,6 +374,7 @@ impl Client {
         io.count_messages(&id, stream, messages);
 
         let has_room = matches!(outbound, Outbound::Multiplexed(shared) if shared.client.is_ready());
+        let is_going_away = matches!(outbound, Outbound::Multiplexed(shared) if shared.is_going_away());
 
         match next {
             Next::Wait => {}
@@ -340,11 +387,13 @@ impl Client {
 
         let Some(peer) = peer else { return };
         let has_ended = matches!(next, Next::Release(_));
-        if !peer.waiting.is_empty() && (has_ended || (has_room && peer.current == Some(stream))) {
+        if !peer.waiting.is_empty() && (has_ended || is_going_away || (has_room && is_current)) {
             self.due_peers.push(id);
         }
+        if is_current && (has_ended || is_going_away) {
+            peer.current = None;
+        }
         if has_ended {
-            peer.current.take_if(|current| *current == stream);
             peer.streams = peer.streams.saturating_sub(1);
             self.forget_if_idle(id);
         }
@@ -355,10 +404,10 @@ impl Client {
         if let Some((stream, _)) = self.calls.open.get(&id).and_then(|call| call.sent) {
             self.drive_stream(io, setup, stream);
         }
-        let Some(&Call { peer, sent, .. }) = self.calls.open.get(&id) else { return };
-        let error = match io.transport.status(&peer) {
-            Status::Absent | Status::Connecting if sent.is_none() => RequestError::NotConnected { peer },
-            _ => RequestError::TimedOut { peer },
+        let Some(call) = self.calls.open.get(&id) else { return };
+        let error = match self.peers.get(&call.peer) {
+            Some(peer) if call.sent.is_none() => peer.error_of_waiting(call, io.transport.status(&call.peer)),
+            _ => RequestError::TimedOut { peer: call.peer },
         };
         if let Some(call) = self.calls.finish(io.now, id, Err(error)) {
             self.withdraw(id, call);
@@ -368,6 +417,7 @@ impl Client {
     fn forget_if_idle(&mut self, id: PeerId) {
         if self.peers.get(&id).is_some_and(|peer| peer.waiting.is_empty() && peer.streams == 0) {
             self.peers.remove(&id);
+            self.attempts.stop(id);
         }
     }
 }

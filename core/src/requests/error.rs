@@ -12,6 +12,7 @@ use crate::{
         codes::stream::{NO_ERROR, UNDECODABLE, UNSENDABLE},
     },
     machine::{AcceptError, Excess},
+    node::DialFailure,
 };
 
 /// The protocol cannot be served.
@@ -29,7 +30,7 @@ pub enum RequestsError {
     Accept(#[from] AcceptError),
 }
 
-/// There is no response.
+/// There is no response. [`is_unhandled`](Self::is_unhandled) tells whether it is safe to repeat the request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 #[doc(alias = "OutboundFailure")]
@@ -137,18 +138,90 @@ pub enum RequestError {
         /// Why the dial has failed.
         cause: String,
     },
+    /// The peer cannot be connected, for a cause that waiting does not end, such as a denial or a wrong key.
+    #[error("cannot connect to {peer}: {cause}")]
+    #[non_exhaustive]
+    CannotConnect {
+        /// The peer.
+        peer: PeerId,
+        /// The cause, which also decides the [code](Self::code).
+        cause: Box<DialFailure>,
+        /// Whether the request was already on its way, and the peer has not said that it left it alone.
+        is_in_doubt: bool,
+    },
+    /// The deadline has passed while the request waited at a limit. The peer has not handled it.
+    #[error("the request to {peer} was not handled: it has waited at {limit} until its deadline")]
+    #[non_exhaustive]
+    LimitReached {
+        /// The peer.
+        peer: PeerId,
+        /// The limit, such as "this node's max_pending".
+        limit: &'static str,
+    },
+    /// The peer was still shutting down at the deadline. It has not handled the request.
+    #[error("{peer} is shutting down, and has not handled the request")]
+    #[non_exhaustive]
+    PeerShuttingDown {
+        /// The peer.
+        peer: PeerId,
+    },
+}
+
+impl RequestError {
+    /// Whether it is certain that the peer's application has not seen the request, so that it can go to another peer.
+    ///
+    /// If this is false, the peer may have acted on it.
+    pub fn is_unhandled(&self) -> bool {
+        match self {
+            Self::TooLong { .. }
+            | Self::TooManyWaiting { .. }
+            | Self::TooManyPeers { .. }
+            | Self::ToSelf { .. }
+            | Self::NotConnected { .. }
+            | Self::Unsupported { .. }
+            | Self::CircuitOpen { .. }
+            | Self::Unencodable(_)
+            | Self::Unreachable { .. }
+            | Self::LimitReached { .. }
+            | Self::PeerShuttingDown { .. } => true,
+            Self::CannotConnect { is_in_doubt, .. } => !is_in_doubt,
+            // A handler can pass on the reason of another server, after it has acted.
+            Self::Refused { why: Refusal::Reason(_), .. } => false,
+            Self::Refused { why, .. } => why.is_for(Excess::Rate) || why.is_for(Excess::Load),
+            Self::TimedOut { .. }
+            | Self::Lost { .. }
+            | Self::Violation { .. }
+            | Self::Closed { .. }
+            | Self::Undecodable { .. } => false,
+        }
+    }
+
+    /// Whether the request has ended because its time was up.
+    #[doc(hidden)]
+    pub fn is_at_deadline(&self) -> bool {
+        matches!(
+            self,
+            Self::TimedOut { .. }
+                | Self::NotConnected { .. }
+                | Self::Unreachable { .. }
+                | Self::LimitReached { .. }
+                | Self::PeerShuttingDown { .. }
+        )
+    }
 }
 
 crate::error_hints!(RequestError {
     Self::ToSelf { .. } => "answer within the program",
+    Self::CannotConnect { cause, .. } => cause.hint()?,
     Self::CircuitOpen { retry_in, .. } => format_args!("try again in {retry_in:?}"),
 });
 
 crate::error_codes!(RequestError {
     Self::TooLong { .. } => ("too_long", false),
-    Self::TooManyWaiting { .. } | Self::TooManyPeers { .. } => ("limit_reached", true),
+    Self::TooManyWaiting { .. } | Self::TooManyPeers { .. } | Self::LimitReached { .. } => ("limit_reached", true),
     Self::ToSelf { .. } => ("to_self", false),
-    Self::NotConnected { .. } | Self::Unreachable { .. } => ("not_connected", true),
+    Self::NotConnected { .. } | Self::Unreachable { .. } | Self::PeerShuttingDown { .. } => ("not_connected", true),
+    Self::CannotConnect { cause, .. } => cause.classify(),
     Self::TimedOut { .. } => ("timed_out", true),
     Self::Lost { .. } => ("lost", true),
     Self::Refused { why, .. } if why.is_for(Excess::Rate) => ("rate_limited", true),

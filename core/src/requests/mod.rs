@@ -13,6 +13,7 @@ mod event;
 mod fault;
 mod options;
 mod outbound;
+mod peer;
 mod server;
 mod setup;
 #[cfg(feature = "typed")]
@@ -38,6 +39,7 @@ use crate::{
     heap::Scale,
     machine::{AsUnmanaged, Carrier, InboundLimits, Io, Protocol, Runnable, Unmanaged},
     metrics::Metrics,
+    node,
     stream_id::StreamId,
     time::earlier,
     trace::Propagator,
@@ -46,9 +48,11 @@ use crate::{
 /// Requests of one protocol to and from each peer of a node. [`Host::run`](crate::Host::run) runs it, and the async
 /// `Requests` is a handle to one.
 ///
-/// A request waits until the peer is connected; nothing here dials. Late and duplicate responses are dropped and
-/// counted. An application that only sends requests need not take any: peers' requests then wait, within the limits,
-/// until the peers give up.
+/// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer or the
+/// loop's only socket is in use. It is sent again if the peer has certainly not handled it, as during a restart.
+///
+/// Late and duplicate responses are dropped and counted. An application that only sends requests need not take any:
+/// peers' requests then wait, within the limits, until the peers give up.
 ///
 /// The requests of one name share a stream, so a short one waits until the long ones before it are sent. It passes
 /// those of another name.
@@ -158,7 +162,21 @@ impl Requests {
         body: impl IntoMessage<'m>,
         timeout: Duration,
     ) -> Result<OutboundId, RequestError> {
-        self.client.request(&self.setup, peer, body.into_message().payload(), (now, timeout))
+        self.client.request(&self.setup, peer, body.into_message().payload(), (now, timeout), false)
+    }
+
+    /// Works like [`request`](Self::request), but also dials a peer that the application has disconnected.
+    ///
+    /// If no dial succeeds before the deadline, the error is [`Unreachable`](RequestError::Unreachable).
+    #[doc(hidden)]
+    pub fn connect_and_request<'m>(
+        &mut self,
+        now: Instant,
+        peer: PeerId,
+        body: impl IntoMessage<'m>,
+        timeout: Duration,
+    ) -> Result<OutboundId, RequestError> {
+        self.client.request(&self.setup, peer, body.into_message().payload(), (now, timeout), true)
     }
 
     /// Cancels a request, and tells the peer if it was sent. Does nothing if it has ended.
@@ -215,7 +233,7 @@ impl Requests {
         self.server.answering()
     }
 
-    /// Closes both sides, as a shutdown of the node does. [`Event::Closed`] follows.
+    /// Closes both sides. [`Event::Closed`] follows. A shutdown of the node does this once all requests are answered.
     ///
     /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent, and
     /// [reported](crate::node::Event::Undelivered) if the peer reads nothing for 10 s. Unanswered requests are refused.
@@ -288,6 +306,18 @@ impl Unmanaged for Requests {
 
     fn handle_change(&mut self, peer: Option<PeerId>) {
         self.client.handle_change(peer);
+    }
+
+    fn handle_node_event(&mut self, peer: PeerId, event: &node::Event) {
+        self.client.handle_node_event(peer, event);
+    }
+
+    fn drain(&mut self) {
+        self.server.drain();
+    }
+
+    fn work(&self) -> Option<usize> {
+        Some(if self.is_closed() { 0 } else { self.answering() })
     }
 
     fn drive(&mut self, io: &mut Io<'_>) {

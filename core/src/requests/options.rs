@@ -44,7 +44,7 @@ pub struct RequestOptions {
     /// [`exchanges`](super::Requests::exchanges) only. Stops a peer from filling memory with streams. A peer with the same
     /// options never exceeds this: its callers wait instead. Over QUIC, further streams wait too. Default: 64.
     pub max_waiting_streams: usize,
-    /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
+    /// How long a request can take to arrive completely, once there is room for it. Also how long the peer can go
     /// without reading any of its response. Applies to [`exchanges`](super::Requests::exchanges) only. Stops a peer that
     /// occupies slots without sending a request or reading its response. For a request it starts again, at most 29
     /// times, while 4 KiB have arrived in it. Default: 10 s.

@@ -1,5 +1,6 @@
 //! One stream on which this end sends requests: many, or a single exchange.
 
+use alloc::boxed::Box;
 use core::{mem, task::Poll};
 
 use bytes::Bytes;
@@ -20,13 +21,47 @@ use crate::{
         transmit::Source,
     },
     collections::OrdMap,
-    connection::{ReadError, RefuseReason, codes::stream::PROTOCOL_VIOLATION},
-    machine::Io,
+    connection::{
+        ReadError, RefuseReason,
+        codes::stream::{NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    },
+    machine::{Io, Obstacle},
+    node::DialFailure,
     stream_id::StreamId,
 };
 
-/// Takes the result of a request.
-pub(super) type Finish<'a> = &'a mut dyn FnMut(OutboundId, Result<Bytes, RequestError>);
+/// Takes a request that has left its stream.
+pub(super) type Finish<'a> = &'a mut dyn FnMut(OutboundId, Attempt);
+
+/// How one attempt to send a request has ended.
+#[derive(Clone)]
+pub(super) enum Attempt {
+    Ended(Result<Bytes, RequestError>),
+    /// The peer has certainly not handled the request, so it can be sent again.
+    TurnedAway(Obstacle),
+}
+
+impl Attempt {
+    /// Judges the requests of a stream that has failed before their responses.
+    fn of_failure(io: &mut Io<'_>, (peer, stream): (PeerId, StreamId), error: &ReadError) -> Self {
+        let is_unhandled = io.transport.is_unhandled(stream);
+        match (reset_code(error), error) {
+            (Some(NOT_HANDLED), _) => Self::TurnedAway(Obstacle::PeerLeaving),
+            (_, ReadError::Refused(RefuseReason::Unsupported)) => Self::Ended(Err(RequestError::Unsupported { peer })),
+            (Some(RESOURCE_LIMIT), _) if is_unhandled => Self::TurnedAway(Obstacle::PeerStreams),
+            _ if is_unhandled => Self::TurnedAway(Obstacle::PeerLeaving),
+            (_, ReadError::ConnectionLost(reason)) if reason.is_denial() => {
+                let cause = Box::new(DialFailure::Closed(reason.clone()));
+                Self::Ended(Err(RequestError::CannotConnect { peer, cause, is_in_doubt: true }))
+            }
+            _ => Self::lost(peer),
+        }
+    }
+
+    fn lost(peer: PeerId) -> Self {
+        Self::Ended(Err(RequestError::Lost { peer }))
+    }
+}
 
 /// What a stream needs after its turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,8 +99,15 @@ impl Multiplexed {
             match io.transport.poll_read_chunk(stream) {
                 Poll::Ready(Ok(Some(mut chunk))) => self.client.handle_chunk(&mut chunk),
                 Poll::Ready(end) => {
+                    let rest = match end {
+                        // A peer that is short of memory also resets a stream whose first requests it has taken.
+                        Err(error) if reset_code(&error) != Some(RESOURCE_LIMIT) => {
+                            Attempt::of_failure(io, (peer, stream), &error)
+                        }
+                        _ => Attempt::lost(peer),
+                    };
                     self.client.handle_lost();
-                    self.deliver(peer, end == Err(ReadError::Refused(RefuseReason::Unsupported)), finish);
+                    self.deliver(peer, Some(&rest), finish);
                     // Giving the stream up makes the peer cancel the requests that it has received.
                     return Next::Release(None);
                 }
@@ -74,13 +116,14 @@ impl Multiplexed {
                     break;
                 }
             }
-            self.deliver(peer, false, finish);
+            self.deliver(peer, None, finish);
             if self.client.failure().is_some() {
                 return Next::Release(Some(PROTOCOL_VIOLATION));
             }
         }
         self.client.handle_timeout(io.now);
-        self.deliver(peer, false, finish);
+        self.deliver(peer, None, finish);
+        let is_current = is_current && !self.is_going_away();
         if self.client.write_to(io.transport, stream).is_ready() && !is_current && self.calls.is_empty() {
             io.transport.finish(stream);
             return Next::Release(None);
@@ -88,18 +131,28 @@ impl Multiplexed {
         next
     }
 
-    fn deliver(&mut self, peer: PeerId, is_unsupported: bool, finish: Finish<'_>) {
+    /// Whether the peer takes no more requests on this stream.
+    pub(super) fn is_going_away(&self) -> bool {
+        self.client.first_unhandled().is_some()
+    }
+
+    /// Passes on the requests that have ended. `rest` is for those that a failed stream has left without an answer.
+    fn deliver(&mut self, peer: PeerId, rest: Option<&Attempt>, finish: Finish<'_>) {
         while let Some(Answer { id, outcome }) = self.client.poll_answer() {
-            let result = match (outcome, self.client.failure()) {
-                (Outcome::Response(body), _) => Ok(body),
-                (Outcome::Refused(reason), _) => Err(RequestError::Refused { peer, why: Refusal::Reason(reason) }),
-                (Outcome::TimedOut, _) => Err(RequestError::TimedOut { peer }),
-                (Outcome::Lost, Some(error)) => Err(RequestError::Violation { peer, error: Violation::Stream(error) }),
-                (Outcome::Lost, None) if is_unsupported => Err(RequestError::Unsupported { peer }),
-                (Outcome::Lost, None) => Err(RequestError::Lost { peer }),
+            let is_unhandled = self.client.first_unhandled().is_some_and(|first| id >= first);
+            let failed = |error| Attempt::Ended(Err(error));
+            let attempt = match (outcome, self.client.failure()) {
+                (Outcome::Response(body), _) => Attempt::Ended(Ok(body)),
+                _ if is_unhandled => Attempt::TurnedAway(Obstacle::PeerLeaving),
+                (Outcome::Refused(reason), _) => failed(RequestError::Refused { peer, why: Refusal::Reason(reason) }),
+                (Outcome::TimedOut, _) => failed(RequestError::TimedOut { peer }),
+                (Outcome::Lost, Some(error)) => {
+                    failed(RequestError::Violation { peer, error: Violation::Stream(error) })
+                }
+                (Outcome::Lost, None) => rest.cloned().unwrap_or(Attempt::lost(peer)),
             };
             if let Some(id) = self.calls.remove(&id) {
-                finish(id, result);
+                finish(id, attempt);
             }
         }
     }
@@ -109,13 +162,15 @@ impl Multiplexed {
 pub(super) struct Exchange {
     pub(super) id: OutboundId,
     requester: Requester,
+    /// Whether it exceeds the number of exchanges that every peer accepts.
+    is_surplus: bool,
     is_finished: bool,
     has_begun_response: bool,
 }
 
 impl Exchange {
-    pub(super) fn new(id: OutboundId, requester: Requester) -> Self {
-        Self { id, requester, is_finished: false, has_begun_response: false }
+    pub(super) fn new(id: OutboundId, requester: Requester, is_surplus: bool) -> Self {
+        Self { id, requester, is_surplus, is_finished: false, has_begun_response: false }
     }
 
     /// Writes the request and reads the response.
@@ -125,42 +180,53 @@ impl Exchange {
             io.transport.finish(stream);
         }
         for _ in 0..CHUNKS_PER_TURN {
-            let Poll::Ready(read) = io.transport.poll_read_chunk(stream) else { return Next::Wait };
-            let Some(result) = self.handle_read(peer, read) else { continue };
+            match io.transport.poll_read_chunk(stream) {
+                Poll::Ready(Ok(Some(mut chunk))) => {
+                    self.has_begun_response = true;
+                    self.requester.handle_chunk(&mut chunk);
+                }
+                Poll::Ready(Ok(None)) => self.requester.handle_eof(),
+                Poll::Ready(Err(error)) => {
+                    finish(self.id, self.after_failure(io, (peer, stream), &error));
+                    return Next::Release(None);
+                }
+                Poll::Pending => return Next::Wait,
+            }
+
+            let Some(answer) = self.requester.poll_answer() else { continue };
+            let result = answer.map_err(|error| response_error(peer, error));
             if result.is_ok() {
                 // If the peer has finished its half, this completes the stream, so that giving it up sends no reset.
                 let _ = io.transport.poll_read_chunk(stream);
             }
             let reset = matches!(result, Err(RequestError::Violation { .. })).then_some(PROTOCOL_VIOLATION);
-            finish(self.id, result);
+            finish(self.id, Attempt::Ended(result));
             return Next::Release(reset);
         }
         Next::Turn
     }
 
-    fn handle_read(
-        &mut self,
-        peer: PeerId,
-        read: Result<Option<Bytes>, ReadError>,
-    ) -> Option<Result<Bytes, RequestError>> {
-        let error = match read {
-            Ok(chunk) => {
-                self.has_begun_response |= chunk.is_some();
-                match chunk {
-                    Some(mut chunk) => self.requester.handle_chunk(&mut chunk),
-                    None => self.requester.handle_eof(),
-                }
-                return Some(self.requester.poll_answer()?.map_err(|error| response_error(peer, error)));
+    fn after_failure(&self, io: &mut Io<'_>, (peer, stream): (PeerId, StreamId), error: &ReadError) -> Attempt {
+        // A peer that has begun to answer did not refuse.
+        if self.has_begun_response {
+            return Attempt::lost(peer);
+        }
+        match (Attempt::of_failure(io, (peer, stream), error), reset_code(error)) {
+            (Attempt::Ended(_), Some(RESOURCE_LIMIT)) if self.is_surplus => {
+                Attempt::TurnedAway(Obstacle::PeerAnswering)
             }
-            // A peer that has begun to answer did not refuse.
-            Err(_) if self.has_begun_response => RequestError::Lost { peer },
-            Err(ReadError::Refused(RefuseReason::Unsupported)) => RequestError::Unsupported { peer },
-            Err(ReadError::Refused(RefuseReason::Reset(code)) | ReadError::Reset(code)) => {
-                RequestError::Refused { peer, why: Refusal::from_reset(code) }
+            (Attempt::Ended(_), Some(code)) => {
+                Attempt::Ended(Err(RequestError::Refused { peer, why: Refusal::from_reset(code) }))
             }
-            Err(_) => RequestError::Lost { peer },
-        };
-        Some(Err(error))
+            (attempt, _) => attempt,
+        }
+    }
+}
+
+fn reset_code(error: &ReadError) -> Option<u32> {
+    match error {
+        ReadError::Refused(RefuseReason::Reset(code)) | ReadError::Reset(code) => Some(*code),
+        _ => None,
     }
 }
 

@@ -44,6 +44,10 @@ pub(super) struct Server {
     cancelled: OrdSet<InboundId>,
     /// Faults of taken requests, until the next round reports them.
     faults: Vec<((PeerId, ConnectionId), Fault)>,
+    /// Whether the node is shutting down.
+    is_draining: bool,
+    /// The number of each peer's requests that a shutdown has cut off, until the next round reports them.
+    cut_off: Vec<(PeerId, usize)>,
     has_request: bool,
     /// [`Event::Incoming`] was returned, and `next_request` has not returned `None` since.
     is_request_reported: bool,
@@ -89,6 +93,8 @@ impl Server {
             last_id: 0,
             cancelled: OrdSet::new(),
             faults: Vec::new(),
+            is_draining: false,
+            cut_off: Vec::new(),
             has_request: false,
             is_request_reported: false,
             due: UniqueQueue::default(),
@@ -229,18 +235,41 @@ impl Server {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        if self.due.len() > 0 { Some(Instant::EPOCH) } else { self.deadlines.next() }
+        if self.due.len() > 0 || !self.cut_off.is_empty() { Some(Instant::EPOCH) } else { self.deadlines.next() }
+    }
+
+    /// Refuses the requests that the application has not taken, because the node shuts down.
+    pub(super) fn drain(&mut self) {
+        if !mem::replace(&mut self.is_draining, true) {
+            self.stop_taking();
+        }
     }
 
     /// Refuses every unanswered request.
     pub(super) fn close(&mut self) {
+        if self.is_draining {
+            let mut counts = OrdMap::<PeerId, usize>::new();
+            for taken in self.taken.values() {
+                let count = counts.entry(taken.peer).or_default();
+                *count = count.saturating_add(1);
+            }
+            self.cut_off = counts.iter().map(|(peer, count)| (*peer, *count)).collect();
+        }
+        for stream in self.stop_taking() {
+            self.settle(stream, |requests, wake| requests.close(wake));
+        }
+    }
+
+    /// Refuses the requests that the application has not taken. Returns the streams that are being read.
+    fn stop_taking(&mut self) -> Vec<StreamId> {
         let (streams, parked) = self.scheduler.close();
         for stream in parked {
             self.due.push(stream);
         }
-        for stream in streams {
-            self.settle(stream, |requests, wake| requests.close(wake));
+        for stream in &streams {
+            self.settle(*stream, |requests, wake| requests.go_away(wake));
         }
+        streams
     }
 
     /// Counts the streams that have not taken all their responses.
@@ -249,7 +278,7 @@ impl Server {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.streams.is_empty() && self.parked.is_empty()
+        self.streams.is_empty() && self.parked.is_empty() && self.cut_off.is_empty()
     }
 
     /// Changes a stream, and resumes those for which that has made room.

@@ -1,11 +1,18 @@
 //! The settings that the requesting and the answering side have in common.
 
 use super::options::RequestOptions;
-use crate::{PeerId, ProtocolId, channel::rpc::answering::Mode, trace::Propagator};
+use crate::{
+    PeerId, ProtocolId,
+    channel::rpc::{Config, answering::Mode},
+    trace::Propagator,
+};
 
 /// Chunks that are read from a stream in one turn. Stops a peer that sends endless data, which is discarded, from
 /// holding up the others.
 pub(super) const CHUNKS_PER_TURN: usize = 32;
+
+/// The default of `max_answering` in earlier releases, which refuse exchanges beyond it and their waiting streams.
+const EARLIER_MAX_ANSWERING: usize = 64;
 
 pub(super) struct Setup {
     pub(super) local: PeerId,
@@ -17,6 +24,8 @@ pub(super) struct Setup {
     pub(super) max_response_len: usize,
     /// Number of inbound streams at which further peers are refused. Set only on a host with a bounded heap.
     pub(super) max_inbound_streams: usize,
+    /// A further limit of [`safe_exchanges`](Self::safe_exchanges), for protocols that other implementations speak.
+    pub(super) max_foreign_exchanges: usize,
     /// The tracer, with the protocol and its version that carries trace contexts.
     pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
 }
@@ -32,8 +41,26 @@ impl Setup {
             options,
             max_response_len,
             max_inbound_streams: usize::MAX,
+            max_foreign_exchanges: usize::MAX,
             tracing: None,
         }
+    }
+
+    /// The number of exchanges at a time that any peer with the same options accepts.
+    pub(super) fn safe_exchanges(&self) -> usize {
+        let config = &self.options.config;
+        let is_default = config.max_answering == Config::default().max_answering;
+        let answering = if is_default { EARLIER_MAX_ANSWERING } else { config.max_answering };
+        answering
+            .saturating_add(self.options.max_waiting_streams)
+            .min(config.max_pending)
+            .min(self.max_foreign_exchanges)
+    }
+
+    /// The number of exchanges at a time with a Septa node, which tells when it has no room for one.
+    pub(super) fn max_exchanges(&self) -> usize {
+        let config = &self.options.config;
+        config.max_answering.min(config.max_pending).max(self.safe_exchanges())
     }
 
     pub(super) fn propagator(&self) -> Option<Propagator> {

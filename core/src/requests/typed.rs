@@ -16,8 +16,8 @@ use crate::{
 
 /// Longest response in bytes, as in rust-libp2p. Stops a server from filling the memory of its client.
 const MAX_RESPONSE_LEN: usize = 10 * 1024 * 1024;
-/// Requests in flight to one peer; further ones wait. rust-libp2p drops streams beyond 100, counting its own requests.
-const MAX_PENDING: usize = 64;
+/// Requests in flight to a peer that is not Septa. rust-libp2p drops streams beyond 100, counting its own requests.
+const MAX_FOREIGN_EXCHANGES: usize = 64;
 
 impl Requests {
     /// Creates requests with the framing and the limits of rust-libp2p's `cbor` and `json` codecs.
@@ -40,10 +40,8 @@ impl Requests {
     /// The protocol ID is not valid.
     pub fn typed(local: PeerId, protocol: impl AsRef<str>) -> Result<Self, RequestsError> {
         let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
-        let mut options = RequestOptions::default();
-        options.config.max_pending = MAX_PENDING;
-
-        let mut requests = Self::unprefixed_exchanges(local, protocol, options)?;
+        let mut requests = Self::unprefixed_exchanges(local, protocol, RequestOptions::default())?;
+        requests.setup.max_foreign_exchanges = MAX_FOREIGN_EXCHANGES;
         requests.setup.max_response_len = MAX_RESPONSE_LEN;
         Ok(requests)
     }

@@ -101,8 +101,11 @@ impl Header {
 }
 
 /// Encodes a GoAway, for an owner of the transport that ends the session itself.
-pub(crate) fn go_away_frame(code: u32) -> [u8; HEADER_LEN] {
-    Header::go_away(code).encode()
+///
+/// With `has_answered_all` it carries the flag FIN, by which Septa promises that it has handled no unanswered stream.
+pub(crate) fn go_away_frame(code: u32, has_answered_all: bool) -> [u8; HEADER_LEN] {
+    let flags = if has_answered_all { Flags::FIN } else { Flags::NONE };
+    Header { flags, ..Header::go_away(code) }.encode()
 }
 
 /// Decodes a header and encodes it again, for the fuzz target.

@@ -226,6 +226,7 @@ impl Session {
         }
 
         self.remote_go_away = Some(header.length);
+        self.has_remote_answered_all = header.flags.has(Flags::FIN);
         self.pending.go_away = Some(header.length);
         self.unblock_open();
         Ok(())

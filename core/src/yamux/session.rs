@@ -73,6 +73,8 @@ pub struct Session {
     pub(super) refusing: Option<u32>,
     pub(super) own_go_away: OwnGoAway,
     pub(super) remote_go_away: Option<u32>,
+    /// Whether that GoAway had the [promise](super::go_away_frame) that unanswered streams were not handled.
+    pub(crate) has_remote_answered_all: bool,
     pub(super) failed: Option<Violation>,
     pub(super) open_armed: bool,
     pub(super) incoming_armed: bool,
@@ -197,6 +199,7 @@ impl Session {
             refusing: None,
             own_go_away: OwnGoAway::None,
             remote_go_away: None,
+            has_remote_answered_all: false,
             failed: None,
             open_armed: false,
             incoming_armed: true,

@@ -205,6 +205,20 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_receiving()))
     }
 
+    /// Whether the stream has certainly failed before the peer's application could see it.
+    pub(crate) fn is_unhandled(&self) -> bool {
+        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_unhandled()))
+    }
+
+    /// Keeps the loss of further output from being reported.
+    pub(crate) fn excuse_output(&self) {
+        self.shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).excuse_output();
+            }
+        });
+    }
+
     /// Makes an unused inbound QUIC stream wait, to be accepted again later. After true, only drop this handle.
     pub(crate) fn defer(&mut self) -> bool {
         self.is_deferred = self.shared.update_and_wake(|inner| {
@@ -417,9 +431,12 @@ pub(crate) struct Loan {
 }
 
 impl Loan {
-    /// Whether the borrower waits for data from the peer.
-    pub(crate) fn is_reading(&self) -> bool {
-        self.shared.with_lock(|inner| inner.stream_state(self.id).has_reader())
+    /// Returns until when a shutdown waits for the borrower, unless more input comes.
+    pub(crate) fn busy_until(&self, now: septa_core::Instant) -> septa_core::Instant {
+        self.shared.with_lock(|inner| {
+            let awaits_input = inner.stream_state(self.id).has_reader();
+            inner.core().map_or(septa_core::Instant::NEVER, |core| core.stream(self.id).busy_until(now, awaits_input))
+        })
     }
 
     /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.

@@ -123,6 +123,14 @@ macro_rules! contract {
                 a_channel_that_is_opened_late_ends_the_pause
                 a_disconnect_sends_the_message_queued_just_before
             }
+            calls {
+                a_shutdown_drains
+                work_that_misses_the_deadline_is_reported
+                calls_follow_their_peer_through_a_restart
+                a_request_dials_unless_its_peer_was_disconnected
+                a_lasting_cause_is_reported_at_once
+                two_hundred_calls_run_at_once
+            }
             requests {
                 every_request_has_its_response
                 a_request_can_be_refused

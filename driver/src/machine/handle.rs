@@ -10,6 +10,7 @@ use std::{
 
 use septa_core::{
     Instant,
+    host::StreamId,
     machine::{AcceptError, AsUnmanaged, Carrier, Runnable},
 };
 
@@ -19,6 +20,7 @@ use super::{
     wakeups::Source,
 };
 use crate::{
+    connection::Stream,
     node::{Closing, Node},
     runtime::Runtime,
     waiters::{Waiters, Woken},
@@ -88,6 +90,7 @@ impl<M: Handled> Owner<M> {
         let hooked = handle.clone();
         let hook = node.before_closing(move |closing| match closing {
             Closing::Peer => hooked.with_round(|_, _| {}),
+            Closing::Work => hooked.drain(),
             Closing::Node => hooked.close(),
         });
         let mut state = handle.shared.lock();
@@ -109,7 +112,11 @@ impl<M: Handled> Deref for Owner<M> {
 
 impl<M: Handled> Drop for Owner<M> {
     fn drop(&mut self) {
-        self.handle.close();
+        // A shutdown closes the machine after its requests, whose handlers can outlive the handle.
+        let is_draining = self.handle.shared.lock().work.is_some();
+        if !is_draining {
+            self.handle.close();
+        }
     }
 }
 
@@ -186,6 +193,22 @@ impl<M: Handled> Handle<M> {
         self.futures.lock().events.remove(&interest)
     }
 
+    /// Takes a stream that the machine has handed over. `None` once the task has ended.
+    pub(crate) fn take_stream(&self, id: StreamId) -> Option<Stream> {
+        self.shared.lock().transport.as_mut()?.remove(id)
+    }
+
+    /// Refuses new requests, and makes the shutdown wait for those that the application has taken.
+    fn drain(&self) {
+        let mut state = self.shared.lock();
+        state.carrier.drain();
+        if state.carrier.work() > Some(0) {
+            state.work = state.transport.as_ref().map(|transport| transport.node.begin_work());
+        }
+        let deadline = state.carrier.poll_timeout();
+        self.settle(state, deadline);
+    }
+
     /// Closes the machine, and writes what its streams take at once. Its protocol is free when this returns.
     pub(crate) fn close(&self) {
         self.with_round(|machine, _| machine.close());
@@ -197,6 +220,9 @@ impl<M: Handled> Handle<M> {
     fn settle(&self, mut state: MutexGuard<'_, State<M>>, deadline: Option<Instant>) {
         let mut woken = Woken::default();
         let has_ended = self.futures.dispatch(&mut state.carrier, &mut woken);
+        if state.work.is_some() && state.carrier.work() == Some(0) {
+            state.work = None;
+        }
         let is_due = has_ended || deadline.is_some_and(|deadline| deadline < state.wakes_at);
         if is_due {
             state.wakes_at = Instant::EPOCH;

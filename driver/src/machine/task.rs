@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     metrics::{self, Metrics, Sources},
-    node::{ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription},
+    node::{ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription, Work},
     runtime::{Runtime, Timer},
     waiters::{Waiters, Woken},
 };
@@ -50,6 +50,8 @@ pub(super) struct State<M: Protocol> {
     pub(super) wakes_at: Instant,
     /// Kept until the task ends, which can be after the last handle is dropped.
     pub(super) closing_hook: Option<Arc<ClosingHook>>,
+    /// Set while a shutdown waits for the requests that the application has taken.
+    pub(super) work: Option<Work>,
 }
 
 impl<M: Protocol> Shared<M> {
@@ -90,7 +92,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let participant = node.join_shutdown(wakeups.waker(Source::Shutdown)).map_err(|_| AcceptError::ShutDown)?;
         let mut incoming = Vec::new();
         for protocol in carrier.machine().served() {
-            incoming.push(node.accept(protocol.clone())?);
+            incoming.push(node.accept_streams(protocol.clone(), carrier.work().is_some())?);
         }
 
         let kinds = [
@@ -115,6 +117,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             incoming,
             wakes_at: Instant::EPOCH,
             closing_hook: None,
+            work: None,
         });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
         node.extension::<Sources>().add(&shared);
@@ -140,8 +143,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 Source::NodeEvents => *should_stop |= self.poll_events(carrier, transport).is_ready(),
                 Source::Incoming => self.accept(incoming, carrier, transport),
                 Source::Shutdown => {
-                    transport.is_shutting_down = true;
-                    *should_stop |= self.participant.stage() == Stage::Stopping;
+                    let stage = self.participant.stage();
+                    transport.is_shutting_down = stage >= Stage::Delivering;
+                    *should_stop |= stage == Stage::Stopping;
                 }
                 Source::Connection(id) => {
                     carrier.handle_connection(id);
@@ -265,6 +269,7 @@ impl<M: Protocol> Drop for Task<M> {
         let mut state = self.shared.lock();
         let transport = state.transport.take();
         state.closing_hook = None;
+        state.work = None;
         state.waiters.wake_into(&mut woken);
         drop(state);
         drop(transport);

@@ -12,7 +12,7 @@ use septa_core::{
     connection::{DenyReason, Priority, ReadError, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
-    node::{DialFailure, DialId, Event, MessageCounts, Scope},
+    node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope},
     yamux::MemoryPool,
 };
 
@@ -26,7 +26,7 @@ use crate::{
 };
 
 pub(super) struct NodeTransport {
-    node: Node,
+    pub(super) node: Node,
     wakeups: Wakeups,
     pub(super) lost_events: u64,
     pub(super) is_shutting_down: bool,
@@ -168,6 +168,30 @@ impl Transport for NodeTransport {
 
     fn redial(&mut self, _: Instant, peer: PeerId) -> bool {
         self.node.command_for_machine(|core, now| core.redial(now, peer)).unwrap_or(false)
+    }
+
+    fn dial_for_call(&mut self, _: Instant, peer: PeerId, is_explicit: bool) -> Result<(), DialError> {
+        let dialed = self.node.command_core(|core, now| core.dial_for_call(now, peer, is_explicit));
+        dialed.unwrap_or(Err(DialError::ShuttingDown))
+    }
+
+    fn is_expected(&mut self, peer: &PeerId) -> bool {
+        self.node.with_core(|core| core.is_expected(peer))
+    }
+
+    fn is_septa(&mut self, id: ConnectionId) -> bool {
+        let Some(watched) = self.connections.get(&id) else { return false };
+        watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa()))
+    }
+
+    fn is_unhandled(&mut self, id: StreamId) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.is_unhandled())
+    }
+
+    fn excuse_output(&mut self, id: StreamId) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.excuse_output();
+        }
     }
 
     fn memory(&mut self) -> MemoryPool {

@@ -80,7 +80,7 @@ impl Node {
                 state.listeners.iter().flat_map(|it| ListenerHealth::of(it, certificate_error.as_deref())).collect();
             let storage_error = state.storage.error.as_ref().map(ToString::to_string);
             let storing_for = state.storage.storing_since.map(|since| now.saturating_duration_since(since));
-            let is_running = !state.shut_down;
+            let is_running = !state.is_shutting_down();
             let is_healthy = is_running
                 && storage_error.is_none()
                 && storing_for.is_none_or(|time| time < MAX_STORE_TIME)

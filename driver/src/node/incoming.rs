@@ -13,6 +13,10 @@ use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::A
 use super::{NodeLimits, shared::NodeShared};
 use crate::connection::Stream;
 
+/// Maximum number of protocols that are remembered after their service has ended. Stops an application that serves ever
+/// new names from filling memory.
+const MAX_FORMER: usize = 64;
+
 /// A stream that a peer opened.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -34,8 +38,8 @@ pub struct IncomingStreams {
 }
 
 impl IncomingStreams {
-    pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId) -> Result<Self, AcceptError> {
-        node.incoming.add(&protocol)?;
+    pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
+        node.incoming.add(&protocol, is_work)?;
         let streams = Self { node: node.clone(), protocol };
         streams.node.serve_incoming();
         Ok(streams)
@@ -51,7 +55,7 @@ impl IncomingStreams {
     /// The node already knows the stream's connection, so its peer is connected unless that is closing.
     pub async fn next(&mut self) -> Option<InboundStream> {
         poll_fn(|cx| {
-            let Backlogs { of, held, closed } = &mut *self.node.incoming.lock();
+            let Backlogs { of, held, closed, .. } = &mut *self.node.incoming.lock();
             let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
             let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
             match first.and_then(|index| backlog.waiting.remove(index)) {
@@ -69,8 +73,7 @@ impl IncomingStreams {
 
 impl Drop for IncomingStreams {
     fn drop(&mut self) {
-        let backlog = self.node.incoming.lock().of.remove(&self.protocol);
-        drop(backlog);
+        self.node.incoming.remove(&self.protocol);
         self.node.serve_incoming();
     }
 }
@@ -97,6 +100,11 @@ struct Backlogs {
     of: BTreeMap<ProtocolId, Backlog>,
     /// Connections that the core has seen neither ready nor closing. Their streams stay in the backlogs.
     held: BTreeSet<ConnectionId>,
+    /// Protocols with work for the application that are no longer served, oldest first. A shutdown refuses their
+    /// streams, too. As "unsupported", a call would fail for good instead of waiting for the restart.
+    former: VecDeque<ProtocolId>,
+    /// Whether a shutdown has begun.
+    refuses_work: bool,
     closed: bool,
 }
 
@@ -104,6 +112,8 @@ struct Backlogs {
 struct Backlog {
     waiting: VecDeque<InboundStream>,
     waker: Option<Waker>,
+    /// Whether each stream is new work for the application.
+    is_work: bool,
 }
 
 impl Incoming {
@@ -116,7 +126,7 @@ impl Incoming {
         }
     }
 
-    fn add(&self, protocol: &ProtocolId) -> Result<(), AcceptError> {
+    fn add(&self, protocol: &ProtocolId, is_work: bool) -> Result<(), AcceptError> {
         let mut backlogs = self.lock();
         if backlogs.closed {
             return Err(AcceptError::ShutDown);
@@ -124,17 +134,45 @@ impl Incoming {
         if backlogs.of.contains_key(protocol) {
             return Err(AcceptError::Taken { protocol: protocol.clone() });
         }
-        backlogs.of.insert(protocol.clone(), Backlog::default());
+        backlogs.former.retain(|former| former != protocol);
+        backlogs.of.insert(protocol.clone(), Backlog { is_work, ..Backlog::default() });
         Ok(())
     }
 
+    fn remove(&self, protocol: &ProtocolId) {
+        let mut backlogs = self.lock();
+        let Some(backlog) = backlogs.of.remove(protocol) else { return };
+        if backlog.is_work {
+            if backlogs.former.len() >= MAX_FORMER {
+                backlogs.former.pop_front();
+            }
+            backlogs.former.push_back(protocol.clone());
+        }
+        let is_refused = backlog.is_work && backlogs.refuses_work;
+        drop(backlogs);
+
+        if is_refused {
+            for mut inbound in backlog.waiting {
+                inbound.stream.reset(codes::stream::NOT_HANDLED);
+            }
+        }
+    }
+
     pub(super) fn protocols(&self) -> Vec<ProtocolId> {
-        self.lock().of.keys().cloned().collect()
+        let backlogs = self.lock();
+        let refused = backlogs.former.iter().filter(|_| backlogs.refuses_work);
+        let sorted: BTreeSet<_> = backlogs.of.keys().chain(refused).collect();
+        sorted.into_iter().cloned().collect()
     }
 
     /// Queues a stream, unless its protocol is no longer served or too many streams wait.
     pub(crate) fn offer(&self, protocol: &ProtocolId, connection: ConnectionId, peer: PeerId, mut stream: Stream) {
         let mut backlogs = self.lock();
+        if backlogs.refuses_work && backlogs.of.get(protocol).is_none_or(|backlog| backlog.is_work) {
+            drop(backlogs);
+            return stream.reset(codes::stream::NOT_HANDLED);
+        }
+
         let is_held = backlogs.held.contains(&connection);
         let Some(backlog) = backlogs.of.get_mut(protocol) else {
             drop(backlogs);
@@ -196,6 +234,18 @@ impl Incoming {
 }
 
 impl NodeShared {
+    /// Refuses the streams that would be new work for the application, from now on.
+    pub(super) fn refuse_work(&self) {
+        let mut backlogs = self.incoming.lock();
+        backlogs.refuses_work = true;
+        let has_former = !backlogs.former.is_empty();
+        drop(backlogs);
+
+        if has_former {
+            self.serve_incoming();
+        }
+    }
+
     /// Applies the current list of served protocols.
     fn serve_incoming(&self) {
         let _serving = self.incoming.serving.lock().unwrap_or_else(PoisonError::into_inner);

@@ -20,10 +20,8 @@ mod interfaces;
 mod known;
 mod lag;
 mod metrics;
-mod open;
 mod persister;
 mod reach;
-mod retrying;
 mod serve;
 mod shared;
 mod shutdown;
@@ -61,7 +59,7 @@ pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
 pub(crate) use self::{
     shared::{Closing, ClosingHook},
-    shutdown::{Participant, Stage},
+    shutdown::{Participant, Stage, Work},
 };
 use crate::{
     connection::{Connection, Stream},
@@ -142,12 +140,15 @@ impl Node {
         let local = listener.local_addr();
         // If the node was shut down, the listener is dropped here, without a lock. So are those whose task has ended.
         let mut listener = Some(listener);
-        let ended = self.shared.try_update_and_wake(|state, _| {
+        let ended = self.shared.update_and_wake(|state, _| {
+            if state.is_shutting_down() {
+                return Err(ListenError::ShutDown);
+            }
             let ended: Vec<_> = state.listeners.extract_if(.., |listener| !listener.is_listening()).collect();
             state.listeners.extend(listener.take());
-            ended
+            Ok(ended)
         });
-        ended.map(drop).map_err(|ShutDown| ListenError::ShutDown)?;
+        drop(ended?);
         self.tell_nat_listeners();
         Ok(self.with_peer(local))
     }
@@ -263,19 +264,25 @@ impl Node {
 
     /// Serves a protocol on every connection, and returns the streams that peers open for it.
     ///
-    /// Peers that support identify push are notified.
+    /// Peers that support identify push are notified. A [shutdown](Self::shutdown) refuses new streams. It waits only
+    /// for the handlers of [`serve`](Self::serve), so end your own tasks first.
     ///
     /// # Errors
     /// The protocol is already served, or the node was shut down.
     #[doc(alias("SetStreamHandler", "accept_bi"))]
     pub fn accept(&self, protocol: ProtocolId) -> Result<IncomingStreams, AcceptError> {
+        self.accept_streams(protocol, true)
+    }
+
+    /// Works like [`accept`](Self::accept). A shutdown refuses the streams only if they are work for the application.
+    pub(crate) fn accept_streams(&self, protocol: ProtocolId, is_work: bool) -> Result<IncomingStreams, AcceptError> {
         if self.shared.endpoint.serves_itself(&protocol) {
             return Err(AcceptError::Taken { protocol });
         }
         if self.shared.with_lock(|state| state.shut_down) {
             return Err(AcceptError::ShutDown);
         }
-        IncomingStreams::new(&self.shared, protocol)
+        IncomingStreams::new(&self.shared, protocol, is_work)
     }
 
     /// Waits for the next connection on which the application must make its handshake.

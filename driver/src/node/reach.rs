@@ -136,6 +136,11 @@ impl Node {
     /// See [`ReachError`].
     #[doc(alias = "dial")]
     pub async fn connect_to(&self, addr: &Multiaddr) -> Result<Connection, ReachError> {
+        self.connect(self.remember(addr)?).await
+    }
+
+    /// Stores an address that the application wants to dial, and returns its peer.
+    pub(crate) fn remember(&self, addr: &Multiaddr) -> Result<PeerId, ReachError> {
         let peer = addr.peer_id().ok_or_else(|| ReachError::NoPeer { addr: addr.clone() })?;
         if !self.shared.endpoint.dialable()(addr) {
             return Err(ReachError::Unsupported { addr: addr.clone() });
@@ -152,7 +157,7 @@ impl Node {
             Ok(())
         })?;
         added.map_err(|error| ReachError::Refused { peer, error })?;
-        self.connect(peer).await
+        Ok(peer)
     }
 
     /// Dials an address once, whichever peers are there, and returns them with the failures.

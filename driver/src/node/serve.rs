@@ -9,14 +9,14 @@ use std::{
 };
 
 use septa_core::{
-    AnyError, PeerId, ProtocolId,
+    AnyError, Instant, PeerId, ProtocolId,
     connection::codes,
     logging::Escaped,
     machine::AcceptError,
     node::{Event, Undelivered, UndeliveredCause},
 };
 
-use super::{InboundStream, Node, Participant, Stage};
+use super::{InboundStream, Node, Participant, Stage, Work};
 use crate::connection::{Loan, Stream};
 
 /// Maximum number of running handlers of one protocol. A handler can outlive its stream, so this stops peers that open
@@ -62,8 +62,8 @@ impl Node {
     /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
     /// are reset, or wait if they use QUIC. For other limits, or to stop serving, use [`accept`](Self::accept).
     ///
-    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that wait for the peer
-    /// to send.
+    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that have waited for
+    /// 2 s for the peer to send. A handler learns of it from [`shutting_down`](Self::shutting_down).
     ///
     /// # Errors
     /// The name is invalid, the protocol is already served, or the node was shut down.
@@ -81,7 +81,10 @@ impl Node {
         self.spawn("server", async move {
             while let Some(InboundStream { peer, stream, .. }) = incoming.next().await {
                 match Permit::acquire(&running, peer) {
-                    Some(permit) => server.node.spawn("handler", server.clone().handle(permit, stream)),
+                    Some(permit) => {
+                        let work = server.node.begin_work();
+                        server.node.spawn("handler", server.clone().handle(permit, work, stream));
+                    }
                     None => stream.defer_or_reset(),
                 }
             }
@@ -97,15 +100,15 @@ struct Server<H> {
 }
 
 impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
-    async fn handle(self: Arc<Self>, permit: Permit, mut stream: Stream) {
+    async fn handle(self: Arc<Self>, permit: Permit, work: Work, mut stream: Stream) {
         let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
         let Ok(shutdown) = self.node.join_shutdown(waker) else {
-            stream.reset(codes::stream::SHUTDOWN);
+            stream.reset(codes::stream::NOT_HANDLED);
             return;
         };
 
         let loan = stream.lend();
-        let outcome = until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown).await;
+        let outcome = self.until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown, work).await;
         match &outcome {
             Some(Ok(())) => {}
             Some(Err(error)) => self.report_error(permit.peer, &error.to_string()),
@@ -119,8 +122,47 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
                 let _ = stream.finish();
             }
             Some(Err(_)) => stream.reset(codes::stream::HANDLER_FAILED),
-            None => stream.reset(codes::stream::SHUTDOWN),
+            // Not the code SHUTDOWN, which means "not handled" if it overtakes the agreement on the protocol.
+            None => stream.reset(codes::stream::NO_ERROR),
         }
+    }
+
+    /// Runs a handler. Returns `None` if a shutdown has cancelled it.
+    async fn until_stopped(&self, handler: F, loan: &Loan, shutdown: &Participant, work: Work) -> Option<Outcome> {
+        let runtime = self.node.runtime();
+        let mut handler = pin!(handler);
+        let mut work = Some(work);
+        let mut timer = None;
+        poll_fn(|cx| {
+            // Read first, so that the handler sees the end of its connection before it is cancelled.
+            let stage = shutdown.stage();
+            if let Poll::Ready(outcome) = handler.as_mut().poll(cx) {
+                // A handler that fails because the deadline has cut its connection was cancelled, too.
+                let is_cut = stage >= Stage::Closing && work.is_some() && outcome.is_err();
+                return Poll::Ready(Some(outcome).filter(|_| !is_cut));
+            }
+
+            match stage {
+                Stage::Running | Stage::Closing => {}
+                Stage::Draining | Stage::Delivering => {
+                    let now = runtime.now();
+                    let busy_until = loan.busy_until(now);
+                    let timer = timer.get_or_insert_with(|| runtime.timer());
+                    timer.reset(Some(busy_until).filter(|until| *until != Instant::NEVER));
+                    if busy_until > now && timer.poll_expired(cx).is_pending() {
+                        work.get_or_insert_with(|| self.node.begin_work());
+                    } else {
+                        work = None;
+                    }
+                    if work.is_none() && stage == Stage::Delivering {
+                        shutdown.set_delivered();
+                    }
+                }
+                Stage::Stopping => return Poll::Ready(None),
+            }
+            Poll::Pending
+        })
+        .await
     }
 
     fn report_error(&self, peer: PeerId, error: &str) {
@@ -135,27 +177,6 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
         let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, UndeliveredCause::Stopped);
         self.node.announce(&Event::Undelivered(report));
     }
-}
-
-/// Runs a handler. Returns `None` if a shutdown has cancelled it.
-async fn until_stopped(handler: impl Future<Output = Outcome>, loan: &Loan, shutdown: &Participant) -> Option<Outcome> {
-    let mut handler = pin!(handler);
-    poll_fn(|cx| {
-        // Read first, so that the handler sees the end of its connection before it is cancelled.
-        let stage = shutdown.stage();
-        if let Poll::Ready(outcome) = handler.as_mut().poll(cx) {
-            return Poll::Ready(Some(outcome));
-        }
-
-        match stage {
-            Stage::Stopping => return Poll::Ready(None),
-            // An idle peer must not delay the shutdown.
-            Stage::Delivering if loan.is_reading() => shutdown.set_delivered(),
-            Stage::Running | Stage::Delivering | Stage::Closing => {}
-        }
-        Poll::Pending
-    })
-    .await
 }
 
 /// The numbers of running handlers.

@@ -21,7 +21,6 @@ use super::{
     interfaces::leaves_machine,
     lag::Lag,
     persister::{Flushes, Persister, StorageHealth},
-    retrying::Retries,
     shutdown::Shutdown,
     subscription::Subscribers,
 };
@@ -39,7 +38,8 @@ use crate::{
 pub(crate) struct NodeShared {
     pub(super) endpoint: Arc<EndpointInner>,
     pub(super) incoming: Incoming,
-    pub(super) retries: Retries,
+    /// Held while a shutdown changes its stage, which calls the hooks. It is taken before any other lock.
+    pub(super) advancing: Mutex<()>,
     pub(super) built_at: Instant,
     state: Mutex<State>,
     mail: Mutex<Mail>,
@@ -68,7 +68,7 @@ pub(super) struct State {
     pub(super) lag: Lag,
     /// Whether a connection or a dial has ever left the machine.
     pub(super) uses_network: bool,
-    /// No new work is started.
+    /// The application's calls fail.
     pub(super) shut_down: bool,
     pub(super) shutdown: Shutdown,
     /// Called before a shutdown closes the connections.
@@ -128,7 +128,7 @@ impl NodeShared {
             endpoint,
             built_at,
             incoming: Incoming::new(limits),
-            retries: Retries::default(),
+            advancing: Mutex::default(),
             state,
             mail: Mutex::default(),
         }
@@ -330,6 +330,11 @@ impl State {
         self.subscribers.publish(event, &is_known, woken);
     }
 
+    /// Whether a shutdown has begun, or the node has ended without one.
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.shut_down || self.shutdown.has_begun()
+    }
+
     pub(super) fn extension<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
         self.extensions.iter().filter(|value| value.is::<T>()).find_map(|value| value.clone().downcast().ok())
     }
@@ -337,6 +342,7 @@ impl State {
     /// Marks the node as shut down and wakes every waiting caller.
     pub(super) fn close(&mut self, woken: &mut Woken) {
         self.shut_down = true;
+        self.shutdown.watchers.wake_into(woken);
         self.subscribers.close(woken);
         self.connecting.wake_all(woken);
         self.handshaking.wake_into(woken);
@@ -344,12 +350,14 @@ impl State {
     }
 }
 
-/// The connections that are about to be closed.
+/// What is about to end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Closing {
-    /// Those of one peer.
+    /// The connections of one peer.
     Peer,
-    /// All, for a shutdown.
+    /// The intake of new work, because a shutdown begins.
+    Work,
+    /// All connections, for a shutdown.
     Node,
 }
 
@@ -360,7 +368,7 @@ impl NodeShared {
     /// Calls the hooks, outside the lock.
     pub(super) fn announce_closing(&self, closing: Closing) {
         let hooks = self.with_lock(|state| match closing {
-            Closing::Peer => state.before_closing.clone(),
+            Closing::Peer | Closing::Work => state.before_closing.clone(),
             Closing::Node => std::mem::take(&mut state.before_closing),
         });
         for hook in hooks.iter().filter_map(Weak::upgrade) {

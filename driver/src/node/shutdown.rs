@@ -1,41 +1,39 @@
-//! The stages of a node's shutdown. The carriers decide when a machine is done; the node waits for their tasks.
+//! Measures what each stage of a shutdown waits for in the driver, and wakes the tasks at each stage.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::poll_fn,
     mem,
-    sync::Arc,
-    task::Waker,
+    sync::{Arc, MutexGuard, PoisonError},
+    task::{Poll, Waker},
     time::Duration,
 };
 
+pub(crate) use septa_core::node::Stage;
 use septa_core::{
     Instant,
-    node::{Node as Core, Undelivered},
+    node::{Node as Core, Shutdown as Stages, Undelivered},
 };
 
-use super::{Closing, Node, ShutDown, ShutdownError, shared::NodeShared};
-use crate::{storage::StorageError, waiters::Woken};
+use super::{
+    Closing, Node, ShutDown, ShutdownError,
+    shared::{NodeShared, State},
+};
+use crate::{
+    storage::StorageError,
+    waiters::{Waiters, Woken},
+};
 
 /// Maximum number of reports in a [`ShutdownError`]. Stops a crowd of peers that do not read from filling memory.
 const MAX_REPORTS: usize = 64;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) enum Stage {
-    #[default]
-    Running,
-    /// The application's calls fail, and machines deliver what they have accepted.
-    Delivering,
-    /// Connections close.
-    Closing,
-    /// Machines stop and report what is left, before the subscriptions end.
-    Stopping,
-}
-
 #[derive(Default)]
 pub(super) struct Shutdown {
-    stage: Stage,
-    /// The earliest of the callers' deadlines.
-    deadline: Option<Instant>,
+    stages: Stages,
+    /// The number of [`Work`] guards.
+    work: usize,
+    /// The futures of [`Node::shutting_down`].
+    pub(super) watchers: Waiters,
     /// One entry for each task of a machine.
     machines: BTreeMap<u64, Waker>,
     /// The machines that the connections wait for.
@@ -47,12 +45,16 @@ pub(super) struct Shutdown {
 
 impl Shutdown {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.deadline.filter(|_| self.stage == Stage::Delivering)
+        self.stages.poll_timeout()
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.stages.stage() != Stage::Running
     }
 
     /// Keeps a report for the result of a shutdown that has begun.
     pub(super) fn record(&mut self, report: &Undelivered) {
-        if self.deadline.is_none() || report.is_queued {
+        if !self.has_begun() || report.is_queued {
             return;
         }
         if self.undelivered.len() < MAX_REPORTS {
@@ -61,20 +63,41 @@ impl Shutdown {
             self.omitted += 1;
         }
     }
+}
 
-    fn enter(&mut self, stage: Stage, woken: &mut Woken) {
-        if self.stage < stage {
-            self.stage = stage;
-            woken.extend(self.machines.values().cloned());
+impl State {
+    fn is_stage_over(&mut self, now: Instant) -> bool {
+        let left = match self.shutdown.stages.stage() {
+            _ if self.is_cut => 0,
+            Stage::Draining => self.shutdown.work,
+            Stage::Delivering => self.shutdown.delivering.len(),
+            _ => usize::from(!self.core.is_idle()),
+        };
+        !self.broken && self.shutdown.stages.is_stage_over(now, left)
+    }
+
+    fn enter_next_stage(&mut self, now: Instant, woken: &mut Woken) {
+        self.shutdown.stages.advance(now, &mut self.core);
+        let stage = self.shutdown.stages.stage();
+        if stage != Stage::Closing {
+            woken.extend(self.shutdown.machines.values().cloned());
+        }
+        if stage == Stage::Delivering {
+            self.shut_down = true;
+            self.handshaking.wake_into(woken);
+            self.connecting.wake_all(woken);
         }
     }
 }
 
 impl Node {
-    /// Delivers what was sent, closes every connection gracefully, and stores the address book.
+    /// Lets running work finish, delivers what was sent, closes every connection, and stores the address book.
     ///
-    /// This covers what channels, topics, responses, machines and finished streams have accepted. It returns as soon
-    /// as all is done. At `deadline`, a duration from now, the rest is cut off and
+    /// New requests and streams are refused, and their callers try again after the restart. Requests that the
+    /// application has taken and handlers of [`serve`](Self::serve) go on, and can use the whole node. Then it delivers
+    /// what channels, topics, responses, machines and finished streams have accepted.
+    ///
+    /// It returns as soon as all is done. At `deadline`, a duration from now, the rest is cut off and
     /// [reported](super::Event::Undelivered); [`shutdown_checked`](Self::shutdown_checked) returns it as an error.
     /// When this returns, no task of the node is alive.
     ///
@@ -84,7 +107,7 @@ impl Node {
     /// for a slower reader, call [`flush`](crate::Channel::flush) first.
     ///
     /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
-    /// shutdown. Listening stops at once, and every other method fails from now on.
+    /// shutdown. Listening stops at once, and every other method fails once the running work has ended.
     pub async fn shutdown(&self, deadline: Duration) {
         self.begin_shutdown(deadline);
         let cut = || {
@@ -123,30 +146,51 @@ impl Node {
         })
     }
 
-    /// Stops listening, and tells the machines to close.
-    pub(super) fn begin_shutdown(&self, deadline: Duration) {
-        let deadline = self.shared.now().saturating_add(deadline);
-        // Before the hooks, so that their reports are recorded.
-        self.shared.with_lock(|state| {
-            state.shutdown.deadline = Some(state.shutdown.deadline.map_or(deadline, |other| other.min(deadline)));
-        });
-        self.shared.announce_closing(Closing::Node);
+    /// Waits until a [shutdown](Self::shutdown) has begun.
+    ///
+    /// A handler that would otherwise run for ever, such as a long poll or a subscription, selects on this.
+    pub async fn shutting_down(&self) {
+        let mut watcher = Watcher { node: &self.shared, key: None };
+        poll_fn(|cx| {
+            watcher.node.with_lock(|state| {
+                if state.is_shutting_down() {
+                    return Poll::Ready(());
+                }
+                state.shutdown.watchers.wait(&mut watcher.key, cx.waker());
+                Poll::Pending
+            })
+        })
+        .await;
+    }
 
+    /// Stops listening and taking work, and enters the further stages that are due.
+    pub(super) fn begin_shutdown(&self, deadline: Duration) {
+        let advancing = self.shared.lock_stages();
         let mut woken = Woken::default();
-        let listeners = self.shared.update_and_wake(|state, _| {
-            state.shut_down = true;
+        let (is_first, listeners) = self.shared.update(|state, now| {
+            let is_first = !state.shutdown.has_begun();
             if !state.broken {
-                state.core.prepare_shutdown();
-                state.core.set_drain_deadline(state.shutdown.deadline.unwrap_or(deadline));
+                state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
-            state.shutdown.enter(Stage::Delivering, &mut woken);
-            state.handshaking.wake_into(&mut woken);
-            state.connecting.wake_all(&mut woken);
-            mem::take(&mut state.listeners)
+            state.shutdown.watchers.wake_into(&mut woken);
+            woken.extend(state.shutdown.machines.values().cloned());
+            (is_first, mem::take(&mut state.listeners))
         });
         drop(listeners);
+
+        if is_first {
+            self.shared.refuse_work();
+            self.shared.announce_closing(Closing::Work);
+        }
+        self.shared.enter_due_stages(advancing);
         woken.wake();
-        self.shared.advance_shutdown();
+        self.shared.call_task();
+    }
+
+    /// Makes a shutdown keep the node usable until the result is dropped, or until its deadline.
+    pub(crate) fn begin_work(&self) -> Work {
+        self.shared.with_lock(|state| state.shutdown.work += 1);
+        Work(self.shared.clone())
     }
 
     /// Makes a shutdown wait for a machine. `waker` is woken at each new stage.
@@ -163,7 +207,7 @@ impl Node {
     /// Gives the core a command, unless a shutdown has begun to close the connections.
     pub(crate) fn command_for_machine<T>(&self, command: impl FnOnce(&mut Core, Instant) -> T) -> Result<T, ShutDown> {
         self.shared.update_and_wake(|state, now| {
-            let is_delivering = state.shutdown.stage == Stage::Delivering && !state.broken;
+            let is_delivering = state.shutdown.stages.stage() == Stage::Delivering && !state.broken;
             if state.shut_down && !is_delivering { Err(ShutDown) } else { Ok(command(&mut state.core, now)) }
         })
     }
@@ -172,28 +216,60 @@ impl Node {
 impl NodeShared {
     /// Enters the stages of a shutdown that are due. True once all machines have stopped.
     pub(super) fn advance_shutdown(&self) -> bool {
-        let mut woken = Woken::default();
-        let (closes, has_stopped) = self.update(|state, now| {
-            let shutdown = &mut state.shutdown;
-            let is_late = state.is_cut || shutdown.poll_timeout().is_some_and(|deadline| deadline <= now);
-            let closes = shutdown.stage == Stage::Delivering && (is_late || shutdown.delivering.is_empty());
-            if closes && !state.broken {
-                shutdown.stage = Stage::Closing;
-                state.core.shutdown(now);
-            }
-            if shutdown.stage == Stage::Closing && (is_late || state.core.is_idle()) {
-                shutdown.enter(Stage::Stopping, &mut woken);
-            }
-            (closes, shutdown.stage == Stage::Stopping && shutdown.machines.is_empty())
-        });
-        woken.wake();
-
-        if closes {
-            self.incoming.close();
-            let _ = self.endpoint.begin_shutdown();
-            self.call_task();
+        if !self.with_lock(|state| state.shutdown.has_begun()) {
+            return false;
         }
-        has_stopped
+        self.enter_due_stages(self.lock_stages());
+        self.with_lock(|state| state.shutdown.stages.stage() == Stage::Stopping && state.shutdown.machines.is_empty())
+    }
+
+    fn enter_due_stages(&self, advancing: MutexGuard<'_, ()>) {
+        let mut woken = Woken::default();
+        while let Some(ended) =
+            self.update(|state, now| state.is_stage_over(now).then(|| state.shutdown.stages.stage()))
+        {
+            if ended == Stage::Draining {
+                self.announce_closing(Closing::Node);
+            }
+            self.update_and_wake(|state, now| state.enter_next_stage(now, &mut woken));
+            if ended == Stage::Delivering {
+                self.incoming.close();
+                let _ = self.endpoint.begin_shutdown();
+            }
+        }
+        drop(advancing);
+        woken.wake();
+    }
+
+    fn lock_stages(&self) -> MutexGuard<'_, ()> {
+        self.advancing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Work of the application that a shutdown waits for.
+pub(crate) struct Work(Arc<NodeShared>);
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let is_awaited = self.0.with_lock(|state| {
+            state.shutdown.work -= 1;
+            state.shutdown.has_begun()
+        });
+        if is_awaited {
+            self.0.call_task();
+        }
+    }
+}
+
+/// A future's entry among those that wait for a shutdown.
+struct Watcher<'a> {
+    node: &'a NodeShared,
+    key: Option<u64>,
+}
+
+impl Drop for Watcher<'_> {
+    fn drop(&mut self) {
+        self.node.with_lock(|state| state.shutdown.watchers.forget(self.key));
     }
 }
 
@@ -205,12 +281,12 @@ pub(crate) struct Participant {
 
 impl Participant {
     pub(crate) fn stage(&self) -> Stage {
-        self.node.with_lock(|state| state.shutdown.stage)
+        self.node.with_lock(|state| state.shutdown.stages.stage())
     }
 
     /// When the shutdown cuts off what is left. `None` before it has begun.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.node.with_lock(|state| state.shutdown.deadline)
+        self.node.with_lock(|state| state.shutdown.stages.deadline())
     }
 
     /// Notes that the machine no longer needs the connections.

@@ -68,9 +68,11 @@ use crate::{
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
 ///
-/// A request waits until the peer is connected; nothing here dials. Late and duplicate responses are dropped and
-/// counted. An application that only sends requests need not call [`next`](Self::next): peers' requests then wait,
-/// within the limits, until the peers give up.
+/// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer. It is
+/// sent again if the peer has certainly not handled it, as during a restart.
+///
+/// Late and duplicate responses are dropped and counted. An application that only sends requests need not call
+/// [`next`](Self::next): peers' requests then wait, within the limits, until the peers give up.
 ///
 /// Dropping the last clone [closes](Self::close) it.
 #[doc(alias("request-response", "request_response", "rpc"))]
@@ -161,6 +163,11 @@ impl Requests {
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
         let id = self.machine.with_round(|requests, now| requests.request(now, peer, body.payload(), timeout))?;
+        self.response(id).await
+    }
+
+    /// Waits for the response to a request. Dropping the future after its first poll cancels the request.
+    async fn response(&self, id: OutboundId) -> Result<Bytes, RequestError> {
         let mut call = Call { machine: &self.machine, id: Some(id) };
         let response = |_: &mut Machine| match self.machine.take_event(Interest::Response(id)) {
             Some(Event::Response { result, .. }) => Ok(result),

@@ -2,7 +2,6 @@
 
 use std::{fmt, future::poll_fn, marker::PhantomData, pin::pin, sync::Arc, task::Poll, time::Duration};
 
-use bytes::Bytes;
 use septa_core::{Format, PeerId, requests::Requests as Machine};
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -43,6 +42,7 @@ pub struct TypedRequests<Q, R> {
     requests: Requests,
     format: Format,
     timeout: Duration,
+    cancels_handlers: bool,
     types: PhantomData<fn(Q) -> R>,
 }
 
@@ -78,48 +78,24 @@ impl Requests {
     ///
     /// Those of [`Node::unprefixed_exchanges`] are compatible with [`Node::typed_requests`].
     pub fn typed<Q, R>(self, format: Format) -> TypedRequests<Q, R> {
-        TypedRequests { requests: self, format, timeout: DEFAULT_TIMEOUT, types: PhantomData }
+        TypedRequests { requests: self, format, timeout: DEFAULT_TIMEOUT, cancels_handlers: false, types: PhantomData }
     }
 
-    /// Sends a request, and dials the peer while it waits. A failure of the dial explains a missing connection.
-    async fn dial_and_request(&self, peer: PeerId, body: Vec<u8>, timeout: Duration) -> Result<Bytes, RequestError> {
-        let mut request = pin!(self.request(peer, body, timeout));
-        if self.node.connection(&peer).is_some_and(|connection| connection.close_reason().is_none()) {
-            return request.await;
-        }
-
-        let mut dial = pin!(async {
-            self.node.wait_while_stale(peer).await;
-            self.node.connect(peer).await
-        });
-        let mut dialed = Poll::Pending;
-        let response = poll_fn(|cx| {
-            let response = request.as_mut().poll(cx);
-            if response.is_pending() && dialed.is_pending() {
-                dialed = dial.as_mut().poll(cx);
-            }
-            response
-        })
-        .await;
-
-        match (response, dialed) {
-            (Err(RequestError::NotConnected { peer }), Poll::Ready(Err(error))) => {
-                Err(RequestError::Unreachable { peer, cause: error.to_string() })
-            }
-            (response, _) => response,
-        }
+    /// Waits until the requests are closed.
+    async fn closed(&self) {
+        self.machine.wait(|requests| requests.is_closed().then_some(()).ok_or(Interest::Close)).await;
     }
+}
 
-    /// Runs `work` until it ends or the requests are closed, so that it cannot delay a shutdown.
-    async fn until_closed(&self, work: impl Future<Output = ()>) {
-        let mut work = pin!(work);
-        let mut closed = pin!(self.machine.wait(|requests| requests.is_closed().then_some(()).ok_or(Interest::Close)));
-        poll_fn(|cx| match work.as_mut().poll(cx) {
-            Poll::Ready(()) => Poll::Ready(()),
-            Poll::Pending => closed.as_mut().poll(cx),
-        })
-        .await;
-    }
+/// Runs `work` until it ends, or until `end` does.
+async fn until<T>(end: impl Future<Output = ()>, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = pin!(work);
+    let mut end = pin!(end);
+    poll_fn(|cx| match work.as_mut().poll(cx) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending => end.as_mut().poll(cx).map(|()| None),
+    })
+    .await
 }
 
 impl<Q, R> TypedRequests<Q, R> {
@@ -131,6 +107,15 @@ impl<Q, R> TypedRequests<Q, R> {
         Self { requests: self.requests.clone(), timeout, ..*self }
     }
 
+    /// Returns a clone whose [`serve`](Self::serve) drops a handler when its caller gives up or disconnects.
+    ///
+    /// Use it unless a handler must run to its end. Otherwise, handlers that wait for ever, as in a long poll, use up
+    /// the places of later requests and delay a shutdown.
+    #[must_use]
+    pub fn with_cancellation(&self) -> Self {
+        Self { requests: self.requests.clone(), cancels_handlers: true, ..*self }
+    }
+
     /// Returns the handle for bytes, which has the counters, the rate limits and `close`.
     pub fn untyped(&self) -> &Requests {
         &self.requests
@@ -140,8 +125,9 @@ impl<Q, R> TypedRequests<Q, R> {
 impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
     /// Sends a request to a peer and waits for the response, for at most the [timeout](Self::with_timeout).
     ///
-    /// It dials a peer that is not connected, and waits for a connection even if that dial fails. It never sends a
-    /// request twice. The future borrows nothing, so it can be spawned. Dropping it cancels the request.
+    /// It dials the peer as often as needed, and is sent again if the peer has certainly not handled it, as during a
+    /// restart. It is never handled twice. The future borrows nothing, so it can be spawned. Dropping it cancels the
+    /// request.
     ///
     /// # Errors
     /// See [`RequestError`], which tells whether the peer may have acted on the request.
@@ -154,7 +140,10 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
         let Self { requests, format, timeout, .. } = self.clone();
         let body = format.encode(request).map_err(RequestError::Unencodable);
         async move {
-            let response = requests.dial_and_request(peer, body?, timeout).await?;
+            let body = body?;
+            let id =
+                requests.machine.with_round(|requests, now| requests.connect_and_request(now, peer, body, timeout))?;
+            let response = requests.response(id).await?;
             format.decode(&response).map_err(|error| RequestError::Undecodable { peer, error })
         }
     }
@@ -166,11 +155,12 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     /// A server with state is simpler with [`next`](Self::next). Here, share it in an [`Arc`], as [`Node::serve`] shows:
     /// each call of `handler` gets its own copy of a captured number.
     ///
-    /// By default, at most 64 handlers run for one peer and 1,024 in all; further requests wait. A handler runs to its
-    /// end even if the peer cancels. If it panics, only its request is refused.
+    /// By default, at most 224 handlers run for one peer and 1,024 in all; further requests wait. A handler runs to its
+    /// end even if the peer cancels, unless you use [`with_cancellation`](Self::with_cancellation). If it panics, only
+    /// its request is refused.
     ///
-    /// Serving goes on when this handle is dropped. It ends when the node shuts down or the requests are
-    /// [closed](Requests::close), which drops the running handlers and refuses their requests. A program that only
+    /// Serving goes on when this handle is dropped. A [shutdown](Node::shutdown) waits for the running handlers until
+    /// its deadline, whereas [`close`](Requests::close) drops them and refuses their requests. A program that only
     /// serves must keep its `main` from returning.
     pub fn serve<F>(&self, handler: impl Fn(PeerId, Q) -> F + Send + Sync + 'static)
     where
@@ -190,8 +180,8 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
 
     /// Waits for the next request of any peer. A loop around it can own its state, and needs no lock.
     ///
-    /// `None` once the requests are closed or the node has shut down. Several tasks can call this at once. Dropping the
-    /// future loses nothing.
+    /// `None` once the requests are closed, or a shutdown has seen all of them answered. Several tasks can call this at
+    /// once. Dropping the future loses nothing.
     ///
     /// ```
     /// # use septa_driver::requests::TypedRequests;
@@ -219,12 +209,16 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
         #[cfg(feature = "tracing")]
         let span = responder.request.span();
         let work = async {
-            let response = handler(responder.peer(), request).await;
-            responder.respond(&response);
+            let end = async {
+                if self.cancels_handlers { responder.request.cancelled().await } else { self.requests.closed().await }
+            };
+            if let Some(response) = until(end, handler(responder.peer(), request)).await {
+                responder.respond(&response);
+            }
         };
         #[cfg(feature = "tracing")]
         let work = septa_core::logging::tracing::Instrument::instrument(work, span);
-        self.requests.until_closed(work).await;
+        work.await;
     }
 
     fn decode(&self, request: Request) -> Option<(Q, Responder<R>)> {

@@ -9,6 +9,7 @@ use crate::{
     heap::Scale,
     machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
     metrics::Metrics,
+    node,
     stream_id::StreamId,
     time::earlier,
 };
@@ -71,6 +72,12 @@ impl Unmanaged for Channel {
             self.senders.wake(peer);
         }
         true
+    }
+
+    fn handle_node_event(&mut self, peer: PeerId, event: &node::Event) {
+        if let Some(sender) = self.senders.wake(peer) {
+            sender.redial.handle_event(event);
+        }
     }
 
     fn handle_change(&mut self, peer: Option<PeerId>) {

@@ -1,6 +1,5 @@
 //! Sends to one peer: opens a stream, reopens it, and moves to another connection.
 
-mod redial;
 mod reporting;
 mod session;
 
@@ -10,10 +9,7 @@ use core::{
     time::Duration,
 };
 
-use self::{
-    redial::Redial,
-    session::{Link, Session, Window},
-};
+use self::session::{Link, Session, Window};
 use super::{
     reports::Reports,
     setup::{Mode, Setup},
@@ -26,7 +22,7 @@ use crate::{
         ReadError, RefuseReason,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
-    machine::{Failure, Io},
+    machine::{Failure, Io, Redial},
     node::{MessageCounts, UndeliveredCause},
     stream_id::StreamId,
     time::earlier,
@@ -68,7 +64,7 @@ pub(super) struct Sender {
     repeats_until: u64,
     link: Link,
     window: Window,
-    redial: Redial,
+    pub(super) redial: Redial,
     /// The bytes that are still to be written on a connection that is closing.
     last_bytes: Option<usize>,
     /// Why the backlog cannot be delivered, until the peer accepts a stream.
@@ -185,7 +181,7 @@ impl Sender {
     /// Accepts no more messages. The backlog is still delivered.
     pub(super) fn close(&mut self) {
         self.outbox.finish();
-        self.redial = Redial::default();
+        self.redial.restart();
         self.try_again();
     }
 
@@ -266,7 +262,20 @@ impl Sender {
         if is_closed && let Some(refusal) = self.refusal() {
             return Some(Gone::Closed(refusal));
         }
-        if self.redial.poll(turn.io, self.peer) {
+        if let Some(cause) = self.redial.final_cause() {
+            let cause = match cause.code() {
+                "denied" => UndeliveredCause::Denied,
+                "wrong_peer" => UndeliveredCause::WrongPeer,
+                "banned" => UndeliveredCause::NotConnected,
+                _ => UndeliveredCause::Incompatible,
+            };
+            if is_closed {
+                return Some(Gone::Closed(cause));
+            }
+            // The messages stay queued, since the peer's settings can change.
+            self.obstruct(turn, cause);
+        }
+        if self.redial.poll_for_backlog(turn.io, self.peer) {
             return None;
         }
 

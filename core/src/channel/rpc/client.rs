@@ -13,7 +13,7 @@ use super::{
         message::TooLong,
     },
     Config, Error, RequestId,
-    frame::{Frame, FrameReader, Head, Kind},
+    frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
     pending::{Match, Pending},
 };
 use crate::{Instant, trace::TraceContext};
@@ -117,6 +117,8 @@ pub struct Client {
     waiting: WaitQueue,
     pending: Pending,
     reader: FrameReader,
+    /// The peer handles no request from this one on.
+    first_unhandled: Option<RequestId>,
     now: Instant,
     stats: ClientStats,
 }
@@ -141,6 +143,7 @@ impl Client {
             waiting: WaitQueue::new(config.max_waiting),
             pending: Pending::new(config.max_pending),
             reader: FrameReader::new(config.max_message_len),
+            first_unhandled: None,
             now: Instant::EPOCH,
             stats: ClientStats::default(),
         }
@@ -169,6 +172,11 @@ impl Client {
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
         self.try_request(None, now, body.into(), timeout, context)
+    }
+
+    /// The first request that the peer will not handle, once it has stopped taking them.
+    pub(crate) fn first_unhandled(&self) -> Option<RequestId> {
+        self.first_unhandled
     }
 
     /// Whether [`request`](Self::request) would accept a request now, provided that it is not too long.
@@ -382,7 +390,10 @@ impl Client {
             };
             let (id, outcome) = match frame {
                 Frame::Response(id, body) => (id, Outcome::Response(body)),
-                Frame::Error(id, reason) => (id, Outcome::Refused(reason)),
+                Frame::Error(id, reason) => {
+                    self.first_unhandled = self.first_unhandled.or(id.0.checked_sub(GO_AWAY).map(RequestId));
+                    (id, Outcome::Refused(reason))
+                }
                 Frame::Request(..) | Frame::Cancel(_) | Frame::Context(..) => {
                     self.fail(Error::UnexpectedKind(frame.kind()));
                     return None;

@@ -17,7 +17,7 @@ pub struct Config {
     /// responses from filling memory. Default: 1000.
     pub max_pending: usize,
     /// Maximum number of requests being answered, per stream. Further ones are held. Stops a peer that sends requests
-    /// faster than the application answers them. Default: 64.
+    /// faster than the application answers them. Default: 224, which leaves other protocols 32 of a connection's streams.
     #[doc(alias = "max_inbound_requests")]
     pub max_answering: usize,
     /// Maximum number of requests held until others are answered, per stream. Stops a fast peer from filling memory.
@@ -38,7 +38,7 @@ impl Default for Config {
             max_message_len: 1024 * 1024,
             watermarks: Watermarks::default(),
             max_pending: 1000,
-            max_answering: 64,
+            max_answering: 224,
             max_held: 1000,
             max_held_bytes: 1024 * 1024,
             max_waiting: 4096,

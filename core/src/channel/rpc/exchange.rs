@@ -300,6 +300,11 @@ impl Responder {
         self.max_response_len = len;
     }
 
+    /// Gives the request a new deadline.
+    pub(crate) fn set_deadline(&mut self, deadline: Instant) {
+        self.incoming.deadline = deadline;
+    }
+
     /// Returns the request or the error, once.
     #[must_use]
     pub fn poll_request(&mut self) -> Option<Result<Bytes, Error>> {

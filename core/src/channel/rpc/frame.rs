@@ -21,6 +21,10 @@ const CANCEL: u8 = 3;
 /// Only in version 1.1.0. It precedes the request with its number.
 const CONTEXT: u8 = 4;
 
+/// An error for the number `GO_AWAY + N` promises that no request from `N` on is handled, like the GOAWAY of HTTP/2.
+/// Clients that do not know this ignore it, as they ignore every response to a request that they never made.
+pub(super) const GO_AWAY: u64 = 1 << 62;
+
 /// The number of a request on its stream: 0, 1, 2 and so on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub(super) u64);

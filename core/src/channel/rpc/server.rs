@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     super::{Payload, encoded_queue::EncodedQueue, gate::Gate, message::TooLong},
     Config, Error, MAX_REASON_LEN, RequestId,
-    frame::{Frame, FrameReader, Head, Kind},
+    frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
 };
 use crate::{
     collections::{OrdMap, OrdSet},
@@ -155,6 +155,15 @@ impl Server {
     /// Lets the peer send trace contexts, as version 1.1.0 does.
     pub(crate) fn accept_contexts(&mut self) {
         self.contexts.get_or_insert_default();
+    }
+
+    /// Promises the peer that no request from `first` on is handled. Each must still be refused.
+    pub(crate) fn go_away(&mut self, first: RequestId) {
+        if self.failure().is_none() {
+            let head = Head::new(Kind::Error, RequestId(GO_AWAY.saturating_add(first.0)));
+            self.queue.push(head.as_bytes(), Payload::Copied(&[]));
+            self.update_gate();
+        }
     }
 
     /// Returns the context of a request that has not ended.

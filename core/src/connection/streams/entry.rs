@@ -20,6 +20,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) state: EntryState,
     /// Deadline of the negotiation; once that is done, of our answer if it is held back.
     pub(super) deadline: Instant,
+    /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working.
+    pub(super) active_at: Instant,
     /// Whether the peer has received our proposal.
     pub(super) delivery: Delivery,
     /// Whether our answer waits for the application to write.
@@ -62,6 +64,7 @@ impl Entry {
         Self {
             state: EntryState::Negotiating(Box::new(negotiation)),
             deadline,
+            active_at: Instant::EPOCH,
             delivery: Delivery::default(),
             answer_held: false,
             readable: Wake::Armed,

@@ -69,6 +69,7 @@ impl Streams {
         );
         entry.purpose = purpose_of(&protocol, entry.unaccepted);
         entry.state = EntryState::Agreed(protocol);
+        entry.active_at = cx.now;
         self.deadlines.remove(entry.deadline, id);
 
         if entry.internal {

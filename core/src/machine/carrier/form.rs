@@ -15,7 +15,7 @@ use crate::{
     connection::Priority,
     heap::Scale,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
-    node::UndeliveredCause,
+    node::{self, UndeliveredCause},
     stream_id::StreamId,
 };
 
@@ -52,6 +52,16 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M);
 
     fn poll_timeout(&self) -> Option<Instant>;
+
+    fn handle_node_event(&mut self, _: &mut M, _: &node::Event) {}
+
+    /// See [`Carrier::drain`](super::Carrier::drain).
+    fn drain(&mut self, _: &mut M) {}
+
+    /// See [`Carrier::work`](super::Carrier::work).
+    fn work(&self, _: &M) -> Option<usize> {
+        None
+    }
 
     /// Measures the output that a closing machine has yet to deliver. It is 0 at the end, and falls with progress.
     fn backlog(&self, machine: &M) -> usize;

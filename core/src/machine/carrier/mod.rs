@@ -11,6 +11,8 @@ mod kept;
 mod lane;
 mod lanes;
 mod peers;
+mod redial;
+mod route;
 mod schedule;
 mod unmanaged;
 
@@ -31,6 +33,9 @@ pub(crate) use admission::{Excess, Verdict};
 pub(crate) use delivery::{Hold, report_loss};
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
+pub(crate) use redial::Redial;
+pub use redial::Unreached;
+pub(crate) use route::{Obstacle, Route};
 pub(crate) use schedule::{Deadlines, UniqueQueue};
 pub use unmanaged::AsUnmanaged;
 pub(crate) use unmanaged::{Io, Unmanaged};
@@ -126,6 +131,7 @@ impl<M: Protocol> Carrier<M> {
     /// Handles an event of the node. Only those about states, connections, paths and dials matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
+        self.form.handle_node_event(&mut self.machine, event);
 
         let failed = match event {
             node::Event::DialFailed { attempts, .. } => attempts.first(),
@@ -260,6 +266,18 @@ impl<M: Protocol> Carrier<M> {
     /// Whether the streams have taken every message that a [`Machine`] has written, so that a stop loses none of them.
     pub fn is_flushed(&self) -> bool {
         self.form.is_flushed()
+    }
+
+    /// Makes the machine refuse new work for the application, because a shutdown has begun. A round is due.
+    #[doc(hidden)]
+    pub fn drain(&mut self) {
+        self.form.drain(&mut self.machine);
+    }
+
+    /// Counts the requests that the application has taken and not answered. `None` for a machine without requests.
+    #[doc(hidden)]
+    pub fn work(&self) -> Option<usize> {
+        self.form.work(&self.machine)
     }
 
     /// Prepares for a stop, as a shutdown of the node does. It takes effect in the next round, which is due.

@@ -39,6 +39,17 @@ pub(crate) trait Unmanaged: Protocol {
     /// Notes that the connection for new streams to a peer may have changed; with `None`, that of any peer.
     fn handle_change(&mut self, peer: Option<PeerId>);
 
+    /// Passes an event about a peer to its [`Redial`](super::Redial). [`handle_change`](Self::handle_change) follows.
+    fn handle_node_event(&mut self, peer: PeerId, event: &Event);
+
+    /// See [`Carrier::drain`].
+    fn drain(&mut self) {}
+
+    /// See [`Carrier::work`].
+    fn work(&self) -> Option<usize> {
+        None
+    }
+
     /// Gives each stream that is ready one turn, and handles deadlines.
     fn drive(&mut self, io: &mut Io<'_>);
 
@@ -206,6 +217,7 @@ impl<M: Unmanaged> Form<M> for Forwarder {
             machine.handle_change(Some(peer));
         }
         if cx.shared.closed_at.is_some() {
+            machine.drain();
             machine.close();
         }
         machine.drive(&mut Io {
@@ -214,6 +226,22 @@ impl<M: Unmanaged> Form<M> for Forwarder {
             form: self,
             admission: &mut cx.shared.admission,
         });
+    }
+
+    fn handle_node_event(&mut self, machine: &mut M, event: &Event) {
+        if let Event::DialFailed { peer, .. } | Event::Opened { peer, .. } | Event::Closed { peer: Some(peer), .. } =
+            event
+        {
+            machine.handle_node_event(*peer, event);
+        }
+    }
+
+    fn drain(&mut self, machine: &mut M) {
+        machine.drain();
+    }
+
+    fn work(&self, machine: &M) -> Option<usize> {
+        machine.work()
     }
 
     fn bound_heap(&mut self, machine: &mut M, scale: Scale) -> Option<usize> {

@@ -109,8 +109,8 @@ pub(super) struct Entry {
     pub(super) last_seen: Moment,
     /// Boxed, since few peers have one. [`PEER_COST`] includes it.
     pub(super) backoff: Option<Box<Backoff>>,
-    /// The peer has been connected, and the application has not disconnected it since. Not stored.
-    pub(super) is_redialable: bool,
+    /// True once the peer has connected, and false once the application has disconnected it. Not stored.
+    pub(super) is_redialable: Option<bool>,
     /// The peer's last connection ended because the peer shut down. Not stored.
     pub(super) has_shut_down: bool,
 }
@@ -124,7 +124,7 @@ impl Entry {
             intent: Intent::default(),
             last_seen,
             backoff: None,
-            is_redialable: false,
+            is_redialable: None,
             has_shut_down: false,
         }
     }

@@ -11,7 +11,7 @@ use crate::{
         transmit::Source,
     },
     collections::OrdMap,
-    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Hold, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
     requests::setup::{CHUNKS_PER_TURN, Setup},
@@ -33,6 +33,10 @@ impl Server {
     }
 
     pub(in crate::requests) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
+        if self.is_draining {
+            return io.transport.release(stream, Some(NOT_HANDLED));
+        }
+
         // The further exchanges of a peer take turns in its slots.
         if self.streams.len() >= setup.max_inbound_streams
             && (self.mode == Mode::Multiplexed || self.scheduler.streams_of(&peer).is_empty())
@@ -74,13 +78,16 @@ impl Server {
         for (from, fault) in self.faults.drain(..) {
             fault.report(io, from, &setup.protocol);
         }
+        for (peer, count) in self.cut_off.drain(..) {
+            report_loss(io.transport, Some(peer), Some(&setup.protocol), count, UndeliveredCause::Unanswered);
+        }
         while let Some(stream) = self.deadlines.pop_due(io.now) {
             self.due.push(stream);
         }
         for _ in 0..self.due.len() {
             let Some(stream) = self.due.pop() else { break };
             if self.parked.remove(&stream) {
-                io.transport.release(stream, None);
+                io.transport.release(stream, Some(NOT_HANDLED));
             } else if let Some(ending) = self.carry(io, stream) {
                 self.end(io, setup, stream, ending);
             }
@@ -145,7 +152,12 @@ impl Server {
 
     /// Writes responses and reads requests. Returns how the stream ends, once it does.
     fn carry(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<Ending> {
-        if let Some(ending) = self.streams.get(&stream)?.requests.ending() {
+        let inbound = self.streams.get(&stream)?;
+        if self.scheduler.is_closed() && inbound.awaited.is_empty() && !inbound.has_response {
+            // Only refusals follow. A dead peer that misses them must neither delay a shutdown nor count as a loss.
+            io.transport.excuse_output(stream);
+        }
+        if let Some(ending) = inbound.requests.ending() {
             return Some(ending);
         }
         for _ in 0..CHUNKS_PER_TURN {
@@ -212,6 +224,7 @@ impl Server {
                 None
             }
             Ending::Lost => None,
+            Ending::Refused if inbound.requests.is_turned_away() => Some(NOT_HANDLED),
             Ending::Refused => Some(inbound.refusal_code),
             Ending::Violation => Some(PROTOCOL_VIOLATION),
             Ending::TooLong => {

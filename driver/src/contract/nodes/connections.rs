@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// How often a case restarts because another process took the port of the stopped listener.
-const TRIES: usize = 10;
+pub(super) const TRIES: usize = 10;
 
 /// Both ends have the same view of their connection, and can ping each other.
 pub fn both_ends_know_each_other(ends: &Ends) {

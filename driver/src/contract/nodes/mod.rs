@@ -4,6 +4,7 @@
 //! with either kind dialing the other. The cases are not `async`, so that they are compiled once for all runtimes.
 
 pub mod book;
+pub mod calls;
 pub mod channels;
 #[cfg(feature = "cluster")]
 pub mod cluster;

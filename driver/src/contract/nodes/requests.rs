@@ -18,11 +18,11 @@ use crate::{
     requests::{CircuitBreaker, InboundLimits, Refusal, RequestError, RequestOptions, RespondError},
 };
 
-const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
+pub(super) const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
 /// So few that a request which is left over blocks later ones.
 const MAX_PENDING: usize = 2;
 /// A timeout that failing requests reach quickly.
-const MOMENT: Duration = Duration::from_millis(20);
+pub(super) const MOMENT: Duration = Duration::from_millis(20);
 
 /// Longer than any case takes.
 const HOUR: Duration = Duration::from_secs(3600);

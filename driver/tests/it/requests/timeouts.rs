@@ -48,7 +48,7 @@ fn as_many_exchanges_as_may_wait_are_asked_of_a_peer_with_the_same_options() {
         let peer = nodes.peer(1);
         let asking: Vec<_> = (0..1000).map(|_| in_line(&requests[0], peer, b"ab", ENOUGH)).collect();
         let stats = requests[0].stats(&peer).unwrap();
-        assert_eq!((stats.pending, stats.waiting), (64 + 64, 1000 - 64 - 64));
+        assert_eq!((stats.pending, stats.waiting), (224, 1000 - 224));
         let serving = async {
             nodes.sleep(Duration::from_secs(1)).await;
             serve(&nodes, &requests[1]);
@@ -62,7 +62,7 @@ fn as_many_exchanges_as_may_wait_are_asked_of_a_peer_with_the_same_options() {
 }
 
 #[test]
-fn who_waits_in_line_for_a_peer_that_is_connected_has_timed_out() {
+fn a_request_that_never_left_its_queue_names_the_limit() {
     for mode in MODES {
         let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
@@ -73,7 +73,9 @@ fn who_waits_in_line_for_a_peer_that_is_connected_has_timed_out() {
             let _first = ask(&nodes, &requests[0], peer, b"?", ENOUGH);
             let held = taken(&nodes, &requests[1]).await;
             let failed = requests[0].request(peer, b"??", Duration::from_secs(1)).await;
-            assert_eq!(failed, Err(RequestError::TimedOut { peer }), "{mode:?}");
+            let error = failed.unwrap_err();
+            assert_eq!((error.code(), error.is_unhandled()), ("limit_reached", true), "{mode:?}");
+            assert!(error.to_string().contains("this node's max_pending"), "{error}");
             drop((held, requests));
         });
         nodes.end();

@@ -44,6 +44,10 @@ pub struct RequestStream {
     /// Covers the waiting requests and, in an exchange, the one that is arriving.
     reservation: Reservation,
     taken: OrdSet<RequestId>,
+    /// The application has taken no request from this one on.
+    first_untaken: RequestId,
+    /// Whether new requests are refused.
+    is_going_away: bool,
     /// The scheduler was told that a request waits.
     is_announced: bool,
     /// The scheduler was told that this stream waits for the common budget.
@@ -67,6 +71,8 @@ impl RequestStream {
             unchecked: None,
             reservation,
             taken: OrdSet::new(),
+            first_untaken: RequestId(0),
+            is_going_away: false,
             is_announced: false,
             is_stalled: false,
             is_idle: false,
@@ -88,6 +94,7 @@ impl RequestStream {
         let mut room = self.update_reservation();
         while self.ending.is_none() {
             match self.wire.poll_event(room == Room::Available) {
+                Some(Event::Request(id, _)) if self.is_going_away => _ = self.wire.refuse(id, CLOSED),
                 Some(Event::Request(id, body)) => {
                     self.waiting_bytes = self.waiting_bytes.saturating_add(body.len());
                     self.waiting.push_back((id, body));
@@ -130,6 +137,9 @@ impl RequestStream {
         }
         self.is_idle = blocked_at.is_none();
         self.waits_for_room = !self.wire.wants_input(self.reservation.room() == Room::Available);
+        if let Wire::Exchange(exchange) = &mut self.wire {
+            exchange.has_waited |= self.waits_for_room;
+        }
         if self.waits_for_room { Step::Wait } else { Step::Read }
     }
 
@@ -184,6 +194,7 @@ impl RequestStream {
         let (id, body) = self.waiting.pop_front()?;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
         self.taken.insert(id);
+        self.first_untaken = RequestId(id.0.saturating_add(1));
         Some((id, body))
     }
 
@@ -246,6 +257,30 @@ impl RequestStream {
     pub fn stats(&self) -> ServerStats {
         let stats = self.wire.stats();
         ServerStats { answering: self.taken.len(), waiting: stats.waiting.saturating_add(self.waiting.len()), ..stats }
+    }
+
+    /// Refuses all requests that the application has not taken, and tells the peer that it can send them again.
+    pub(crate) fn go_away(&mut self, wake: &mut dyn FnMut(Wake)) {
+        if self.ending.is_some() || mem::replace(&mut self.is_going_away, true) {
+            return;
+        }
+        let Wire::Multiplexed(server) = &mut self.wire else {
+            if self.is_turned_away() {
+                self.end(Ending::Refused, wake);
+            }
+            return;
+        };
+
+        server.go_away(self.first_untaken);
+        while let Some(id) = self.remove_waiting(0) {
+            // Fails only if the stream has.
+            let _ = self.wire.refuse(id, CLOSED);
+        }
+    }
+
+    /// Whether [`go_away`](Self::go_away) came before the application took any request of the stream.
+    pub(crate) fn is_turned_away(&self) -> bool {
+        self.is_going_away && self.first_untaken == RequestId(0)
     }
 
     /// Gives the response of an exchange another limit than its request.

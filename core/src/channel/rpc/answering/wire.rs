@@ -35,9 +35,11 @@ pub(super) struct SingleRequest {
     received: u64,
     progress: Progress,
     next_check: Instant,
-    /// How long the peer can go without reading any of the response. Stops peers that send requests but do not read
-    /// from keeping responses in memory.
-    write_timeout: Duration,
+    /// Whether this end has left the request unread for lack of room, since its time began.
+    pub(super) has_waited: bool,
+    /// How long the peer can take for its request, and go without reading any of the response. Stops peers that send
+    /// requests but do not read from keeping responses in memory.
+    timeout: Duration,
     /// Set while the stream accepts nothing.
     write_deadline: Option<Instant>,
     has_progressed: bool,
@@ -49,6 +51,18 @@ impl SingleRequest {
     fn read_deadline(&self) -> Option<Instant> {
         let deadline = self.responder.poll_timeout()?;
         Some(if self.received < MIN_PROGRESS { deadline } else { self.next_check })
+    }
+
+    /// Fails a request that is overdue, unless this end was the one that did not read.
+    fn check_request(&mut self, now: Instant) {
+        if mem::take(&mut self.has_waited) {
+            (self.progress, self.next_check) = Progress::new(now, self.timeout);
+            return self.responder.set_deadline(now.saturating_add(self.timeout));
+        }
+        match self.progress.check(now, Some(self.received), false) {
+            Some(next) => self.next_check = next,
+            None => self.responder.handle_timeout(now),
+        }
     }
 }
 
@@ -85,7 +99,8 @@ impl Wire {
                 received: 0,
                 progress,
                 next_check,
-                write_timeout: timeout,
+                has_waited: false,
+                timeout,
                 write_deadline: None,
                 has_progressed: false,
                 is_timed_out: false,
@@ -149,10 +164,7 @@ impl Wire {
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         if let Self::Exchange(exchange) = self {
             if exchange.read_deadline().is_some_and(|deadline| deadline <= now) {
-                match exchange.progress.check(now, Some(exchange.received), false) {
-                    Some(next) => exchange.next_check = next,
-                    None => exchange.responder.handle_timeout(now),
-                }
+                exchange.check_request(now);
             }
             exchange.is_timed_out |= exchange.write_deadline.is_some_and(|deadline| deadline <= now);
         }
@@ -214,8 +226,7 @@ impl Wire {
         if let Self::Exchange(exchange) = self {
             let has_progressed = mem::take(&mut exchange.has_progressed);
             let running = exchange.write_deadline.filter(|_| !has_progressed);
-            exchange.write_deadline =
-                blocked_at.map(|now| running.unwrap_or(now.saturating_add(exchange.write_timeout)));
+            exchange.write_deadline = blocked_at.map(|now| running.unwrap_or(now.saturating_add(exchange.timeout)));
         }
     }
 

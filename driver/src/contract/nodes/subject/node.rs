@@ -159,11 +159,20 @@ impl Subject {
 
     /// Keeps a connection to `other` from now on.
     pub(in crate::contract::nodes) fn keep(&self, other: &Self) {
-        let addrs = slice::from_ref(&other.addr);
+        self.add_peer(other, &other.addr, Intent::Persistent);
+    }
+
+    /// Puts an address of `other` into the book, without a dial.
+    pub(in crate::contract::nodes) fn know(&self, other: &Self, addr: &Multiaddr) {
+        self.add_peer(other, &addr.clone().without_peer().unwrap(), Intent::Dormant);
+    }
+
+    fn add_peer(&self, other: &Self, addr: &Multiaddr, intent: Intent) {
+        let addrs = slice::from_ref(addr);
         let added = match &self.inner {
-            Inner::Async { node, .. } => node.add_peer(other.id, addrs, Intent::Persistent),
+            Inner::Async { node, .. } => node.add_peer(other.id, addrs, intent),
             Inner::Host { embedded, .. } => {
-                embedded.with(|host, now, _| host.node_mut().add_peer(now, other.id, addrs, Intent::Persistent))
+                embedded.with(|host, now, _| host.node_mut().add_peer(now, other.id, addrs, intent))
             }
         };
         added.unwrap();

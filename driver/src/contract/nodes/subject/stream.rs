@@ -7,11 +7,15 @@ use septa_core::{
     PeerId, ProtocolId,
     connection::{self, ReadError, RefuseReason, WriteError},
     host::{Event, StreamId},
+    opener::Opener,
     protocol::perf::{self, Progress},
     services::{Failure, Measured, Measurement},
 };
 
-use super::node::{Inner, Subject};
+use super::{
+    hosted::Hosted,
+    node::{Inner, Subject},
+};
 use crate::{
     contract::embedded::Embedded,
     error::{OpenStreamError, PerfError},
@@ -46,6 +50,25 @@ impl Subject {
                     _ => None,
                 });
                 if protocols.len() > 1 { negotiated.await.map(|()| opened) } else { Ok(opened) }
+            }
+        }
+    }
+
+    /// Dials `other` if necessary, and waits until it has agreed on the protocol. An error is the code of the cause.
+    pub(in crate::contract::nodes) async fn dial_and_open(
+        &self,
+        other: &Self,
+        protocol: ProtocolId,
+    ) -> Result<Stream, &'static str> {
+        match &self.inner {
+            Inner::Async { node, .. } => {
+                node.open(other.id, protocol.as_str()).await.map(Stream::Async).map_err(|error| error.code())
+            }
+            Inner::Host { embedded, .. } => {
+                let opener = Hosted::run(embedded, |host, now| host.run(now, Opener::default()).unwrap());
+                opener.with(|opener, _| opener.open(other.id, protocol));
+                let result = opener.event(|outcome| Some(outcome.result.clone())).await;
+                result.map(|id| Stream::Host(embedded.clone(), id)).map_err(|failure| failure.code())
             }
         }
     }

@@ -1,0 +1,167 @@
+//! Decides when a backlog or a call dials its peer, and whether waiting for that peer can still help.
+
+use alloc::{boxed::Box, vec::Vec};
+use core::{fmt, time::Duration};
+
+use super::unmanaged::Io;
+use crate::{
+    Instant, PeerId,
+    connection::DenyReason,
+    machine::Status,
+    node::{DialError, DialFailure, Event, FailedAttempt},
+};
+
+/// First and longest pause between two dials for the backlog of a channel.
+const BACKLOG_PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// The pauses for a call are shorter, because its deadline is near.
+const CALL_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+
+/// Denials in a row that count as final. A cut or a shutdown right after the handshake looks like a single one.
+const MAX_DENIALS: u8 = 3;
+/// The codes of failures that another dial would repeat. A broken protocol is none, since a network can damage bytes.
+const FINAL_CODES: [&str; 4] = ["banned", "rejected", "unsupported", "wrong_peer"];
+
+/// The dials since the peer last accepted a stream.
+#[derive(Default)]
+pub(crate) struct Redial {
+    pause: Duration,
+    /// The end of the pause, while one is running.
+    pub(crate) next: Option<Instant>,
+    denials: u8,
+    /// Boxed, because a peer is usually connected.
+    failure: Option<Box<Unreached>>,
+}
+
+/// Why a peer is not connected.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Unreached {
+    /// No dial has begun.
+    NotDialed(DialError),
+    /// Every address has failed.
+    Failed {
+        /// The failure of each address.
+        attempts: Vec<FailedAttempt>,
+        /// When the node dials again by itself.
+        retry_at: Option<Instant>,
+    },
+    /// The peer was reached, or is banned, and another dial would not help.
+    Final(DialFailure),
+}
+
+impl Redial {
+    /// Learns from an event of the node about the peer.
+    pub(crate) fn handle_event(&mut self, event: &Event) {
+        match event {
+            Event::DialFailed { attempts, retry_at, .. } => {
+                self.fail(Unreached::Failed { attempts: attempts.clone(), retry_at: *retry_at });
+            }
+            Event::Opened { .. } => self.failure = None,
+            Event::Closed { was_open: true, reason, .. } => {
+                self.denials = if reason.is_denial() { self.denials.saturating_add(1) } else { 0 };
+                if self.denials >= MAX_DENIALS || FINAL_CODES.contains(&reason.code()) {
+                    self.fail(Unreached::Final(DialFailure::Closed(reason.clone())));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends the pause, and makes the next one short again.
+    pub(crate) fn restart(&mut self) {
+        self.pause = Duration::ZERO;
+        self.next = None;
+    }
+
+    /// Asks the node for a dial for a backlog, if one is due. Returns whether a connection is to be expected.
+    pub(crate) fn poll_for_backlog(&mut self, io: &mut Io<'_>, peer: PeerId) -> bool {
+        self.next.take_if(|next| *next <= io.now);
+        match io.transport.status(&peer) {
+            Status::Absent => {}
+            Status::Restricted { is_final, .. } => return !is_final,
+            Status::Connecting | Status::Established { .. } => return true,
+        }
+        if self.next.is_none() && io.transport.redial(io.now, peer) {
+            self.begin_pause(io.now, BACKLOG_PAUSE);
+        }
+        self.next.is_some()
+    }
+
+    /// Asks the node for a dial for a call, if one is due. Returns whether it has asked.
+    pub(crate) fn poll_for_call(&mut self, io: &mut Io<'_>, peer: PeerId, is_explicit: bool) -> bool {
+        self.next.take_if(|next| *next <= io.now);
+        let status = io.transport.status(&peer);
+        if let Status::Restricted { is_final: true, .. } = status {
+            self.fail(Unreached::Final(DialFailure::OnlyLimitedRelay));
+        }
+        if status != Status::Absent || self.next.is_some() || self.final_cause().is_some() {
+            return false;
+        }
+
+        match io.transport.dial_for_call(io.now, peer, is_explicit) {
+            Ok(()) | Err(DialError::AlreadyConnected) => {}
+            Err(DialError::Banned) => self.fail(Unreached::Final(DialFailure::Denied(DenyReason::Banned))),
+            Err(error) => self.fail(Unreached::NotDialed(error)),
+        }
+        self.begin_pause(io.now, CALL_PAUSE);
+        true
+    }
+
+    /// The latest failure since the peer was connected.
+    pub(crate) fn failure(&self) -> Option<&Unreached> {
+        self.failure.as_deref()
+    }
+
+    /// The cause of that failure, if it will not pass by itself.
+    pub(crate) fn final_cause(&self) -> Option<&DialFailure> {
+        match self.failure()? {
+            Unreached::Final(cause) => Some(cause),
+            Unreached::Failed { attempts, .. }
+                if attempts.iter().all(|attempt| FINAL_CODES.contains(&attempt.why.code())) =>
+            {
+                Some(&attempts.first()?.why)
+            }
+            Unreached::Failed { .. } | Unreached::NotDialed(_) => None,
+        }
+    }
+
+    /// Forgets the failure, so that only a further one counts.
+    pub(crate) fn take_failure(&mut self) -> Option<Unreached> {
+        self.failure.take().map(|failure| *failure)
+    }
+
+    fn fail(&mut self, failure: Unreached) {
+        self.failure = Some(Box::new(failure));
+    }
+
+    fn begin_pause(&mut self, now: Instant, (first, longest): (Duration, Duration)) {
+        self.pause = self.pause.saturating_mul(2).clamp(first, longest);
+        self.next = Some(now.saturating_add(self.pause));
+    }
+}
+
+impl fmt::Display for Unreached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotDialed(error) => error.fmt(f),
+            Self::Final(cause) => cause.fmt(f),
+            Self::Failed { attempts, .. } if attempts.is_empty() => DialError::NoAddresses.fmt(f),
+            Self::Failed { attempts, .. } => {
+                for (index, FailedAttempt { addr, why }) in attempts.iter().enumerate() {
+                    let separator = if index == 0 { "" } else { "; " };
+                    write!(f, "{separator}{addr}: {why}")?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+crate::error_codes!(Unreached {
+    Self::NotDialed(error) => error.classify(),
+    Self::Final(cause) => cause.classify(),
+    // One address that may work later is enough.
+    Self::Failed { attempts, .. } => {
+        let best = attempts.iter().find(|attempt| attempt.why.is_retriable()).or(attempts.first());
+        best.map_or(("no_address", false), |attempt| attempt.why.classify())
+    },
+});

@@ -1,0 +1,100 @@
+//! Follows a peer for the calls that wait for it: finds their connection, dials, and pauses after a refusal.
+
+use core::time::Duration;
+
+use super::{
+    redial::{Redial, Unreached},
+    unmanaged::Io,
+};
+use crate::{ConnectionId, Instant, PeerId, time::earlier};
+
+/// First and longest pause before a connection is asked again. A server whose calls end quickly has room again soon.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// How long a peer that was away can lack a protocol. Many programs listen before they serve all of theirs.
+const START_TIME: Duration = Duration::from_secs(3);
+
+/// Why the calls to a connected peer wait.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Obstacle {
+    /// A limit of this node, in words.
+    Own(&'static str),
+    /// The peer is shutting down.
+    PeerLeaving,
+    /// The peer has just returned, and lacks the protocol.
+    PeerStarting,
+    /// The peer's connection has its maximum of streams.
+    PeerStreams,
+    /// The peer holds its maximum of this node's requests.
+    PeerAnswering,
+}
+
+/// The way to one peer. It exists while calls wait or run.
+#[derive(Default)]
+pub(crate) struct Route {
+    pub(crate) redial: Redial,
+    /// Whether the application has asked for the next dial.
+    pub(crate) is_dial_explicit: bool,
+    pub(crate) obstacle: Option<Obstacle>,
+    /// A connection that has turned a call away, and until when it gets none. Another one can be used at once.
+    paused: Option<(ConnectionId, Instant)>,
+    pause: Duration,
+    /// When a call last found the peer shutting down, or not listening.
+    away_at: Option<Instant>,
+}
+
+impl Route {
+    /// Returns the connection for the next call. Without one, it dials if that is due.
+    pub(crate) fn connection(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<ConnectionId> {
+        self.paused.take_if(|(_, until)| *until <= io.now);
+        let Some(connection) = io.connection_to(peer) else {
+            if let Some(Unreached::Failed { .. }) = self.redial.failure() {
+                self.away_at = Some(io.now);
+            }
+            if self.redial.poll_for_call(io, peer, self.is_dial_explicit) {
+                self.is_dial_explicit = false;
+            }
+            return None;
+        };
+
+        self.is_dial_explicit = false;
+        self.redial.take_failure();
+        if self.paused.is_some_and(|(paused, _)| paused == connection) {
+            return None;
+        }
+        self.obstacle = None;
+        Some(connection)
+    }
+
+    /// Handles a call that the peer has not handled, and that waits again.
+    pub(crate) fn handle_turned_away(&mut self, now: Instant, connection: ConnectionId, obstacle: Obstacle) {
+        self.obstacle = Some(obstacle);
+        if obstacle == Obstacle::PeerLeaving {
+            self.away_at = Some(now);
+        }
+        if self.paused.is_none_or(|(paused, until)| paused != connection || until <= now) {
+            self.pause = self.pause.saturating_mul(2).clamp(PAUSE.0, PAUSE.1);
+            self.paused = Some((connection, now.saturating_add(self.pause)));
+        }
+    }
+
+    /// Whether the peer may be about to serve a protocol that it has refused.
+    pub(crate) fn is_peer_starting(&self, now: Instant) -> bool {
+        self.away_at.is_some_and(|at| now.saturating_duration_since(at) < START_TIME)
+    }
+
+    /// Handles a call that the peer has answered.
+    #[inline]
+    pub(crate) fn handle_success(&mut self) {
+        self.redial = Redial::default();
+        // A peer that is shutting down still answers the calls that it had taken.
+        if self.obstacle != Some(Obstacle::PeerLeaving) {
+            self.pause = Duration::ZERO;
+        }
+    }
+
+    /// When [`connection`](Self::connection) is worth another call, if no event comes first.
+    pub(crate) fn next_attempt(&self, now: Instant) -> Option<Instant> {
+        let is_ahead = |at: &Instant| *at > now;
+        earlier(self.redial.next.filter(is_ahead), self.paused.map(|(_, until)| until).filter(is_ahead))
+    }
+}

@@ -1,0 +1,268 @@
+//! Opens streams to peers that may first have to be dialed, or may be full or restarting.
+
+mod error;
+mod queue;
+
+use alloc::{boxed::Box, collections::VecDeque};
+use core::{fmt, task::Poll};
+
+#[doc(hidden)]
+pub use self::error::Cause;
+pub use self::error::OpenFailure;
+use self::queue::{Call, Queue};
+use crate::{
+    Instant, PeerId, ProtocolId,
+    collections::OrdMap,
+    heap::Scale,
+    machine::{AsUnmanaged, Carrier, Deadlines, Io, Protocol, Runnable, UniqueQueue, Unmanaged},
+    node,
+    stream_id::StreamId,
+};
+
+/// Opens streams, and gives each call one outcome. [`Host::run`](crate::Host::run) runs it.
+///
+/// | the peer | a call |
+/// |---|---|
+/// | is not connected | dials it |
+/// | cannot be dialed | fails; if the peer is kept or has been connected, it dials again for 10 s |
+/// | is shutting down, or has no room for a stream | asks again for 10 s |
+/// | has `max_streams` open | waits its turn |
+/// | has lost the connection unnoticed | dials once more |
+/// | denies this node, has another key, or lacks the protocol | fails at once |
+///
+/// Its memory grows only with the application's calls.
+#[derive(Default)]
+pub struct Opener {
+    /// The calls that have not ended, each with its stream if it has one.
+    calls: OrdMap<OpenId, (PeerId, Option<StreamId>)>,
+    queues: OrdMap<PeerId, Box<Queue>>,
+    negotiating: OrdMap<StreamId, Box<Call>>,
+    due_peers: UniqueQueue<PeerId>,
+    due_streams: UniqueQueue<StreamId>,
+    attempts: Deadlines<PeerId>,
+    outcomes: VecDeque<OpenOutcome>,
+    last_id: u64,
+    is_closed: bool,
+}
+
+/// Names a call of [`Opener::open`]. Never reused by one opener.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct OpenId(u64);
+
+/// The event of an [`Opener`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct OpenOutcome {
+    /// The call.
+    pub id: OpenId,
+    /// The stream, which is the application's from now on. Read it at once: data may already be waiting.
+    pub result: Result<StreamId, OpenFailure>,
+}
+
+impl Opener {
+    /// Begins to open a stream to a peer that is connected or in the address book. One [`OpenOutcome`] follows.
+    pub fn open(&mut self, peer: PeerId, protocol: ProtocolId) -> OpenId {
+        self.last_id = self.last_id.saturating_add(1);
+        let id = OpenId(self.last_id);
+        self.calls.insert(id, (peer, None));
+        if self.is_closed {
+            self.finish(id, Err(Cause::Closed));
+            return id;
+        }
+
+        let queue = self.queues.entry(peer).or_default();
+        queue.route.is_dial_explicit = true;
+        queue.push(Call::new(id, peer, protocol));
+        self.due_peers.push(peer);
+        id
+    }
+
+    /// Gives up a call. If it has already ended, its outcome still comes.
+    pub fn cancel(&mut self, id: OpenId) {
+        self.withdraw(id);
+    }
+
+    /// Fails all calls, also later ones.
+    #[doc(hidden)]
+    pub fn close(&mut self) {
+        self.is_closed = true;
+        while let Some(id) = self.calls.keys().next().copied() {
+            self.finish(id, Err(Cause::Closed));
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Removes a call, and returns its peer. The next round gives up its stream.
+    fn withdraw(&mut self, id: OpenId) -> Option<PeerId> {
+        let (peer, stream) = self.calls.remove(&id)?;
+        if let Some(stream) = stream {
+            self.due_streams.push(stream);
+        }
+        if let Some(queue) = self.queues.get_mut(&peer) {
+            queue.remove(id);
+        }
+        self.forget_if_idle(peer);
+        Some(peer)
+    }
+
+    fn finish(&mut self, id: OpenId, result: Result<StreamId, Cause>) {
+        if let Some(peer) = self.withdraw(id) {
+            self.outcomes.push_back(OpenOutcome { id, result: result.map_err(|cause| OpenFailure { peer, cause }) });
+        }
+    }
+
+    fn forget_if_idle(&mut self, peer: PeerId) {
+        if self.queues.get(&peer).is_some_and(|queue| queue.is_idle()) {
+            self.queues.remove(&peer);
+            self.attempts.stop(peer);
+        }
+    }
+
+    fn drive_peer(&mut self, io: &mut Io<'_>, peer: PeerId) {
+        let Some(queue) = self.queues.get_mut(&peer) else { return };
+        let mut overdue = None;
+        if let Some(connection) = queue.connection(io, peer) {
+            while let Some((stream, call)) = queue.open_next(io, connection) {
+                self.calls.insert(call.id, (peer, Some(stream)));
+                self.negotiating.insert(stream, Box::new(call));
+                self.due_streams.push(stream);
+            }
+        } else {
+            overdue = queue.give_up(io, peer);
+        }
+        self.attempts.update(peer, queue.next_attempt(io.now));
+
+        if let Some((calls, cause)) = overdue {
+            for id in calls {
+                self.finish(id, Err(cause.clone()));
+            }
+        }
+    }
+
+    fn drive_stream(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<()> {
+        let Call { id, peer, .. } = **self.negotiating.get(&stream)?;
+        let is_cancelled = !self.calls.contains_key(&id);
+        let agreed = io.transport.poll_protocol(stream);
+        if agreed.is_pending() && !is_cancelled {
+            return None;
+        }
+
+        let call = self.negotiating.remove(&stream)?;
+        let queue = self.queues.get_mut(&peer)?;
+        queue.negotiating = queue.negotiating.saturating_sub(1);
+        if is_cancelled {
+            io.transport.release(stream, None);
+            self.forget_if_idle(peer);
+            return None;
+        }
+
+        self.calls.insert(id, (peer, None));
+        let outcome = match agreed {
+            Poll::Ready(Ok(_)) => Poll::Ready(Ok(())),
+            _ => queue.handle_failure(io, stream, *call),
+        };
+        match outcome {
+            Poll::Ready(Ok(())) => {
+                queue.route.handle_success();
+                self.finish(id, Ok(stream));
+                return None;
+            }
+            Poll::Ready(Err(cause)) => self.finish(id, Err(cause)),
+            Poll::Pending => self.due_peers.push(peer),
+        }
+        io.transport.release(stream, None);
+        None
+    }
+}
+
+impl fmt::Debug for Opener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Opener").field("calls", &self.calls.len()).finish_non_exhaustive()
+    }
+}
+
+impl Runnable<AsUnmanaged> for Opener {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::unmanaged(self)
+    }
+}
+
+impl Protocol for Opener {
+    type Event = OpenOutcome;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        &[]
+    }
+
+    fn poll_event(&mut self) -> Option<OpenOutcome> {
+        self.outcomes.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0;
+        if is_due { Some(Instant::EPOCH) } else { self.attempts.next() }
+    }
+}
+
+impl Unmanaged for Opener {
+    fn handle_accepted(&mut self, io: &mut Io<'_>, _: PeerId, stream: StreamId) {
+        io.transport.release(stream, None);
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        let is_known = self.negotiating.contains_key(&stream);
+        if is_known {
+            self.due_streams.push(stream);
+        }
+        is_known
+    }
+
+    fn handle_change(&mut self, peer: Option<PeerId>) {
+        match peer {
+            Some(peer) => self.due_peers.push(peer),
+            None => {
+                for peer in self.queues.keys() {
+                    self.due_peers.push(*peer);
+                }
+            }
+        }
+    }
+
+    fn handle_node_event(&mut self, peer: PeerId, event: &node::Event) {
+        if let Some(queue) = self.queues.get_mut(&peer) {
+            queue.route.redial.handle_event(event);
+        }
+    }
+
+    fn drive(&mut self, io: &mut Io<'_>) {
+        while let Some(peer) = self.attempts.pop_due(io.now) {
+            self.due_peers.push(peer);
+        }
+        while let Some(peer) = self.due_peers.pop() {
+            self.drive_peer(io, peer);
+        }
+        while let Some(stream) = self.due_streams.pop() {
+            self.drive_stream(io, stream);
+        }
+    }
+
+    fn close(&mut self) {
+        self.close();
+    }
+
+    fn backlog(&self) -> usize {
+        0
+    }
+
+    /// The round after the close has given up all streams.
+    fn release_all(&mut self, _: &mut Io<'_>) {}
+
+    /// Peers cannot make it allocate.
+    fn bound_heap(&mut self, _: Scale) -> usize {
+        0
+    }
+}

@@ -1,0 +1,175 @@
+//! The calls that wait for a stream to one peer.
+
+use alloc::vec::Vec;
+use core::{mem, slice, task::Poll, time::Duration};
+
+use super::{OpenId, error::Cause};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    collections::OrdMap,
+    connection::{
+        CloseReason, Priority, ReadError, RefuseReason,
+        codes::stream::{NOT_HANDLED, RESOURCE_LIMIT},
+        open_retry_delay,
+    },
+    machine::{Io, Obstacle, Route, Status, Unreached},
+    stream_id::StreamId,
+    time::earlier,
+};
+
+/// How long a call waits for a peer that is shutting down or is expected back. As long as a typed request does.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a call waits for the cause of a dial's end. A scheduler can show the new status before the event.
+const EVENT_DELAY: Duration = Duration::from_millis(10);
+
+pub(super) struct Call {
+    pub(super) id: OpenId,
+    pub(super) peer: PeerId,
+    protocol: ProtocolId,
+    /// Since when the peer is away or shutting down.
+    away_since: Option<Instant>,
+    /// Since when the peer has no room.
+    full_since: Option<Instant>,
+    /// Whether a connection has ended under it, and the peer may have seen the stream.
+    was_lost: bool,
+}
+
+impl Call {
+    pub(super) fn new(id: OpenId, peer: PeerId, protocol: ProtocolId) -> Self {
+        Self { id, peer, protocol, away_since: None, full_since: None, was_lost: false }
+    }
+}
+
+/// Exists while a call to the peer has not ended.
+#[derive(Default)]
+pub(super) struct Queue {
+    pub(super) route: Route,
+    /// In order of arrival.
+    waiting: OrdMap<OpenId, Call>,
+    /// Calls that a full peer has refused. They join the waiting ones one by one, so that they are no flood.
+    refused: OrdMap<OpenId, Call>,
+    retry_delay: Duration,
+    retry_at: Option<Instant>,
+    gives_up_at: Option<Instant>,
+    /// The number of calls whose streams await the peer's answer.
+    pub(super) negotiating: usize,
+}
+
+impl Queue {
+    pub(super) fn push(&mut self, call: Call) {
+        self.waiting.insert(call.id, call);
+    }
+
+    pub(super) fn remove(&mut self, id: OpenId) {
+        self.waiting.remove(&id);
+        self.refused.remove(&id);
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.refused.is_empty() && self.negotiating == 0
+    }
+
+    /// Returns the connection for the waiting calls, if there are any and it is ready for them.
+    pub(super) fn connection(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<ConnectionId> {
+        self.gives_up_at = None;
+        if self.retry_at.take_if(|at| *at <= io.now).is_some()
+            && let Some((_, call)) = self.refused.pop_first()
+        {
+            self.push(call);
+        }
+        if !self.refused.is_empty() {
+            self.retry_at.get_or_insert(io.now.saturating_add(self.retry_delay));
+        }
+
+        if self.waiting.is_empty() { None } else { self.route.connection(io, peer) }
+    }
+
+    /// Opens the stream of the oldest waiting call. At `max_streams`, calls wait without a limit of time.
+    pub(super) fn open_next(&mut self, io: &mut Io<'_>, connection: ConnectionId) -> Option<(StreamId, Call)> {
+        let (_, call) = self.waiting.first_key_value()?;
+        let stream = io.open((call.peer, connection), slice::from_ref(&call.protocol), Priority::Normal)?;
+        self.negotiating = self.negotiating.saturating_add(1);
+        Some((stream, self.waiting.pop_first()?.1))
+    }
+
+    /// Returns the calls that wait no longer for a connection, and why.
+    pub(super) fn give_up(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<(Vec<OpenId>, Cause)> {
+        self.waiting.first_key_value()?;
+        let (timeout, cause) = self.setback(io, peer)?;
+
+        let mut overdue = Vec::new();
+        for call in self.waiting.values_mut() {
+            let deadline = call.away_since.get_or_insert(io.now).saturating_add(timeout);
+            if deadline <= io.now {
+                overdue.push(call.id);
+            } else {
+                self.gives_up_at = earlier(self.gives_up_at, Some(deadline));
+            }
+        }
+        Some((overdue, cause))
+    }
+
+    /// Returns why there is no connection and how long calls wait for one. `None` while nothing has failed.
+    fn setback(&self, io: &mut Io<'_>, peer: PeerId) -> Option<(Duration, Cause)> {
+        let redial = &self.route.redial;
+        // A first dial usually fails for a wrong address, which its user wants to learn at once.
+        let is_expected = io.transport.is_expected(&peer);
+        match (io.transport.status(&peer), redial.failure()) {
+            (Status::Established { .. }, _) => {
+                let leaving = self.route.obstacle.filter(|obstacle| *obstacle == Obstacle::PeerLeaving);
+                leaving.map(|_| (FOLLOW_TIMEOUT, Cause::Refused(RefuseReason::Reset(NOT_HANDLED))))
+            }
+            (_, Some(failure)) => {
+                let can_pass = matches!(failure, Unreached::Failed { .. }) && redial.final_cause().is_none();
+                let timeout = if can_pass && is_expected { FOLLOW_TIMEOUT } else { Duration::ZERO };
+                Some((timeout, Cause::Unreached(failure.clone())))
+            }
+            (Status::Absent, None) if !self.route.is_dial_explicit => {
+                Some((if is_expected { FOLLOW_TIMEOUT } else { EVENT_DELAY }, Cause::NotDialed))
+            }
+            _ => None,
+        }
+    }
+
+    /// Decides on a call whose stream has failed. `Pending` means that it waits again, and `Ok` that it gets the stream.
+    pub(super) fn handle_failure(
+        &mut self,
+        io: &mut Io<'_>,
+        stream: StreamId,
+        mut call: Call,
+    ) -> Poll<Result<(), Cause>> {
+        let error = match io.transport.poll_read_chunk(stream) {
+            Poll::Ready(Err(error)) => error,
+            _ => ReadError::Unknown,
+        };
+        match error {
+            // Asking again is safe with any peer, because nothing was written.
+            ReadError::Refused(reason @ RefuseReason::Reset(RESOURCE_LIMIT)) => {
+                let waited = io.now.saturating_duration_since(*call.full_since.get_or_insert(io.now));
+                self.retry_delay = open_retry_delay(RESOURCE_LIMIT, waited).ok_or(Cause::Refused(reason))?;
+                self.refused.insert(call.id, call);
+                return Poll::Pending;
+            }
+            _ if io.transport.is_unhandled(stream) => {
+                self.route.handle_turned_away(io.now, stream.connection, Obstacle::PeerLeaving);
+            }
+            ReadError::Refused(RefuseReason::Unsupported) if self.route.is_peer_starting(io.now) => {
+                self.route.handle_turned_away(io.now, stream.connection, Obstacle::PeerStarting);
+            }
+            // A handler's reset has overtaken the agreement. The first read reports it, as it otherwise would.
+            ReadError::Refused(RefuseReason::Reset(_)) => return Poll::Ready(Ok(())),
+            ReadError::Refused(reason) => return Poll::Ready(Err(Cause::Refused(reason))),
+            // The first use of an old connection reveals that the peer has closed it or restarted.
+            _ if !mem::replace(&mut call.was_lost, true) => {}
+            ReadError::ConnectionLost(reason) => return Poll::Ready(Err(Cause::Lost(reason))),
+            _ => return Poll::Ready(Err(Cause::Lost(CloseReason::Io))),
+        }
+        self.push(call);
+        Poll::Pending
+    }
+
+    /// When the queue needs a turn, if no event comes first.
+    pub(super) fn next_attempt(&self, now: Instant) -> Option<Instant> {
+        earlier(self.route.next_attempt(now), earlier(self.retry_at, self.gives_up_at))
+    }
+}

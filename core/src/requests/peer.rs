@@ -1,0 +1,103 @@
+//! The queue of requests to one peer, and the reasons for which they wait.
+
+use alloc::format;
+
+use super::{
+    calls::{Call, Calls},
+    error::RequestError,
+    event::OutboundId,
+    outbound::Attempt,
+    setup::Setup,
+};
+use crate::{
+    ConnectionId, Instant,
+    collections::OrdSet,
+    machine::{Obstacle, Route, Status},
+    stream_id::StreamId,
+};
+
+/// Over QUIC, the lower limit of the two ends applies.
+pub(super) const MAX_STREAMS: Obstacle = Obstacle::Own("the connection's max_streams");
+pub(super) const MAX_PENDING: Obstacle = Obstacle::Own("this node's max_pending");
+
+/// The requests to one peer. Exists while one waits or a stream is open.
+#[derive(Default)]
+pub(super) struct Peer {
+    /// Requests that have no stream yet, in order of arrival.
+    pub(super) waiting: OrdSet<OutboundId>,
+    pub(super) route: Route,
+    /// Whether it takes more than the [safe](Setup::safe_exchanges) number of exchanges. `None` until that matters.
+    pub(super) takes_surplus: Option<bool>,
+    /// The multiplexed stream that takes new requests. Others, whose connections are being replaced, await responses.
+    pub(super) current: Option<StreamId>,
+    pub(super) streams: usize,
+    /// The connection for new streams may have changed since the last turn.
+    pub(super) is_changed: bool,
+}
+
+impl Peer {
+    pub(super) fn max_exchanges(&self, setup: &Setup) -> usize {
+        if self.takes_surplus == Some(true) { setup.max_exchanges() } else { setup.safe_exchanges() }
+    }
+
+    /// Names the limit that [`max_exchanges`](Self::max_exchanges) comes from.
+    pub(super) fn limit_of_exchanges(&self, setup: &Setup) -> Obstacle {
+        match self.takes_surplus {
+            _ if self.streams >= setup.options.config.max_pending => MAX_PENDING,
+            Some(true) => Obstacle::Own("this node's max_answering"),
+            _ => Obstacle::PeerAnswering,
+        }
+    }
+
+    /// Ends a request that has left its stream, or queues it again if the peer has turned it away.
+    pub(super) fn end_attempt(
+        &mut self,
+        calls: &mut Calls,
+        id: OutboundId,
+        (now, connection): (Instant, ConnectionId),
+        attempt: Attempt,
+    ) {
+        let obstacle = match attempt {
+            Attempt::TurnedAway(obstacle) => obstacle,
+            Attempt::Ended(Err(RequestError::Unsupported { .. })) if self.route.is_peer_starting(now) => {
+                Obstacle::PeerStarting
+            }
+            Attempt::Ended(result) => {
+                if result.is_ok() {
+                    self.route.handle_success();
+                }
+                calls.finish(now, id, result);
+                return;
+            }
+        };
+
+        let Some(call) = calls.open.get_mut(&id) else { return };
+        call.sent = None;
+        // It keeps its place, since ids are in order of arrival.
+        self.waiting.insert(id);
+        self.route.handle_turned_away(now, connection, obstacle);
+        if obstacle == Obstacle::PeerAnswering {
+            self.takes_surplus = Some(false);
+        }
+    }
+
+    /// Explains why a request was still waiting at its deadline.
+    pub(super) fn error_of_waiting(&self, call: &Call, status: Status) -> RequestError {
+        let peer = call.peer;
+        if !matches!(status, Status::Established { .. }) {
+            return match self.route.redial.failure().filter(|_| call.is_dial_explicit) {
+                Some(cause) => RequestError::Unreachable { peer, cause: format!("cannot connect to {peer}: {cause}") },
+                None => RequestError::NotConnected { peer },
+            };
+        }
+        let limit = match self.route.obstacle {
+            Some(Obstacle::Own(limit)) => limit,
+            Some(Obstacle::PeerStreams) => "the peer's max_streams",
+            Some(Obstacle::PeerAnswering) => "the peer's limit of requests at a time",
+            Some(Obstacle::PeerLeaving) => return RequestError::PeerShuttingDown { peer },
+            Some(Obstacle::PeerStarting) => return RequestError::Unsupported { peer },
+            None => return RequestError::TimedOut { peer },
+        };
+        RequestError::LimitReached { peer, limit }
+    }
+}

@@ -1,0 +1,153 @@
+//! Handlers during a shutdown, and calls under load.
+
+use std::{future::pending, time::Duration};
+
+use septa::{Format, RequestOptions, UndeliveredCause};
+
+use crate::typed::with_server;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_handler_outlives_its_caller_and_is_reported_if_a_shutdown_cuts_it_off() {
+    with_server(|cx, server| async move {
+        server.typed_requests::<(), ()>("/wait/1", Format::Json)?.serve(|_peer, ()| pending());
+        let wait = cx.node().typed_requests::<(), ()>("/wait/1", Format::Json)?;
+        assert!(!wait.request(server.peer_id(), &()).await.unwrap_err().is_unhandled());
+
+        let error = server.shutdown_checked(5 * SECOND).await.unwrap_err();
+        assert_eq!(error.undelivered[0].cause, UndeliveredCause::Unanswered);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_long_poll_learns_of_the_shutdown_and_answers() {
+    with_server(|cx, server| async move {
+        let node = server.clone();
+        server.typed_requests("/poll/1", Format::Json)?.serve(move |_peer, (): ()| {
+            let node = node.clone();
+            async move { node.shutting_down().await }
+        });
+        let poll = cx.node().typed_requests::<(), ()>("/poll/1", Format::Json)?.request(server.peer_id(), &());
+        let poll = cx.spawn(async { Ok(poll.await?) });
+        cx.sleep(3 * SECOND).await;
+
+        cx.timeout(3 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
+        poll.await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
+    with_server(|cx, server| async move {
+        server.serve("/upload/1", |_peer, mut stream| async move {
+            let upload = stream.read_all(100).await?;
+            Ok(stream.send(&upload).await?)
+        })?;
+        let _idle = cx.node().open(server.peer_id(), "/upload/1").await?;
+        let mut stream = cx.node().open(server.peer_id(), "/upload/1").await?;
+        let shutdown = cx.spawn(async move { Ok(server.shutdown_checked(60 * SECOND).await?) });
+
+        for _ in 0..8 {
+            stream.send(b"x").await?;
+            cx.sleep(SECOND).await;
+        }
+        stream.finish()?;
+        assert_eq!(stream.read_all(100).await?.len(), 8);
+        cx.timeout(3 * SECOND, shutdown).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_protocol_whose_handle_was_dropped_before_the_shutdown_is_not_called_unsupported() {
+    with_server(|cx, server| async move {
+        server.serve("/busy/1", |_peer, stream| async move {
+            let _stream = stream;
+            pending().await
+        })?;
+        let _busy = cx.node().open(server.peer_id(), "/busy/1").await?;
+        drop(server.typed_requests::<(), ()>("/job/1", Format::Json)?);
+        let peer = server.peer_id();
+        let shutdown = cx.spawn(async move {
+            assert!(server.shutdown_checked(30 * SECOND).await.is_err());
+            Ok(())
+        });
+        cx.sleep(SECOND).await;
+
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+        assert!(jobs.request(peer, &()).await.unwrap_err().is_retriable());
+        shutdown.await;
+        Ok(())
+    });
+}
+
+#[test]
+fn requests_that_wait_for_room_do_not_run_into_the_read_timeout() {
+    with_server(|cx, server| async move {
+        let protocol = septa::ProtocolId::from_static("/job/1");
+        let little_room = RequestOptions { max_received_bytes: 1, ..RequestOptions::default() };
+        let incoming = server.unprefixed_exchanges(protocol, little_room)?.typed::<u8, u8>(Format::Json);
+        let jobs = cx.node().typed_requests::<u8, u8>("/job/1", Format::Json)?.with_timeout(100 * SECOND);
+
+        let mut calls = Vec::new();
+        for number in 0..3 {
+            let call = jobs.request(server.peer_id(), &number);
+            calls.push(cx.spawn(async { Ok(call.await.map(drop)?) }));
+        }
+        for _ in 0..3 {
+            cx.sleep(25 * SECOND).await;
+            let (number, responder) = incoming.next().await.unwrap();
+            responder.respond(&number);
+        }
+        for call in calls {
+            call.await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn calls_beyond_the_room_of_a_server_with_lower_limits_wait() {
+    with_server(|cx, server| async move {
+        let mut as_released = RequestOptions::default();
+        as_released.config.max_answering = 64;
+        let incoming = server.unprefixed_exchanges(septa::ProtocolId::from_static("/job/1"), as_released)?;
+        let clock = cx.clone();
+        incoming.typed::<(), ()>(Format::Json).serve(move |_peer, ()| {
+            let clock = clock.clone();
+            async move { clock.sleep(SECOND).await }
+        });
+
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+        let mut calls = Vec::new();
+        for _ in 0..200 {
+            let call = jobs.request(server.peer_id(), &());
+            calls.push(cx.spawn(async { Ok(call.await?) }));
+        }
+        for call in calls {
+            call.await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_flush_names_a_denial_and_a_wrong_key() {
+    with_server(|cx, server| async move {
+        server.ban(cx.node().peer_id(), None)?;
+        let old_peer = septa::Identity::from_ed25519_seed([77; 32]).peer_id();
+        let socket = cx.address("server").socket_addr().unwrap();
+        cx.node().keep(format!("{socket}/p2p/{old_peer}"))?;
+
+        let news = cx.node().channel("news")?;
+        for (peer, cause) in [(server.peer_id(), UndeliveredCause::Denied), (old_peer, UndeliveredCause::WrongPeer)] {
+            news.send(peer, "hello").await?;
+            let report = cx.timeout(10 * SECOND, news.flush(peer)).await?.unwrap_err();
+            assert_eq!((report.cause, report.is_queued), (cause, true));
+        }
+        Ok(())
+    });
+}
