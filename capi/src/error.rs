@@ -8,6 +8,7 @@ use septa_core::{
     host::PingError,
     machine::AcceptError,
     node::{DialError, Undelivered, UndeliveredCause},
+    opener::{Cause, OpenFailure},
     requests::{Refusal, RequestError, RespondError},
 };
 use septa_mesh::{
@@ -107,6 +108,17 @@ pub struct Error {
     reset_code: Option<u32>,
     messages: Option<u64>,
     cause: Option<Box<str>>,
+    call: FailedCall,
+}
+
+/// What a binding needs to choose its exception for a request, or for a stream that was not opened.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct FailedCall {
+    pub is_unhandled: bool,
+    pub is_of_dial: bool,
+    pub is_at_deadline: bool,
 }
 
 impl Error {
@@ -150,6 +162,11 @@ impl Error {
         error.with_messages(*messages)
     }
 
+    #[doc(hidden)]
+    pub fn call(&self) -> FailedCall {
+        self.call
+    }
+
     pub(crate) fn with_messages(self, messages: u64) -> Self {
         Self { messages: Some(messages), ..self }
     }
@@ -173,7 +190,7 @@ impl std::error::Error for Error {}
 impl From<ErrorKind> for Error {
     #[inline]
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, reset_code: None, messages: None, cause: None }
+        Self { kind, reset_code: None, messages: None, cause: None, call: FailedCall::default() }
     }
 }
 
@@ -270,22 +287,45 @@ impl From<TrySendError> for Error {
 
 impl From<RequestError> for Error {
     fn from(error: RequestError) -> Self {
-        match error {
+        let call = FailedCall {
+            is_unhandled: error.is_unhandled(),
+            is_of_dial: matches!(
+                error,
+                RequestError::Unreachable { .. } | RequestError::CannotConnect { is_in_doubt: false, .. }
+            ),
+            is_at_deadline: error.is_at_deadline(),
+        };
+        let kind = match error {
             RequestError::Refused { why: Refusal::Reason(reason), .. } => {
                 return ErrorKind::Refused.because(reason.replace(char::is_control, "\u{fffd}"));
             }
             RequestError::Unsupported { .. } => {
-                return ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED);
+                return Self { call, ..ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED) };
             }
             RequestError::TooLong { .. } | RequestError::ToSelf { .. } => ErrorKind::Invalid,
             RequestError::TooManyWaiting { .. } | RequestError::TooManyPeers { .. } => ErrorKind::Limit,
             // Not `Lost`, which means that the peer may have acted.
-            RequestError::CircuitOpen { .. } => ErrorKind::Limit,
-            RequestError::NotConnected { .. } => ErrorKind::NotConnected,
+            RequestError::CircuitOpen { .. } | RequestError::LimitReached { .. } => ErrorKind::Limit,
+            RequestError::NotConnected { .. } | RequestError::PeerShuttingDown { .. } => ErrorKind::NotConnected,
+            _ if call.is_of_dial => ErrorKind::NotConnected,
             RequestError::Closed { .. } => ErrorKind::Ended,
             _ => ErrorKind::Lost,
+        };
+        Self { call, ..kind.because(error) }
+    }
+}
+
+impl From<OpenFailure> for Error {
+    fn from(failure: OpenFailure) -> Self {
+        match failure.cause {
+            Cause::Refused(reason) => reason.into(),
+            Cause::Lost(_) => ErrorKind::Lost.because(failure),
+            Cause::Closed => ErrorKind::Ended.because(failure),
+            Cause::Unreached(_) | Cause::NotDialed => {
+                let call = FailedCall { is_unhandled: true, is_of_dial: true, is_at_deadline: false };
+                Self { call, ..ErrorKind::NotConnected.because(failure) }
+            }
         }
-        .because(error)
     }
 }
 

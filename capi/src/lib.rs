@@ -31,6 +31,8 @@ mod output;
 mod settings;
 
 pub use address::{parse_ip, parse_peer};
+#[doc(hidden)]
+pub use error::FailedCall;
 pub use error::{Error, ErrorKind, Result};
 pub use event::Event;
 pub use guard::Guard;

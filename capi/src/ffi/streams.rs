@@ -27,6 +27,26 @@ pub unsafe extern "C" fn septa_open(
     })
 }
 
+/// See [`Host::connect_and_open`](crate::Host::connect_and_open).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_connect_and_open(
+    host: *mut septa_host,
+    now: u64,
+    address: *const c_char,
+    protocol: *const c_char,
+    user: *mut c_void,
+    stream: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, the texts are terminated and `stream` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let stream = place(stream)?;
+            stream.write(host.connect_and_open(now, text(address)?, text(protocol)?, user_bits(user))?);
+            Ok(())
+        })
+    })
+}
+
 /// See [`Host::set_user`](crate::Host::set_user).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_set_user(host: *mut septa_host, stream: u64, user: *mut c_void) -> c_int {

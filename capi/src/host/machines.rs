@@ -59,9 +59,16 @@ impl Running {
         }
         loop {
             if let Some(output) = self.pending.pop_front() {
+                if self.is_outdated(&output) {
+                    continue;
+                }
                 return Some(output);
             }
+            if self.announcing.is_some_and(|machine| self.take_opened(machine)) {
+                continue;
+            }
             if !HAS_MACHINES {
+                self.announcing = None;
                 return None;
             }
             if let Some(handle) = self.mailboxes.due_flushes.pop_first() {
@@ -97,10 +104,9 @@ impl Running {
     }
 
     pub(super) fn check_not_stopping(&self) -> Result<()> {
-        if let Phase::Running = self.phase {
-            Ok(())
-        } else {
-            Err(ErrorKind::Denied.because("the node is shutting down"))
+        if self.core.is_shutting_down() {
+            return Err(ErrorKind::Denied.because("the node is shutting down"));
         }
+        Ok(())
     }
 }

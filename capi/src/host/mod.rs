@@ -9,6 +9,7 @@ mod mailboxes;
 mod messages;
 #[cfg(not(target_os = "unknown"))]
 mod network;
+mod opening;
 #[cfg(target_os = "unknown")]
 mod page;
 mod peers;
@@ -108,6 +109,7 @@ struct Running {
     lookups: BTreeMap<u64, (septa_core::node::AttemptId, septa_core::Multiaddr)>,
     /// By handle, which is also the stream's tag in the core.
     streams: BTreeMap<u64, streams::Held>,
+    opening: Option<opening::Opening>,
     max_held_streams: usize,
     last_handle: u64,
     identity: Arc<Identity>,
@@ -249,6 +251,7 @@ impl Host {
             #[cfg(not(target_os = "unknown"))]
             lookups: BTreeMap::new(),
             streams: BTreeMap::new(),
+            opening: None,
             max_held_streams: self.settings.max_held_streams,
             last_handle: 0,
             identity: self.identity.clone(),
@@ -300,6 +303,14 @@ impl Host {
             running.core.shutdown_within(now, timeout);
         }
         Ok(())
+    }
+
+    /// Calls [`drain`](septa_core::Host::drain), and returns whether requests or streams of peers are still running.
+    #[doc(hidden)]
+    pub fn drain(&mut self, now: u64) -> Result<bool> {
+        let (running, now) = self.at(now)?;
+        running.core.drain(now);
+        Ok(running.core.has_work())
     }
 
     /// Returns the current metrics in the text format of Prometheus.

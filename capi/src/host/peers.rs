@@ -54,6 +54,16 @@ impl Host {
         Ok(())
     }
 
+    /// Whether a request should wait for a peer that is away: it is kept or has been connected, and can be dialed.
+    ///
+    /// If not, a binding connects first, so that its program learns of a wrong address at once.
+    #[doc(hidden)]
+    pub fn is_expected(&mut self, peer: &str) -> Result<bool> {
+        let peer = parse_peer(peer)?;
+        let node = self.running()?.core.node();
+        Ok(node.is_expected(&peer) && node.book().dial_addrs(&peer).next().is_some())
+    }
+
     /// Disconnects a peer and denies it for `length`, or without one until [`unban`](Self::unban).
     pub fn ban(&mut self, now: u64, peer: &str, length: Option<Duration>) -> Result<()> {
         let (running, now) = self.at(now)?;
@@ -95,6 +105,14 @@ impl Host {
 }
 
 impl Running {
+    /// Returns the peer that a call names, and stores its address if the call gives one.
+    pub(super) fn remember(&mut self, target: &str) -> Result<PeerId> {
+        match parse_target(target)? {
+            (peer, None) if peer != self.identity.peer_id() => Ok(peer),
+            _ => self.add_peer(target, Intent::Dormant),
+        }
+    }
+
     /// Puts a peer and its address into the book. A kept peer stays kept.
     fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;

@@ -23,16 +23,32 @@ impl Host {
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 
-    /// Sends a request, without dialing. Returns a handle from which to [receive](Self::receive) the response, and which
-    /// must be [closed](Self::close).
+    /// Sends a request. Returns a handle from which to [receive](Self::receive) the response, and which must be
+    /// [closed](Self::close).
+    ///
+    /// It dials a peer that the host knows, unless the program has disconnected it or its only socket is in use.
     pub fn request(&mut self, now: u64, requests: u64, peer: &str, data: &[u8], timeout: Duration) -> Result<u64> {
         let (running, now) = self.at(now)?;
-        let Some(Kind::Requests(requests)) = running.kind(requests) else { return Err(unknown("name of requests")) };
+        let requests = running.requests_with_room(requests)?;
         let peer = parse_peer(peer)?;
-        if running.mailboxes.len() >= running.max_held_streams {
-            return Err(ErrorKind::Limit.because("max_held_streams is reached; close requests that have ended"));
-        }
         let id = running.core[requests].request(now, peer, data, timeout)?;
+        Ok(running.add_mailbox(Kind::Outbound(requests, id, peer)))
+    }
+
+    /// Works like [`request`](Self::request), but also stores the address, and names the cause of failed dials.
+    #[doc(hidden)]
+    pub fn connect_and_request(
+        &mut self,
+        now: u64,
+        requests: u64,
+        address: &str,
+        data: &[u8],
+        timeout: Duration,
+    ) -> Result<u64> {
+        let (running, now) = self.at(now)?;
+        let requests = running.requests_with_room(requests)?;
+        let peer = running.remember(address)?;
+        let id = running.core[requests].connect_and_request(now, peer, data, timeout)?;
         Ok(running.add_mailbox(Kind::Outbound(requests, id, peer)))
     }
 
@@ -60,6 +76,15 @@ impl Host {
 }
 
 impl Running {
+    /// Returns the requests with this handle, if a further request can get a handle.
+    fn requests_with_room(&self, handle: u64) -> Result<host::Running<Requests>> {
+        let Some(Kind::Requests(requests)) = self.kind(handle) else { return Err(unknown("name of requests")) };
+        if self.mailboxes.len() >= self.max_held_streams {
+            return Err(ErrorKind::Limit.because("max_held_streams is reached; close requests that have ended"));
+        }
+        Ok(requests)
+    }
+
     pub(super) fn next_request(&mut self, requests: host::Running<Requests>) -> Result<Option<Message>> {
         let Some(next) = self.core[requests].next_request() else {
             let is_closed = self.core[requests].is_closed();

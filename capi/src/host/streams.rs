@@ -3,6 +3,7 @@
 use septa_core::{
     connection::{Stream, codes},
     host::StreamId,
+    opener::OpenId,
 };
 
 use super::{HAS_MACHINES, Host, Running};
@@ -10,8 +11,10 @@ use crate::{Error, ErrorKind, Result, address::parse, parse_peer};
 
 /// A stream that the program has not closed.
 pub(super) struct Held {
-    /// `None` once the program has reset it.
-    id: Option<StreamId>,
+    /// `None` until it is open, and once the program has reset it.
+    pub(super) id: Option<StreamId>,
+    /// Set while the opener works on it.
+    pub(super) call: Option<OpenId>,
     pub(super) user: u64,
     pub(super) reset_code: Option<u32>,
 }
@@ -24,9 +27,7 @@ impl Host {
     pub fn open(&mut self, now: u64, peer: &str, protocol: &str, user: u64) -> Result<u64> {
         let (running, now) = self.at(now)?;
         let (peer, protocol) = (parse_peer(peer)?, parse(protocol, "a protocol")?);
-        if !running.has_room() {
-            return Err(ErrorKind::Limit.because("max_held_streams is reached; close streams that have ended"));
-        }
+        running.check_room()?;
         let id = running.core.open(now, &peer, &[protocol])?;
         Ok(running.hold(id, user))
     }
@@ -62,6 +63,7 @@ impl Host {
 
     /// Aborts both halves of a stream. The handle must still be [closed](Self::close).
     pub fn reset(&mut self, stream: u64, code: u32) -> Result<()> {
+        self.running()?.cancel_opening(stream);
         if let Some(id) = self.held(stream)?.id.take() {
             self.running()?.abort(id, code);
         }
@@ -78,6 +80,7 @@ impl Host {
     /// It also leaves a topic, cancels a request of this node, and refuses that of a peer.
     pub fn close(&mut self, stream: u64) -> Result<()> {
         let running = self.running()?;
+        running.cancel_opening(stream);
         let Some(held) = running.streams.remove(&stream) else {
             return if HAS_MACHINES { running.close_mailbox(stream) } else { Err(unknown()) };
         };
@@ -108,7 +111,8 @@ impl Host {
     pub fn with_stream<T>(&mut self, stream: u64, f: impl FnOnce(Stream<'_>) -> Result<T>) -> Result<T> {
         let running = self.running()?;
         let held = running.streams.get_mut(&stream).ok_or_else(unknown)?;
-        let stream = running.core.stream(held.id.ok_or(ErrorKind::Ended)?).ok_or(ErrorKind::Lost)?;
+        let without_stream = if held.call.is_some() { ErrorKind::Blocked } else { ErrorKind::Ended };
+        let stream = running.core.stream(held.id.ok_or(without_stream)?).ok_or(ErrorKind::Lost)?;
         f(stream).inspect_err(|error| held.reset_code = held.reset_code.or(error.reset_code()))
     }
 }
@@ -125,6 +129,13 @@ impl Running {
         None
     }
 
+    pub(super) fn check_room(&self) -> Result<()> {
+        if !self.has_room() {
+            return Err(ErrorKind::Limit.because("max_held_streams is reached; close streams that have ended"));
+        }
+        Ok(())
+    }
+
     fn has_room(&self) -> bool {
         self.streams.len() < self.max_held_streams
     }
@@ -134,7 +145,7 @@ impl Running {
         if let Some(mut stream) = self.core.stream(id) {
             stream.set_tag(handle);
         }
-        self.streams.insert(handle, Held { id: Some(id), user, reset_code: None });
+        self.streams.insert(handle, Held { id: Some(id), call: None, user, reset_code: None });
         handle
     }
 

@@ -99,3 +99,20 @@ fn forgotten_streams_are_bounded_across_connections() {
     pair.a.events.clear();
     pair.stream();
 }
+
+#[test]
+fn a_stream_that_waits_for_its_peer_is_blocked_and_can_be_cancelled() {
+    let mut pair = Pair::joined(&[]);
+    let address = pair.address();
+    let cancelled = pair.a.host.connect_and_open(0, &address, ECHO, 7).unwrap();
+    let wanted = pair.a.host.connect_and_open(0, &address, ECHO, 8).unwrap();
+    assert_eq!(pair.a.host.write(wanted, b"early").unwrap_err().kind(), Blocked);
+    pair.a.host.close(cancelled).unwrap();
+    pair.settle();
+
+    assert_eq!(take!(pair.a, Event::Negotiated { stream, user, .. } => (stream, user)), (wanted, 8));
+    pair.a.host.write(wanted, b"hello").unwrap();
+    pair.settle();
+    let accepted = take!(pair.b, Event::Accepted { stream, .. } => stream);
+    assert_eq!(pair.b.read(accepted), Ok(b"hello".to_vec()));
+}

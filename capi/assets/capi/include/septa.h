@@ -310,12 +310,14 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
 /* Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
  * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
  * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
+ * First it refuses new requests and streams, and waits for your answers to the requests that you have received.
  * No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
  * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown(septa_host *host, uint64_t now);
 
 /* Works like septa_shutdown, but waits for up to `ms` milliseconds, whether or not data makes progress. It can follow
- * septa_shutdown. Of several calls, the earliest deadline counts. */
+ * septa_shutdown. Of several calls, the earliest deadline counts. It also waits until you have finished or closed the
+ * streams that peers have opened, except those on which you have awaited input for 2 seconds. */
 int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
 
 /* ---- Sockets that the library keeps. Only on Unix. ---- */
@@ -473,6 +475,12 @@ int septa_relay_addresses(septa_host *host, char *out, size_t len);
 /* Opens a stream to a connected peer and stores its number. You can write at once. `user` can be NULL.
  * SEPTA_BLOCKED: the connection has too many streams. Try again at the peer's SEPTA_OPEN_UNBLOCKED or SEPTA_CLOSED. */
 int septa_open(septa_host *host, uint64_t now, const char *peer, const char *protocol, void *user, uint64_t *stream);
+
+/* Works like septa_open, but dials the peer if necessary, and waits for room. A peer that is full or restarts is asked
+ * again for 10 seconds. SEPTA_NEGOTIATED follows, or SEPTA_STREAM_REFUSED with the cause. Until then, reads and writes
+ * return SEPTA_BLOCKED. Call septa_close in any case; before the event, that cancels the call. */
+int septa_connect_and_open(septa_host *host, uint64_t now, const char *address, const char *protocol, void *user,
+                           uint64_t *stream);
 
 /* Sets the `user` of a stream's events. It can be NULL, as it is for an accepted stream. Also takes the handles of
  * channels, topics and requests. */
