@@ -36,3 +36,6 @@ pub(super) const RESENT: &str = "a message was sent again after a break";
 pub(super) const IN_DOUBT: &str = "a message in doubt was handed back";
 pub(super) const DRAINED: &str = "a channel delivered its whole backlog after it was closed";
 pub(super) const CUT_OFF: &str = "the deadline of a shutdown cut off a backlog";
+pub(super) const WORK_DRAINED: &str = "a request was answered during a shutdown";
+pub(super) const WORK_CUT_OFF: &str = "the deadline of a shutdown cut off a request";
+pub(super) const NOT_HANDLED: &str = "a call failed as not handled";

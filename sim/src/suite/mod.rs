@@ -1,6 +1,7 @@
 //! The built-in scenarios, which `septa sim` runs.
 
 mod bans;
+mod calls;
 mod channels;
 mod cluster;
 mod coverage;
@@ -12,6 +13,7 @@ mod failover;
 mod flows;
 mod gossip;
 mod handshakes;
+mod hosted;
 mod hostile;
 mod label;
 mod levels;
@@ -44,6 +46,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(relays::HostileRelays));
     all.push(Box::new(delivery::Delivery));
     all.push(Box::new(failover::Failover));
+    all.push(Box::new(calls::Calls));
     all
 }
 

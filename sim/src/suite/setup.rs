@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{Multiaddr, SeedStream, multiaddr::Transport};
+use septa_core::{Identity, Multiaddr, SeedStream, multiaddr::Transport};
 
 use crate::{Menu, ip_of, plan::FaultKind};
 
@@ -82,4 +82,11 @@ pub(super) fn closed_addr(transport: Transport, place: usize) -> Multiaddr {
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the identity of a place, which is the same in every life.
+pub(super) fn identity(place: usize) -> Identity {
+    let mut seed = [1; 32];
+    seed[..8].copy_from_slice(&(place as u64).to_be_bytes());
+    Identity::from_ed25519_seed(seed)
 }

@@ -79,12 +79,18 @@ check_each! {
     relays_hostile: "relays-hostile", 3;
     delivery: "delivery", 1000;
     failover: "failover", 200;
+    calls: "calls", 1000;
 }
 
 /// Its seeds are cheap, and seven in a row draw every transport.
 #[test]
 fn delivery_over_each_transport() {
     check(7..14, &*suite::find("delivery").unwrap());
+}
+
+#[test]
+fn calls_over_each_transport() {
+    check(3..7, &*suite::find("calls").unwrap());
 }
 
 #[test]

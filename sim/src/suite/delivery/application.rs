@@ -17,14 +17,14 @@ use septa_driver::runtime::Timer;
 use super::{
     habits::{Action, Habits},
     scheduler::{Fallible, Output, Scheduler, Setup},
-    world::{LeftBehind, Life, Phase, World, identity},
+    world::{LeftBehind, Life, Phase, World},
 };
 use crate::{
     Boot,
     suite::{
         coverage,
         flows::FlowId,
-        setup::{self, PORT, lock},
+        setup::{self, PORT, identity, lock},
     },
 };
 

@@ -12,16 +12,12 @@ use septa_core::{
     Host, Multiaddr, PeerId,
     channel::{self, Channel, ChannelOptions, Flush, OutboxStats, Received},
     host::{Event, Running},
-    multiaddr::Transport,
-    node::{self, Intent, Node},
-    noise::Credentials,
-    websocket,
+    node::{self, Intent},
 };
 use septa_driver::{EventLoop, runtime::Runtime};
-use septa_quic::Quic;
-use septa_tls::Tls;
 
 use super::scheduler::{Fallible, NAME, Output, Scheduler, Setup};
+use crate::suite::hosted;
 
 pub(super) struct OnHost {
     runtime: Arc<dyn Runtime>,
@@ -40,24 +36,9 @@ pub(super) struct OnHost {
 impl OnHost {
     pub(super) async fn start(setup: Setup) -> Fallible<Self> {
         let Setup { runtime, identity, transport, addr, connection, options } = setup;
-        let now = runtime.now();
         let local = identity.peer_id();
-        let mut node = Node::new(node::Config::default(), local, now, runtime.seed())?;
-        node.enable_websocket(websocket::Config::default());
-        node.set_listeners(&[transport.at(addr)]);
-        let credentials = Credentials::new(&identity, runtime.provider(), runtime.seed());
-        let tls = Tls::new(Arc::new(identity), runtime.provider(), runtime.seed());
-        let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()));
-        let mut host = Host::new(node, connection, Arc::new(credentials.with_tls(tls.clone())), now, runtime.seed())?;
-        let channel = host.run(now, Channel::named(local, NAME, options)?)?;
-
-        let mut sockets = EventLoop::new(runtime.clone());
-        if transport == Transport::Quic {
-            sockets.bind_udp(addr).await?;
-            Quic::new(tls, runtime.seed()).listen(&mut host, addr);
-        } else {
-            sockets.listen(addr).await?;
-        }
+        let (mut host, sockets) = hosted::start(&runtime, identity, (transport, addr), connection).await?;
+        let channel = host.run(runtime.now(), Channel::named(local, NAME, options)?)?;
         Ok(Self {
             runtime,
             local,

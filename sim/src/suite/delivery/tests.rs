@@ -16,12 +16,11 @@ use septa_core::{
 use super::{
     kind::Kind,
     scheduler::{Output, Scheduler, Setup},
-    world::identity,
 };
 use crate::{
     Boot, FastCrypto, LinkOptions, Simulation,
     plan::{Fault, Restart, Timed},
-    suite::setup::{self, PORT, lock},
+    suite::setup::{self, PORT, identity, lock},
 };
 
 const SECOND: Duration = Duration::from_secs(1);

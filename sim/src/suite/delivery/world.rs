@@ -2,7 +2,7 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use septa_core::{Identity, PeerId};
+use septa_core::PeerId;
 
 use crate::{
     Coverage, Cut, Referee, Run,
@@ -10,7 +10,7 @@ use crate::{
     suite::{
         flows::{FlowId, Flows},
         security::Security,
-        setup::lock,
+        setup::{identity, lock},
     },
 };
 
@@ -109,11 +109,4 @@ impl World {
         }
         Ok(())
     }
-}
-
-/// Returns the identity of a place, which is the same in every life.
-pub(super) fn identity(place: usize) -> Identity {
-    let mut seed = [1; 32];
-    seed[..8].copy_from_slice(&(place as u64).to_be_bytes());
-    Identity::from_ed25519_seed(seed)
 }
