@@ -61,6 +61,7 @@ pub mod fs;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod interface_watch;
+mod lines;
 pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;

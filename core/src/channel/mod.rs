@@ -39,8 +39,8 @@ pub use epoch::Epoch;
 pub use gate::Ticket;
 pub use inbox::{Inbox, InboxStats, Message, RecvError};
 pub use machine::{
-    Channel, ChannelError, ChannelOptions, Codec, Encoded, Event, Flush, Malformed, Place, Received, Returned,
-    SendError, TrySendError,
+    Channel, ChannelError, ChannelOptions, Codec, Encoded, Event, Flush, LossCursor, Malformed, Place, Received,
+    Returned, SendError, TrySendError,
 };
 #[cfg(feature = "zstd")]
 pub use machine::{CompressionLevel, InvalidCompressionLevel};

@@ -133,6 +133,19 @@ pub trait Transport {
         self.arrival(connection).is_some()
     }
 
+    /// Joins the line of machines that send to `peer` in `protocol`, unless this one is in it. True if it is the first.
+    ///
+    /// If not, the owner must call [`handle_connection`](super::Carrier::handle_connection) with `connection` once it
+    /// is. The default suits a transport on which a machine has to stop before another can have its protocol.
+    #[doc(hidden)]
+    fn join_line(&mut self, _protocol: &ProtocolId, _peer: PeerId, _connection: Option<ConnectionId>) -> bool {
+        true
+    }
+
+    /// Undoes [`join_line`](Self::join_line).
+    #[doc(hidden)]
+    fn leave_line(&mut self, _peer: PeerId) {}
+
     /// Opens a stream. `None` if the connection takes none now.
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;
 

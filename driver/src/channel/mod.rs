@@ -5,7 +5,13 @@
 mod codecs;
 mod typed;
 
-use std::{collections::BTreeMap, fmt, sync::Arc, task::Poll, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+    task::Poll,
+    time::Duration,
+};
 
 pub use septa_core::channel::{
     ChannelError, ChannelName, ChannelOptions, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage,
@@ -16,7 +22,7 @@ pub use septa_core::channel::{
 pub use septa_core::channel::{CompressionLevel, InvalidCompressionLevel};
 use septa_core::{
     PeerId, ProtocolId,
-    channel::{Channel as Machine, Encoded, Event, Message, Place, inboxes::Delivery},
+    channel::{Channel as Machine, Encoded, Event, LossCursor, Message, Place, inboxes::Delivery},
     node::Undelivered,
 };
 pub use typed::TypedChannel;
@@ -51,9 +57,17 @@ use crate::{
 /// | the queue is full, and [`WhenFull`] is set to drop | are only counted |
 ///
 /// Dropping the last clone [closes](Self::close) the channel.
-#[derive(Clone)]
 pub struct Channel {
     shared: Arc<ChannelShared>,
+    /// Locked only while the machine is.
+    losses: Mutex<LossCursor>,
+}
+
+impl Clone for Channel {
+    fn clone(&self) -> Self {
+        let losses = self.shared.machine.without_events(|channel| channel.loss_cursor());
+        Self { shared: self.shared.clone(), losses: Mutex::new(losses) }
+    }
 }
 
 struct ChannelShared {
@@ -149,8 +163,9 @@ impl Node {
     fn open_channel(&self, machine: Machine, options: ChannelOptions) -> Result<Channel, ChannelError> {
         let protocol = machine.protocol().clone();
         let codecs = Codecs::new(options);
+        let losses = Mutex::new(machine.loss_cursor());
         let machine = HandleOwner::run(self, "channel", machine)?;
-        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs }) })
+        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs }), losses })
     }
 }
 
@@ -257,11 +272,15 @@ impl Channel {
     /// It waits through reconnects, for at most [`keep`](ChannelOptions::keep) each, and for a slow reader without
     /// limit. Messages that [`WhenFull`] has dropped do not count. Dropping the future loses nothing.
     ///
+    /// A loss fails the next flush of each clone that existed at that time, whichever of them sent the messages. So give
+    /// each task that flushes a clone of its own.
+    ///
     /// # Errors
     /// Messages were given up since the last flush, the peer refuses them, or its protocol has no acknowledgements.
     pub async fn flush(&self, peer: PeerId) -> Result<(), Undelivered> {
-        let flush = self.shared.machine.with(|channel| channel.flush(peer));
-        let check = |channel: &mut Machine| match channel.poll_flush(flush) {
+        let losses = || self.losses.lock().unwrap_or_else(PoisonError::into_inner);
+        let flush = self.shared.machine.with(|channel| channel.flush_for(&losses(), peer));
+        let check = |channel: &mut Machine| match channel.poll_flush_for(&mut losses(), flush) {
             Poll::Ready(outcome) => Ok(outcome),
             Poll::Pending => Err(Interest::Flushed(peer)),
         };
@@ -362,6 +381,10 @@ impl Channel {
     ///
     /// Accepted messages are still delivered, or reported. Waiting senders and receivers are woken.
     /// Peers that send are told that their messages are no longer accepted.
+    ///
+    /// If the channel is opened again, its messages for a peer wait for those of this one. Its
+    /// [`flush`](Self::flush) and [`returned`](Self::returned) cover only its own. Each opening costs a few round trips,
+    /// so keep the handle if you send often.
     pub fn close(&self) {
         self.shared.machine.close();
     }

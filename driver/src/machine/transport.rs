@@ -20,6 +20,7 @@ use super::wakeups::{Source, Wakeups};
 use crate::{
     connection::{Connection, Stream},
     error::OpenStreamError,
+    lines::{Lines, Ticket},
     node::Node,
     runtime::BoxFuture,
     services::{IdentifyProgress, identify_progress_after},
@@ -34,6 +35,8 @@ pub(super) struct NodeTransport {
     connections: BTreeMap<ConnectionId, Watched>,
     /// The streams that the carrier holds.
     streams: BTreeMap<StreamId, (Stream, Waker)>,
+    /// One for each peer for which a channel has a queue.
+    tickets: BTreeMap<PeerId, Ticket<(ProtocolId, PeerId)>>,
 }
 
 struct Watched {
@@ -54,6 +57,7 @@ impl NodeTransport {
             is_shutting_down: false,
             connections: BTreeMap::new(),
             streams: BTreeMap::new(),
+            tickets: BTreeMap::new(),
         }
     }
 
@@ -212,6 +216,17 @@ impl Transport for NodeTransport {
 
     fn takes_streams(&mut self, id: ConnectionId) -> bool {
         self.connections.get(&id).is_some_and(|watched| !watched.connection.is_giving_way())
+    }
+
+    fn join_line(&mut self, protocol: &ProtocolId, peer: PeerId, connection: Option<ConnectionId>) -> bool {
+        let join = || self.node.extension::<Lines<(ProtocolId, PeerId)>>().join((protocol.clone(), peer));
+        let ticket = self.tickets.entry(peer).or_insert_with(join);
+        let source = connection.map_or(Source::Application, Source::Connection);
+        ticket.poll_first(&self.wakeups.waker(source)).is_ready()
+    }
+
+    fn leave_line(&mut self, peer: PeerId) {
+        self.tickets.remove(&peer);
     }
 
     fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {

@@ -2,7 +2,7 @@
 
 use core::task::Poll;
 
-use super::{Channel, Returned};
+use super::{Channel, LossCursor, Returned};
 use crate::{PeerId, node::Undelivered};
 
 /// Stands for the messages that a channel had accepted for a peer at a call of [`Channel::flush`].
@@ -67,5 +67,29 @@ impl Channel {
     pub fn abandon(&mut self) {
         self.close();
         self.senders.clear(&self.setup, &mut self.reports);
+    }
+}
+
+/// For a scheduler whose handles share a channel.
+#[doc(hidden)]
+impl Channel {
+    /// Returns the cursor for a new handle.
+    pub fn loss_cursor(&self) -> LossCursor {
+        self.reports.cursor()
+    }
+
+    /// Works like [`flush`](Self::flush), and includes the losses of which only other handles were told.
+    pub fn flush_for(&mut self, cursor: &LossCursor, peer: PeerId) -> Flush {
+        let flush = self.flush(peer);
+        Flush { told_until: flush.told_until.min(cursor.told_until(&peer)), ..flush }
+    }
+
+    /// Works like [`poll_flush`](Self::poll_flush), and notes a loss in `cursor`.
+    pub fn poll_flush_for(&mut self, cursor: &mut LossCursor, flush: Flush) -> Poll<Result<(), Undelivered>> {
+        let outcome = self.poll_flush(flush);
+        if let Poll::Ready(Err(_)) = outcome {
+            self.reports.advance(cursor, flush.peer);
+        }
+        outcome
     }
 }

@@ -32,7 +32,7 @@ pub use delivery::Flush;
 pub use error::{ChannelError, SendError, TrySendError};
 pub use event::{Event, Place, Received};
 pub use options::ChannelOptions;
-pub use reports::Returned;
+pub use reports::{LossCursor, Returned};
 
 use self::{
     reports::Reports,

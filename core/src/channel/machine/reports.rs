@@ -45,7 +45,34 @@ pub(super) struct Reports {
 struct Loss {
     report: Undelivered,
     serial: u64,
-    is_told: bool,
+    /// The serial number of the peer's last loss that a flush has returned; 0 if there is none.
+    told_until: u64,
+    /// The serial number of the peer's last loss with messages in doubt; 0 if there is none.
+    last_in_doubt: u64,
+}
+
+impl Loss {
+    fn is_told(&self) -> bool {
+        self.told_until == self.serial
+    }
+}
+
+/// The losses that one handle of a shared channel knows of.
+///
+/// As with `fsync` on Linux, each handle that exists at a loss gets the error once.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LossCursor {
+    /// The serial number of the last loss before the handle was created.
+    since: u64,
+    /// For each peer, that of the last loss which a flush of the handle has returned. At most [`MAX_LOSSES`].
+    told: OrdMap<PeerId, u64>,
+}
+
+impl LossCursor {
+    pub(super) fn told_until(&self, peer: &PeerId) -> u64 {
+        self.told.get(peer).copied().unwrap_or(self.since)
+    }
 }
 
 impl Reports {
@@ -57,9 +84,13 @@ impl Reports {
 
     /// Makes the next flush for the peer fail.
     pub(super) fn remember(&mut self, peer: PeerId, mut report: Undelivered) {
+        let mut told_until = 0;
+        let mut last_in_doubt = 0;
         if let Some(earlier) = self.losses.remove(&peer) {
+            told_until = earlier.told_until;
+            last_in_doubt = earlier.last_in_doubt;
             self.loss_order.remove(&earlier.serial);
-            if !earlier.is_told {
+            if !earlier.is_told() {
                 report.messages = report.messages.saturating_add(earlier.report.messages);
                 report.is_in_doubt |= earlier.report.is_in_doubt;
             }
@@ -70,24 +101,40 @@ impl Reports {
             self.losses.remove(&oldest);
         }
         self.last_serial = self.last_serial.saturating_add(1);
+        if report.is_in_doubt {
+            last_in_doubt = self.last_serial;
+        }
         self.loss_order.insert(self.last_serial, peer);
-        self.losses.insert(peer, Loss { report, serial: self.last_serial, is_told: false });
+        self.losses.insert(peer, Loss { report, serial: self.last_serial, told_until, last_in_doubt });
     }
 
     /// Returns the serial number up to which a flush that begins now ignores the losses of a peer.
     pub(super) fn told_until(&self, peer: &PeerId) -> u64 {
-        self.losses.get(peer).filter(|loss| loss.is_told).map_or(0, |loss| loss.serial)
+        self.losses.get(peer).map_or(0, |loss| loss.told_until)
     }
 
     pub(super) fn has_untold_loss(&self, peer: &PeerId) -> bool {
-        self.losses.get(peer).is_some_and(|loss| !loss.is_told)
+        self.losses.get(peer).is_some_and(|loss| !loss.is_told())
     }
 
     /// Returns the losses of a peer if there was one after `serial`.
     pub(super) fn tell_loss(&mut self, peer: &PeerId, serial: u64) -> Option<Undelivered> {
         let loss = self.losses.get_mut(peer).filter(|loss| loss.serial > serial)?;
-        loss.is_told = true;
-        Some(loss.report.clone())
+        loss.told_until = loss.serial;
+        Some(Undelivered { is_in_doubt: loss.last_in_doubt > serial, ..loss.report.clone() })
+    }
+
+    pub(super) fn cursor(&self) -> LossCursor {
+        LossCursor { since: self.last_serial, told: OrdMap::new() }
+    }
+
+    /// Moves a cursor past the losses of a peer.
+    pub(super) fn advance(&self, cursor: &mut LossCursor, peer: PeerId) {
+        let Some(loss) = self.losses.get(&peer) else { return };
+        cursor.told.insert(peer, loss.serial);
+        if cursor.told.len() > MAX_LOSSES {
+            cursor.told.retain(|peer, _| self.losses.contains_key(peer));
+        }
     }
 
     pub(super) fn hand_back(&mut self, peer: PeerId, in_doubt: Vec<Bytes>, unsent: Vec<Bytes>) {

@@ -82,7 +82,7 @@ enum State {
     Connecting {
         until: Instant,
     },
-    /// The connection has too many streams for another.
+    /// The connection has too many streams for another, or an earlier channel of this name still sends to the peer.
     Blocked,
     /// The peer has not accepted the stream yet. Messages sent now would be lost if it refuses.
     Opening(Attempt),
@@ -223,7 +223,11 @@ impl Sender {
                     next
                 }
                 State::Start if self.backlog() == 0 && self.outbox.stats().waiting == 0 => return Some(Gone::Done),
-                State::Start => State::Connecting { until: now.saturating_add(turn.setup.options.keep) },
+                State::Start => {
+                    // Before the peer is connected, so that the line has the order of the channels.
+                    turn.io.transport.join_line(&turn.setup.protocol, self.peer, None);
+                    State::Connecting { until: now.saturating_add(turn.setup.options.keep) }
+                }
                 State::Connecting { .. } | State::Blocked => match (turn.io.connection_to(self.peer), self.state) {
                     (Some(connection), _) => {
                         self.state = State::Blocked;
@@ -302,9 +306,13 @@ impl Sender {
         !mem::replace(&mut self.is_served, is_listed) && is_listed
     }
 
-    /// Takes the stream that both ends share, or opens one. `None` if the connection takes none now.
+    /// Takes the stream that both ends share, or opens one. `None` if the sender is [blocked](State::Blocked).
     fn begin(&mut self, turn: &mut Turn<'_, '_>, connection: ConnectionId) -> Option<State> {
         let Turn { io, setup, streams, .. } = turn;
+        if !io.transport.join_line(&setup.protocol, self.peer, Some(connection)) {
+            return None;
+        }
+
         self.has_inbound = false;
         let role = (setup.mode == Mode::Shared).then(|| io.transport.arrival(connection)).flatten().map(|to| to.role);
         let shared = role.and_then(|role| streams.inboxes.preferred(&self.peer, connection, role));

@@ -218,6 +218,7 @@ impl Senders {
                     self.events.insert(Event::PeerGone(peer));
                 }
             }
+            turn.io.transport.leave_line(peer);
             self.remove(peer);
         }
     }

@@ -45,6 +45,17 @@ fn the_oldest_loss_makes_room() {
 }
 
 #[test]
+fn a_cursor_forgets_a_loss_when_the_channel_does() {
+    let mut reports = Reports::default();
+    let mut cursor = reports.cursor();
+    for peer in (0..=MAX_LOSSES).map(peer_id) {
+        reports.remember(peer, Undelivered::new(None, None, 1, UndeliveredCause::Broken));
+        reports.advance(&mut cursor, peer);
+    }
+    assert_eq!([0, 1].map(|peer| cursor.told_until(&peer_id(peer))), [0, 2]);
+}
+
+#[test]
 fn returned_messages_make_room_for_those_of_the_latest_report() {
     let half = Bytes::from(vec![0; MAX_RETURNED_BYTES / 2]);
     let mut reports = Reports::default();
