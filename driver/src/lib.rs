@@ -39,6 +39,7 @@
 pub mod adapter;
 mod blocking;
 mod broadcast;
+mod budget;
 pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;

@@ -8,3 +8,4 @@ mod fuzzing;
 mod readme;
 mod sockets;
 mod typed;
+mod yielding;

@@ -8,6 +8,8 @@ mod typed;
 use std::{
     collections::BTreeMap,
     fmt,
+    future::poll_fn,
+    pin::pin,
     sync::{Arc, Mutex, PoisonError},
     task::Poll,
     time::Duration,
@@ -31,7 +33,9 @@ use self::codecs::Codecs;
 use crate::{
     Node,
     broadcast::broadcast,
+    lines::Lines,
     machine::{Effect, Handle, HandleOwner, Handled},
+    tasks::yield_now,
     time::{after, within},
 };
 
@@ -75,6 +79,8 @@ struct ChannelShared {
     protocol: ProtocolId,
     /// `None` if messages are sent as they are.
     codecs: Option<Codecs>,
+    /// The senders that have yielded, and those that must not overtake them.
+    yielding: Arc<Lines<PeerId>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -165,7 +171,7 @@ impl Node {
         let codecs = Codecs::new(options);
         let losses = Mutex::new(machine.loss_cursor());
         let machine = HandleOwner::run(self, "channel", machine)?;
-        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs }), losses })
+        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs, yielding: Arc::default() }), losses })
     }
 }
 
@@ -187,6 +193,11 @@ impl Channel {
     pub async fn send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, SendError> {
         let message = message.into_message();
         let message = self.encode(message.payload());
+        let must_yield = poll_fn(|cx| Poll::Ready(self.shared.machine.poll_proceed(cx).is_pending())).await;
+        if must_yield || !self.shared.yielding.is_empty() {
+            // Boxed, so that this rare path does not enlarge every future.
+            return Box::pin(self.send_in_order(peer, &message, must_yield)).await;
+        }
         match self.shared.machine.without_events(|channel| channel.push_now(&peer, &message)) {
             Some(pushed) => Ok(pushed),
             None => self.send_encoded(peer, &message).await,
@@ -251,7 +262,8 @@ impl Channel {
         let message = &self.encode(message.payload());
         let runtime = self.shared.machine.runtime();
         let send_to =
-            async |peer| match within(runtime, after(runtime, timeout), self.send_encoded(peer, message)).await {
+            async |peer| match within(runtime, after(runtime, timeout), self.send_in_order(peer, message, false)).await
+            {
                 Some(sent) => Ok(sent?),
                 None => Err(TrySendError::Full { peer, channel: self.protocol().clone() }),
             };
@@ -315,6 +327,7 @@ impl Channel {
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
     /// Several tasks can call this at once. Dropping the future loses nothing.
     pub async fn recv(&self) -> Option<Received> {
+        poll_fn(|cx| self.shared.machine.poll_proceed(cx)).await;
         if self.shared.codecs.is_none()
             && let received @ Some(_) =
                 self.shared.machine.without_events(|channel| channel.recv_encoded().map(Received::from))
@@ -397,6 +410,24 @@ impl Channel {
         }
     }
 
+    /// Sends after the earlier senders that have yielded.
+    async fn send_in_order(&self, peer: PeerId, message: &Encoded<'_>, must_yield: bool) -> Result<Pushed, SendError> {
+        let ticket = self.shared.yielding.join(peer);
+        if must_yield {
+            yield_now().await;
+        }
+        poll_fn(|cx| ticket.poll_first(cx.waker())).await;
+
+        // After one poll, the message is queued or has its place in the machine's line.
+        let mut send = pin!(self.send_encoded(peer, message));
+        let first = poll_fn(|cx| Poll::Ready(send.as_mut().poll(cx))).await;
+        drop(ticket);
+        match first {
+            Poll::Ready(sent) => sent,
+            Poll::Pending => send.await,
+        }
+    }
+
     #[inline]
     async fn send_encoded(&self, peer: PeerId, message: &Encoded<'_>) -> Result<Pushed, SendError> {
         let mut line = InLine { machine: &self.shared.machine, peer, place: None };
@@ -404,7 +435,7 @@ impl Channel {
             let entered = unless_full(channel.enter(peer, message, Some(&mut line.place)));
             entered.ok_or_else(|| line.place.map_or(Interest::Room(peer), Interest::Turn))
         };
-        self.shared.machine.wait(enter).await
+        self.shared.machine.wait_unconstrained(enter).await
     }
 
     /// Waits until `take` returns something. `None` if the channel is closed first.

@@ -5,7 +5,10 @@ use std::{fmt, future::poll_fn, sync::Arc, task::Poll, time::Duration};
 use septa_cluster::{Encode, Error, SubscriptionId, Tag, TopicEvent};
 
 use super::shared::Shared;
-use crate::time::{after, within};
+use crate::{
+    budget::Budget,
+    time::{after, within},
+};
 
 /// Longest time for which a slow member holds up a publisher. After that it misses messages until it has caught up.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -51,7 +54,7 @@ impl Topic {
     /// The name has more than 255 bytes, or the instance has stopped.
     pub fn subscribe(&self) -> Result<Subscription, Error> {
         let id = self.shared.write(|cluster, _| cluster.instance_mut().subscribe(&self.name))??;
-        Ok(Subscription { topic: self.clone(), id })
+        Ok(Subscription { topic: self.clone(), id, budget: Budget::default() })
     }
 }
 
@@ -60,13 +63,14 @@ impl Topic {
 pub struct Subscription {
     topic: Topic,
     id: SubscriptionId,
+    budget: Budget,
 }
 
 impl Subscription {
     /// Waits for the next message or gap. `None` once the instance has stopped and all were read. Cancel safe.
     pub async fn next(&mut self) -> Option<TopicEvent> {
         let shared = &self.topic.shared;
-        poll_fn(|cx| {
+        let event = poll_fn(|cx| {
             shared.machine.without_waking(|cluster, _| {
                 let event = cluster.instance_mut().poll_topic(self.id);
                 let mut output = shared.output.lock();
@@ -76,8 +80,8 @@ impl Subscription {
                 output.subscribers.insert(self.id, cx.waker().clone());
                 Poll::Pending
             })
-        })
-        .await
+        });
+        self.budget.run(&**shared.node.runtime(), event).await
     }
 }
 

@@ -18,7 +18,7 @@ use septa_core::{
 };
 
 use super::{handle::Handle, inner::Inner, shared::Shared, writing::LARGE_WRITE};
-use crate::error::OpenStreamError;
+use crate::{budget::Budget, error::OpenStreamError};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
@@ -51,6 +51,7 @@ pub struct Stream {
     keeps_open: Handle,
     /// Receives the stream when this handle is dropped during a [`Loan`].
     lender: Weak<OnceLock<Stream>>,
+    budget: Budget,
 }
 
 impl Stream {
@@ -62,6 +63,7 @@ impl Stream {
             is_deferred: false,
             keeps_open: handle,
             lender: Weak::new(),
+            budget: Budget::default(),
         }
     }
 
@@ -119,7 +121,7 @@ impl Stream {
     /// # Errors
     /// See [`ReadError`]; never `Blocked`. All data before the error was already read.
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, ReadError> {
-        poll_fn(|cx| self.poll_read_chunk(cx)).await
+        poll_fn(|cx| self.budgeted(cx, |cx| self.poll_read_chunk(cx))).await
     }
 
     /// Reads until the peer has [finished](Self::finish) its half, and returns all bytes.
@@ -149,7 +151,7 @@ impl Stream {
     /// See [`WriteError`]; never `Blocked`.
     pub async fn write_chunk(&mut self, chunk: &mut Bytes) -> Result<(), WriteError> {
         while !chunk.is_empty() {
-            poll_fn(|cx| self.poll_write_chunk(cx, chunk)).await?;
+            poll_fn(|cx| self.budgeted(cx, |cx| self.poll_write_chunk(cx, chunk))).await?;
         }
         Ok(())
     }
@@ -166,7 +168,9 @@ impl Stream {
     /// See [`WriteError`]; never `Blocked`.
     pub async fn send(&mut self, mut data: &[u8]) -> Result<(), WriteError> {
         loop {
-            let count = poll_fn(|cx| self.shared.poll_send(self.id, cx, data)).await.map_err(|error| *error)?;
+            let count = poll_fn(|cx| self.budgeted(cx, |cx| self.shared.poll_send(self.id, cx, data)))
+                .await
+                .map_err(|error| *error)?;
             data = data.get(count..).unwrap_or_default();
             if data.is_empty() {
                 return Ok(());
@@ -313,6 +317,12 @@ impl Stream {
         self.poll_write_with(cx, |stream| stream.write(data))
     }
 
+    /// Runs a call of the application. The node's own tasks limit their turns themselves.
+    #[inline]
+    fn budgeted<T>(&self, cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+        self.budget.poll(self.shared.runtime(), cx, poll)
+    }
+
     fn poll_read_with<T>(
         &self,
         cx: &mut Context<'_>,
@@ -363,7 +373,7 @@ impl AsyncRead for Stream {
         if out.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        self.poll_read_with(cx, |stream| stream.read(out)).map_err(read_error)
+        self.budgeted(cx, |cx| self.poll_read_slice(cx, out)).map_err(read_error)
     }
 }
 
@@ -373,13 +383,15 @@ impl AsyncWrite for Stream {
             return Poll::Ready(Ok(0));
         }
 
-        let written = match self.priority {
-            _ if data.len() < LARGE_WRITE => return self.poll_write_slice(cx, data).map_err(write_error),
-            Priority::Normal => self.shared.poll_send_in_turn(self.id, cx, data),
-            // Turns are of equal length, so other shares need the scheduler of the core.
-            Priority::Low | Priority::High => self.shared.poll_send(self.id, cx, data),
-        };
-        written.map_err(|error| write_error(*error))
+        self.budgeted(cx, |cx| {
+            let written = match self.priority {
+                _ if data.len() < LARGE_WRITE => return self.poll_write_slice(cx, data).map_err(write_error),
+                Priority::Normal => self.shared.poll_send_in_turn(self.id, cx, data),
+                // Turns are of equal length, so other shares need the scheduler of the core.
+                Priority::Low | Priority::High => self.shared.poll_send(self.id, cx, data),
+            };
+            written.map_err(|error| write_error(*error))
+        })
     }
 
     /// Sends the connection's pending output on the caller's thread, as far as the socket accepts it. The rest is sent

@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     ops::{ControlFlow, Deref},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Poll,
+    task::{Context, Poll},
 };
 
 use septa_core::{
@@ -20,6 +20,7 @@ use super::{
     wakeups::Source,
 };
 use crate::{
+    budget::Budget,
     connection::Stream,
     node::{Closing, Node},
     runtime::Runtime,
@@ -62,8 +63,14 @@ pub(crate) struct Handle<M: Handled> {
     futures: Futures<M>,
 }
 
-/// Locked only while the machine is, or alone. Bounded by the futures that exist: each removes its entries.
-struct Futures<M: Handled>(Arc<Mutex<Waiting<M>>>);
+struct Futures<M: Handled>(Arc<Callers<M>>);
+
+struct Callers<M: Handled> {
+    /// Locked only while the machine is, or alone. Bounded by the futures that exist: each removes its entries.
+    waiting: Mutex<Waiting<M>>,
+    /// The calls since the last turn of the machine's task.
+    budget: Budget,
+}
 
 struct Waiting<M: Handled> {
     wakers: BTreeMap<M::Interest, Waiters>,
@@ -84,7 +91,7 @@ impl<M: Handled> Owner<M> {
             knows_close: false,
             has_ended: false,
         };
-        let futures = Futures(Arc::new(Mutex::new(waiting)));
+        let futures = Futures(Arc::new(Callers { waiting: Mutex::new(waiting), budget: Budget::default() }));
         let shared = Task::spawn(node, name, Carrier::new(machine), Some(Box::new(Futures(futures.0.clone()))))?;
         let handle = Handle { shared, futures };
         let hooked = handle.clone();
@@ -167,10 +174,23 @@ impl<M: Handled> Handle<M> {
         result
     }
 
-    /// Waits until `check` succeeds. Its error is what to wait for before the next call. A machine that has
-    /// ended must let it succeed.
+    /// Counts a call. Yields if calls have kept the machine's task from running for too long.
     #[inline]
-    pub(crate) async fn wait<T>(&self, mut check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
+    pub(crate) fn poll_proceed(&self, cx: &Context<'_>) -> Poll<()> {
+        self.futures.0.budget.poll_proceed(self.runtime(), cx)
+    }
+
+    /// Waits until `check` succeeds. Its error is what to wait for before the next call. A machine that has
+    /// ended must let it succeed. The task may [yield](Self::poll_proceed) first.
+    #[inline]
+    pub(crate) async fn wait<T>(&self, check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
+        poll_fn(|cx| self.poll_proceed(cx)).await;
+        self.wait_unconstrained(check).await
+    }
+
+    /// Works like [`wait`](Self::wait), but the first poll always calls `check`.
+    #[inline]
+    pub(crate) async fn wait_unconstrained<T>(&self, mut check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
         let mut entry = Entry { futures: &self.futures, registered: None };
         poll_fn(|cx| {
             self.with(|machine| match check(machine) {
@@ -244,7 +264,7 @@ impl<M: Handled> Futures<M> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting<M>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -288,7 +308,9 @@ impl<M: Handled> Waiting<M> {
 }
 
 impl<M: Handled> Observer<M> for Futures<M> {
-    fn before_turn(&mut self, _: &mut M, _: Instant) {}
+    fn before_turn(&mut self, _: &mut M, _: Instant) {
+        self.0.budget.reset();
+    }
 
     fn after_turn(&mut self, carrier: &mut Carrier<M>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
         if self.dispatch(carrier, woken) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }

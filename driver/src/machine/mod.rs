@@ -18,6 +18,7 @@ pub use septa_core::machine::{
 use septa_core::{Instant, machine::Carrier};
 
 use crate::{
+    budget::Budget,
     connection::Stream,
     node::{AcceptError, Node},
 };
@@ -51,7 +52,10 @@ impl Node {
     where
         M: Runnable<F, Event: Send> + Send + 'static,
     {
-        Ok(Running { owner: Arc::new(Owner(Task::spawn(self, "machine", Carrier::new(machine), observer)?)) })
+        Ok(Running {
+            owner: Arc::new(Owner(Task::spawn(self, "machine", Carrier::new(machine), observer)?)),
+            budget: Arc::default(),
+        })
     }
 }
 
@@ -61,6 +65,7 @@ impl Node {
 #[must_use = "dropping the handle stops the machine"]
 pub struct Running<M: Protocol> {
     owner: Arc<Owner<M>>,
+    budget: Arc<Budget>,
 }
 
 impl<M: Protocol> Running<M> {
@@ -118,11 +123,11 @@ impl<M: Protocol> Running<M> {
     ///
     /// Each event goes to one caller. While [`Limits::max_events`] wait, the machine receives no messages.
     pub async fn next(&self) -> Option<M::Event> {
-        self.wait(|State { carrier, transport, .. }| {
+        let event = self.wait(|State { carrier, transport, .. }| {
             // Without a task, nothing else takes the events for which the carrier had no room.
             carrier.poll_event().or_else(|| transport.is_none().then(|| carrier.machine_mut().poll_event())?)
-        })
-        .await
+        });
+        self.budget.run(&*self.owner.0.runtime, event).await
     }
 
     /// Stops the machine for all handles, and waits until its protocols can be served again.
@@ -195,7 +200,7 @@ impl<M: Dialogue> State<M> {
 
 impl<M: Protocol> Clone for Running<M> {
     fn clone(&self) -> Self {
-        Self { owner: self.owner.clone() }
+        Self { owner: self.owner.clone(), budget: self.budget.clone() }
     }
 }
 

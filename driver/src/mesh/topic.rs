@@ -6,6 +6,7 @@ use septa_core::PeerId;
 use septa_mesh::topics::{Closed, Diagnosis, Message, PublishError, RecvError, SubscribeError};
 
 use super::{handle::Mesh, inbox::Inbox, mailboxes::Joined, options::TopicOptions, validation::Validation};
+use crate::budget::Budget;
 
 impl Mesh {
     /// Joins a topic: this node receives its messages and forwards them.
@@ -40,7 +41,7 @@ impl Mesh {
             let machine = owner.machine.clone();
             owner.node.spawn("validator", Validation { runtime, machine, validator }.run(joined.clone()));
         }
-        Ok(Topic(Arc::new(Membership { mesh: self.clone(), name, joined })))
+        Ok(Topic(Arc::new(Membership { mesh: self.clone(), name, joined, budget: Budget::default() })))
     }
 }
 
@@ -60,6 +61,7 @@ struct Membership {
     mesh: Mesh,
     name: Arc<str>,
     joined: Arc<Joined>,
+    budget: Budget,
 }
 
 impl Topic {
@@ -85,7 +87,7 @@ impl Topic {
     /// Skips messages that were dropped from the [full queue](TopicOptions::capacity); [`recv`](Self::recv) reports
     /// them.
     pub async fn next(&self) -> Option<Message> {
-        self.0.joined.messages.next().await
+        self.0.budget.run(&**self.0.mesh.0.node.runtime(), self.0.joined.messages.next()).await
     }
 
     /// Waits for the next message, and reports a gap before it.
@@ -93,7 +95,7 @@ impl Topic {
     /// # Errors
     /// See [`RecvError`]. After `Lagged`, the topic still works.
     pub async fn recv(&self) -> Result<Message, RecvError> {
-        self.0.joined.messages.recv().await
+        self.0.budget.run(&**self.0.mesh.0.node.runtime(), self.0.joined.messages.recv()).await
     }
 
     /// Returns the next message if one is queued.
