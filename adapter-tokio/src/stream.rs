@@ -10,6 +10,8 @@ use septa_driver::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A [`Stream`] with tokio's I/O traits. Shutting it down closes the write half.
+///
+/// Call `shutdown` after the last write. Unlike a `TcpStream`, it is reset if it is dropped before that.
 #[derive(Debug)]
 pub struct TokioStream(Stream);
 

@@ -5,6 +5,7 @@
 mod draining;
 mod fuzzed_handler;
 mod fuzzing;
+mod losses;
 mod readme;
 mod sockets;
 mod typed;

@@ -59,6 +59,7 @@ impl Mux {
         reset(self: &mut Self, id: StreamId, code: u32);
         release(self: &mut Self, id: StreamId);
         track(self: &mut Self, id: StreamId, purpose: Purpose);
+        mark_download(self: &mut Self, id: StreamId);
         outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
         outstanding_of_released(self: &Self) -> Outstanding;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;

@@ -236,8 +236,11 @@ impl Stream<'_> {
     ///
     /// An unfinished stream is reset with code 0. For a finished one, written data is still sent, and input is
     /// discarded until the peer finishes its half, too. If that takes too long
-    /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset. If that drops written data, the
-    /// node emits [`Undelivered`](crate::node::Event::Undelivered).
+    /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset. If either reset can cost written
+    /// data, the node emits [`Undelivered`](crate::node::Event::Undelivered).
+    ///
+    /// If this end has sent a request of at most 4 KiB and has tried to read the response, 64 KiB more of that reset the
+    /// stream, too.
     pub fn release(self) {
         self.connection.release_stream(self.id);
     }
@@ -293,6 +296,7 @@ impl Stream<'_> {
             }
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
+                entry.awaits_response = entry.finished || entry.is_finishing();
                 if entry.is_answer_held()
                     && let Some(streams) = self.connection.any_streams()
                 {

@@ -36,6 +36,7 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId, ProtocolSet, Role,
     collections::OrdMap,
+    node::UndeliveredCause,
     time::earlier,
     yamux::{self, Purpose, StreamId, Violation},
 };
@@ -302,6 +303,9 @@ impl Streams {
             entry.released = true;
             events.remove_stream(id);
         } else {
+            if !finished && !lost && self.would_reset_lose_data(id) {
+                *self.session.loss() = Some(UndeliveredCause::Unfinished);
+            }
             self.forget(id, events);
         }
         if self.lost && self.entries.is_empty() {
@@ -313,6 +317,9 @@ impl Streams {
     fn forget(&mut self, id: StreamId, events: &mut Events) {
         if let Some(entry) = self.entries.remove(&id) {
             entry.track(id, &mut self.session);
+            if entry.is_download() {
+                self.session.mark_download(id);
+            }
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
                 self.ended.add(protocol, entry.traffic, false);

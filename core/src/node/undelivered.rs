@@ -74,6 +74,9 @@ pub enum UndeliveredCause {
     /// The nodes have no protocol or swarm key in common, or the application's handshake was rejected.
     #[error("the handshake with the peer is rejected; {}", self.advice())]
     Incompatible,
+    /// The application has dropped or released a stream without finishing it, which resets it.
+    #[error("the stream was dropped before it was finished; {}", self.advice())]
+    Unfinished,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -83,6 +86,7 @@ crate::error_hints!(UndeliveredCause {
     Self::Unanswered => "give it more time",
     Self::WrongPeer => "check whether the peer has a new key",
     Self::Incompatible => "dial it to learn the cause",
+    Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
 });
 
 impl Undelivered {

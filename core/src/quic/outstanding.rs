@@ -2,7 +2,8 @@
 
 use super::{
     Session,
-    stream::{Input, Stream},
+    receiving::QUEUE_LEN,
+    stream::{Input, Stream, to_wire},
 };
 use crate::yamux::{Outstanding, Purpose, StreamId};
 
@@ -20,6 +21,24 @@ impl Session {
     pub(crate) fn track(&mut self, id: StreamId, purpose: Purpose) {
         if let Some(stream) = self.held(id) {
             stream.purpose = purpose;
+        }
+    }
+
+    pub(crate) fn mark_download(&mut self, id: StreamId) {
+        if let Some(stream) = self.held(id) {
+            stream.is_download = true;
+        }
+    }
+
+    /// Whether a reset can destroy data that the library has taken from an unfinished stream.
+    ///
+    /// A reset ends retransmission, and the peer's library drops what it holds (RFC 9000, section 19.4).
+    pub(crate) fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
+        let Some(stream) = self.streams.get(&id).filter(|stream| !stream.is_output_over()) else { return false };
+        match stream.input {
+            Input::Reset(_) => false,
+            _ if stream.stats.bytes_sent > QUEUE_LEN as u64 => true,
+            _ => !self.quic.is_acknowledged(to_wire(id)),
         }
     }
 

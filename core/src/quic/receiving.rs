@@ -11,11 +11,12 @@ use super::{
 };
 use crate::{
     buf::{BLOCK_LEN, ChunkQueue, SpareBlocks},
-    yamux::{INITIAL_WINDOW, MAX_DISCARDED, ReadError, StreamId},
+    node::UndeliveredCause,
+    yamux::{INITIAL_WINDOW, Purpose, ReadError, StreamId, max_discarded},
 };
 
 /// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
-const QUEUE_LEN: usize = INITIAL_WINDOW as usize;
+pub(super) const QUEUE_LEN: usize = INITIAL_WINDOW as usize;
 /// How long waiting streams can keep the streams for whose end they wait from receiving.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
@@ -55,6 +56,10 @@ impl Session {
 
         if taken > 0 {
             self.last_input = self.now;
+        }
+        if stream.released.is_some() && matches!(next, Read::Reset(code) if stream.purpose.is_rejected_by(code)) {
+            stream.purpose = Purpose::Untracked;
+            self.loss = Some(UndeliveredCause::Broken);
         }
 
         self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
@@ -181,7 +186,7 @@ impl Session {
         if let Some((code, dropped)) = stream.stopped
             && stream.input == Input::Open
             && stream.is_output_over()
-            && (stream.released.is_none() || code != 0 || dropped as u64 > MAX_DISCARDED)
+            && (stream.released.is_none() || code != 0 || dropped as u64 > max_discarded(stream.is_download))
         {
             self.quic.stop(to_wire(id), code);
             stream.input = Input::Reset(code);

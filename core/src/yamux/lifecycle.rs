@@ -5,6 +5,7 @@ use alloc::{boxed::Box, vec::Vec};
 use super::{
     OpenError, Priority, Purpose, Session, StreamId,
     flow::{ReceiveWindow, SendWindow},
+    lingering::max_discarded,
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
@@ -174,8 +175,9 @@ impl Session {
 
         let send_half = stream.send_half;
         let stats = stream.stats;
+        let max_received = stats.bytes_received.saturating_add(max_discarded(stream.is_download));
         self.discard_received(id);
-        self.lingering.insert(id, due, stats.frames_sent, stats.bytes_received);
+        self.lingering.insert(id, due, stats.frames_sent, max_received);
         self.let_go(id, send_half);
     }
 

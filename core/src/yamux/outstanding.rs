@@ -36,6 +36,13 @@ pub(crate) enum Outstanding {
 }
 
 impl Purpose {
+    /// Whether the remote's reset of a released stream shows that it has not taken the output.
+    ///
+    /// Code 0 shows nothing, because peers also drop a stream that they have read to its end.
+    pub(crate) fn is_rejected_by(self, code: u32) -> bool {
+        self == Self::Unsolicited && code != 0
+    }
+
     /// The state of sent, unconfirmed output. `is_receiving` is true while the remote's half is open.
     pub(crate) fn unconfirmed(self, is_receiving: bool) -> Outstanding {
         match self {
@@ -58,6 +65,13 @@ impl Session {
     pub(crate) fn track(&mut self, id: StreamId, purpose: Purpose) {
         if let Some(stream) = self.held_stream(id) {
             stream.purpose = purpose;
+        }
+    }
+
+    /// Lowers the amount of input that the stream discards after its release.
+    pub(crate) fn mark_download(&mut self, id: StreamId) {
+        if let Some(stream) = self.held_stream(id) {
+            stream.is_download = true;
         }
     }
 

@@ -336,7 +336,9 @@ impl Session {
     /// Ends both halves of a stream that was reset. Data received before stays readable.
     pub(super) fn apply_reset(&mut self, id: StreamId, recv_half: RecvHalf, send_half: SendHalf) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        if stream.has_tracked_queue() {
+        let is_unwatched = stream.released && stream.recv_half == RecvHalf::Open;
+        let is_rejected = matches!(recv_half, RecvHalf::Reset(code) if stream.purpose.is_rejected_by(code));
+        if stream.has_tracked_queue() || (is_unwatched && is_rejected) {
             self.loss = Some(UndeliveredCause::Broken);
         }
         stream.purpose = Purpose::Untracked;

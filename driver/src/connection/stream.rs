@@ -34,13 +34,15 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns
 /// of 256 KiB, unless their priority was changed, so one can wait although its own queue has room.
 ///
-/// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
-/// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If
-/// the peer takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that
-/// pauses, and a node reports its loss as [`Undelivered`](septa_core::node::Event::Undelivered).
+/// Dropping a stream that is not [finished](Self::finish) resets it with code 0, even after a flush. Written data that
+/// was not yet sent is lost, and a node reports that as [`Undelivered`](septa_core::node::Event::Undelivered).
 ///
-/// To cancel a download, or a request whose response is no longer needed, call [`reset`](Self::reset). To be sure that
-/// the peer has read everything, finish, then read until the end.
+/// Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If the peer
+/// takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that pauses, and its
+/// loss is reported, too. A dropped download is reset after 64 KiB more, if its request had at most 4 KiB.
+///
+/// To cancel at once and without a report, call [`reset`](Self::reset). To be sure that the peer has read everything,
+/// finish, then read until the end.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
     shared: Arc<Shared>,

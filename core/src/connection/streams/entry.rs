@@ -31,7 +31,7 @@ pub(in crate::connection) struct Entry {
     /// Whether `finish` was called before the protocol was agreed and has to wait.
     pub(super) finish_when_agreed: bool,
     /// Whether the end of the stream is queued after the written data.
-    pub(super) finished: bool,
+    pub(in crate::connection) finished: bool,
     /// Code of a `stop` that was called before the protocol was agreed. It waits, so that the answer can still be
     /// read.
     pub(super) stop_when_agreed: Option<u32>,
@@ -46,6 +46,8 @@ pub(in crate::connection) struct Entry {
     pub(super) purpose: Purpose,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
+    /// Whether a read has found no data since the application finished its half.
+    pub(in crate::connection) awaits_response: bool,
     pub(in crate::connection) traffic: Traffic,
     /// Set by the application, for itself.
     pub(in crate::connection) tag: u64,
@@ -78,6 +80,7 @@ impl Entry {
             delays_close: false,
             purpose: Purpose::Untracked,
             has_response: false,
+            awaits_response: false,
             traffic: Traffic::default(),
             tag: 0,
             span: Default::default(),

@@ -68,6 +68,14 @@ impl Entry {
         }
     }
 
+    /// Whether the application has sent only a short request, and wanted the response. Its release is then a
+    /// cancellation. In any other case, the peer may write while it still works through an upload.
+    pub(super) fn is_download(&self) -> bool {
+        self.purpose == Purpose::Unsolicited
+            && self.traffic.sent <= MAX_ANSWERED_LEN
+            && (self.has_response || self.awaits_response)
+    }
+
     /// Lets the session report the loss of a finished stream's output.
     pub(super) fn track(&self, id: StreamId, session: &mut Mux) {
         if self.finished {
@@ -89,5 +97,31 @@ impl Streams {
         };
         let live = self.entries.iter().map(|(id, entry)| of_entry(*id, entry));
         live.fold(self.session.outstanding_of_released(), Ord::max)
+    }
+
+    /// Whether a reset of an unfinished stream can keep written data from the peer's application.
+    pub(super) fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
+        let Some(entry) = self.entries.get(&id).filter(|entry| !entry.delays_close) else { return false };
+        let purpose = entry.current_purpose(id, &self.session);
+        if !matches!(purpose, Purpose::Expected | Purpose::Unsolicited) {
+            return false;
+        }
+        if self.session.outstanding(id, purpose) == Outstanding::Unsent {
+            return true;
+        }
+        if entry.has_response {
+            return false;
+        }
+
+        // Only Septa is known to keep unread data after a reset, and only of a stream that it has accepted.
+        let keeps_unread = self.takes_early_end && entry.is_agreed();
+        if !keeps_unread && self.session.is_receiving(id) {
+            return true;
+        }
+        match &mut self.session {
+            // The reset follows the frames.
+            Mux::Yamux(_) => false,
+            Mux::Quic(session) => session.would_reset_lose_data(id),
+        }
     }
 }

@@ -1,0 +1,174 @@
+//! No loss is silent and no report is false, whatever a program does with the handles of channels and streams.
+
+use std::time::Duration;
+
+use septa::{
+    Event, Format, Node, Result, Stream,
+    sim::{Context, Test, Transport},
+};
+use septa_driver::node::{Subscription, UndeliveredCause as Cause};
+
+const SECOND: Duration = Duration::from_secs(1);
+const PROTOCOL: &str = "/test/1";
+
+/// Makes a test of each case, which gets the context of a client and the node of its server.
+macro_rules! cases {
+    ($($case:ident)*) => {
+        mod tcp {
+            $(#[test] fn $case() { super::with_server(&[super::Transport::Tcp], super::$case) })*
+        }
+        mod quic {
+            $(#[test] fn $case() { super::with_server(&[super::Transport::Quic], super::$case) })*
+        }
+    };
+}
+
+cases! {
+    each_clone_learns_of_a_loss_once
+    reopened_channels_deliver_in_order
+    a_drop_without_finish_is_reported_only_if_it_cuts_data_off
+    a_dropped_download_ends_soon
+    an_upload_outlives_its_handle_however_much_the_peer_responds
+    a_failure_of_the_peer_is_reported_after_all_data_has_left
+}
+
+fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
+where
+    F: Future<Output = Result<()>> + Send + 'static,
+{
+    Test::new()
+        .faults([])
+        .listen_on(transports)
+        .host("server", |cx| async move {
+            cx.shared(|server: &mut Option<Node>| *server = Some(cx.node().clone()));
+            Ok(())
+        })
+        .client("client", move |cx| async move {
+            cx.sleep(SECOND).await;
+            let server = cx.shared(Option::<Node>::take).unwrap();
+            let peer = cx.node().keep(cx.address("server"))?;
+            cx.node().connect(peer).await?;
+            case(cx, server).await
+        })
+        .check(0..2);
+}
+
+async fn losses(cx: &Context, events: &mut Subscription) -> Vec<Cause> {
+    cx.sleep(2 * SECOND).await;
+    let cause = |event| if let Event::Undelivered(report) = event { Some(report.cause) } else { None };
+    std::iter::from_fn(|| events.try_next()).filter_map(cause).collect()
+}
+
+/// Returns both ends of a stream on which the client has sent a byte.
+async fn stream(cx: &Context, server: &Node) -> Result<(Stream, Stream)> {
+    let mut incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
+    let mut near = cx.node().open(server.peer_id(), PROTOCOL).await?;
+    near.send(b"?").await?;
+    let mut far = incoming.next().await.unwrap().stream;
+    far.read_chunk().await?;
+    near.negotiated().await?;
+    Ok((near, far))
+}
+
+async fn each_clone_learns_of_a_loss_once(cx: Context, server: Node) -> Result<()> {
+    let peer = server.peer_id();
+    let inbox = server.channel("jobs")?;
+    let first = cx.node().channel("jobs")?;
+    let second = first.clone();
+    first.send(peer, "one").await?;
+    second.send(peer, "two").await?;
+    cx.sleep(2 * SECOND).await;
+    inbox.close();
+
+    assert!(first.flush(peer).await.is_err());
+    assert_eq!(second.clone().flush(peer).await, Ok(()), "it is younger than the loss");
+    assert_eq!(second.flush(peer).await.map_err(|loss| loss.messages), Err(2));
+    assert_eq!((first.flush(peer).await, second.flush(peer).await), (Ok(()), Ok(())));
+    Ok(())
+}
+
+async fn reopened_channels_deliver_in_order(cx: Context, server: Node) -> Result<()> {
+    let inbox = server.typed_channel::<u32>("news", Format::Cbor)?;
+    for number in 0..40_u32 {
+        let news = cx.node().typed_channel("news", Format::Cbor)?;
+        news.send(server.peer_id(), &number).await?;
+    }
+    for number in 0..40 {
+        assert_eq!(cx.timeout(3 * SECOND, inbox.recv()).await?.unwrap().1, number);
+    }
+    Ok(())
+}
+
+async fn a_drop_without_finish_is_reported_only_if_it_cuts_data_off(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for (len, is_reset, reports) in [(10, false, 0), (400_000, true, 0), (400_000, false, 1)] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.send(&vec![7; len]).await?;
+        cx.sleep(3 * SECOND).await;
+        if is_reset {
+            near.reset(0);
+        }
+        drop(near);
+
+        assert_eq!(losses(&cx, &mut events).await.len(), reports, "{len} bytes");
+        if len == 10 {
+            assert_eq!(far.read_chunk().await?.unwrap().len(), len);
+        }
+    }
+    Ok(())
+}
+
+async fn a_dropped_download_ends_soon(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for has_begun in [true, false] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.finish()?;
+        if has_begun {
+            far.send(b"start").await?;
+        }
+        assert_eq!(cx.timeout(SECOND, near.read_chunk()).await.is_ok(), has_begun);
+        drop(near);
+
+        far.send(&[0; 64 * 1024]).await?;
+        cx.sleep(2 * SECOND).await;
+        far.send(b"!").await?;
+        cx.sleep(SECOND).await;
+        assert!(far.send(b"!").await.is_err());
+    }
+    assert_eq!(losses(&cx, &mut events).await, []);
+    Ok(())
+}
+
+async fn an_upload_outlives_its_handle_however_much_the_peer_responds(cx: Context, server: Node) -> Result<()> {
+    for (len, reads) in [(10, false), (10_000, true)] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.send(&vec![7; len]).await?;
+        near.finish()?;
+        far.send(b"progress").await?;
+        if reads {
+            near.read_chunk().await?;
+        }
+        drop(near);
+
+        far.send(&vec![0; 100_000]).await?;
+        cx.sleep(3 * SECOND).await;
+        far.send(b"progress").await?;
+        assert_eq!(far.read_all(len).await?.len(), len);
+    }
+    Ok(())
+}
+
+async fn a_failure_of_the_peer_is_reported_after_all_data_has_left(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    // Code 0 is how a peer drops a stream that it has read.
+    for (code, expected) in [(0, &[][..]), (7, &[Cause::Broken])] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        drop(near);
+        cx.sleep(SECOND).await;
+        far.reset(code);
+        assert_eq!(losses(&cx, &mut events).await, expected);
+    }
+    Ok(())
+}
