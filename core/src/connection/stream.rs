@@ -182,6 +182,14 @@ impl Stream<'_> {
         self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
+    /// Sets whether the owner of a stream recovers from lost output by itself. If so, no loss is reported.
+    #[doc(hidden)]
+    pub fn set_best_effort(&mut self, is_best_effort: bool) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.is_best_effort = is_best_effort;
+        }
+    }
+
     /// Undoes [`hold`](Self::hold).
     #[doc(hidden)]
     pub fn unhold(&mut self) {

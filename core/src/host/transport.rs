@@ -153,6 +153,12 @@ impl Transport for Host {
         }
     }
 
+    fn set_best_effort(&mut self, stream: StreamId, is_best_effort: bool) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.set_best_effort(is_best_effort);
+        }
+    }
+
     fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>> {
         match self.stream(stream).and_then(|stream| stream.protocol().cloned()) {
             Some(protocol) => Poll::Ready(Ok(protocol)),

@@ -32,7 +32,7 @@ pub trait Machine: Protocol {
     /// Handles a peer that has disconnected or stopped speaking the protocol. Messages in transit may be lost.
     ///
     /// Messages that have arrived come first. If the machine takes none for about 5 seconds, or the peer has a new
-    /// connection, the rest are dropped.
+    /// connection, the rest are dropped. The node reports that as [`Unread`](crate::node::Event::Unread).
     fn handle_gone(&mut self, now: Instant, peer: Peer);
 
     /// Handles a message from the peer. It can be a slice of a larger buffer, so copy small parts that are kept.

@@ -152,6 +152,10 @@ pub trait Transport {
     /// Sets a stream's share of the bandwidth.
     fn set_priority(&mut self, stream: StreamId, priority: Priority);
 
+    /// Sets whether the owner of a stream recovers from lost output by itself. If so, no loss is reported.
+    #[doc(hidden)]
+    fn set_best_effort(&mut self, _stream: StreamId, _is_best_effort: bool) {}
+
     /// Polls for the protocol of a stream.
     fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>>;
 

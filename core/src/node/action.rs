@@ -222,6 +222,14 @@ pub enum Event {
         /// The text of the error, with unprintable characters escaped.
         error: String,
     },
+    /// Messages for a [`Machine`](crate::machine::Machine) were dropped before it took them, because their sender has
+    /// left or replaced its stream. Not reported for a [best-effort](crate::machine::Protocol::is_best_effort) machine.
+    Unread {
+        /// The sender.
+        peer: PeerId,
+        /// The machine's preferred protocol.
+        protocol: ProtocolId,
+    },
 }
 
 /// An address that could not be dialed.

@@ -46,6 +46,8 @@ pub enum EventKind {
     Undecodable,
     /// [`Event::HandlerFailed`].
     HandlerFailed,
+    /// [`Event::Unread`].
+    Unread,
 }
 
 impl Event {
@@ -71,6 +73,7 @@ impl Event {
             Self::Undelivered(_) => EventKind::Undelivered,
             Self::Undecodable { .. } => EventKind::Undecodable,
             Self::HandlerFailed { .. } => EventKind::HandlerFailed,
+            Self::Unread { .. } => EventKind::Unread,
         }
     }
 
@@ -85,6 +88,7 @@ impl Event {
             | Self::StaysRelayed { peer, .. }
             | Self::Undecodable { peer, .. }
             | Self::HandlerFailed { peer, .. }
+            | Self::Unread { peer, .. }
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),

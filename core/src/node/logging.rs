@@ -34,6 +34,7 @@ pub(super) fn log_event(event: &Event) {
         | Event::Recovered { .. }
         | Event::Undecodable { .. }
         | Event::HandlerFailed { .. }
+        | Event::Unread { .. }
         | Event::MessageTooLong { .. } => {}
     }
 }

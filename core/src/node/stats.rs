@@ -130,6 +130,7 @@ impl Counters {
             | Event::Undelivered(_)
             | Event::Undecodable { .. }
             | Event::HandlerFailed { .. }
+            | Event::Unread { .. }
             | Event::MessageTooLong { .. } => {}
         }
     }

@@ -307,6 +307,14 @@ impl Stream {
         });
     }
 
+    pub(crate) fn set_best_effort(&self, is_best_effort: bool) {
+        self.shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).set_best_effort(is_best_effort);
+            }
+        });
+    }
+
     pub(crate) fn unhold(&self) {
         self.shared.update_and_wake(|inner| {
             if let Ok(core) = inner.core() {

@@ -250,6 +250,12 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn set_best_effort(&mut self, id: StreamId, is_best_effort: bool) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.set_best_effort(is_best_effort);
+        }
+    }
+
     fn poll_protocol(&mut self, id: StreamId) -> Poll<Result<ProtocolId, Failure>> {
         let (stream, mut cx) = self.stream(id)?;
         // The future holds no state between polls, so a new one each time is fine.

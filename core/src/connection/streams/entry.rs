@@ -44,6 +44,8 @@ pub(in crate::connection) struct Entry {
     /// Whether a graceful close waits for its release.
     pub(in crate::connection) delays_close: bool,
     pub(super) purpose: Purpose,
+    /// Whether its owner recovers from lost output by itself.
+    pub(in crate::connection) is_best_effort: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
@@ -79,6 +81,7 @@ impl Entry {
             internal: false,
             delays_close: false,
             purpose: Purpose::Untracked,
+            is_best_effort: false,
             has_response: false,
             awaits_response: false,
             traffic: Traffic::default(),

@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
-/// from end to end.
+/// from end to end. A best-effort machine marks its streams, so its protocol can have any name.
 const SERVICES: [&str; 9] = [
     "/ipfs/",
     "/libp2p/",
@@ -53,7 +53,8 @@ pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool)
 impl Entry {
     /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
     pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
-        if self.traffic.sent == 0 {
+        // Gossip also carries messages outside its backlog that a close should wait for.
+        if self.traffic.sent == 0 || (self.is_best_effort && self.purpose != Purpose::Gossip) {
             return Purpose::Untracked;
         }
         if self.purpose != Purpose::Unsolicited || !self.has_response {

@@ -188,7 +188,7 @@ impl Dialogues {
             Room::Full => return cx.transport.release(stream, Some(RESOURCE_LIMIT)),
         }
 
-        cx.transport.set_priority(stream, machine.priority());
+        cx.configure(stream, machine);
         let mut conversation = Conversation::new(peer, Role::Listener);
         conversation.not_before = not_before;
         conversation.attach(stream, cx.shared.limits.max_message_len, self.framing);
@@ -234,7 +234,7 @@ impl Dialogues {
         }
         if conversation.inbound.is_none() {
             let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
-            let Some(stream) = cx.open(connection, machine.proposals(id), machine.priority()) else {
+            let Some(stream) = cx.open(connection, machine.proposals(id), machine) else {
                 return self.retries.set(id, cx.after(OPEN_RETRY));
             };
             let inbound = conversation.attach(stream, cx.shared.limits.max_answer_len, self.framing);
@@ -262,6 +262,7 @@ impl Dialogues {
                 self.end(cx, machine, id, turn.map(drop));
             }
             Ok(Turn::HandedOver) => {
+                cx.transport.set_best_effort(stream, false);
                 cx.shared.handovers.push_back(Handover { dialogue: id, peer, stream });
                 self.end(cx, machine, id, Ok(()));
             }

@@ -12,7 +12,6 @@ use super::admission::{Admission, Verdict, Wait};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     collections::OrdMap,
-    connection::Priority,
     heap::Scale,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
     node::{self, UndeliveredCause},
@@ -187,11 +186,19 @@ impl<E> Context<'_, E> {
         &mut self,
         connection: ConnectionId,
         protocols: &[ProtocolId],
-        priority: Priority,
+        machine: &impl Protocol,
     ) -> Option<StreamId> {
         let stream = self.transport.open_stream(self.now, connection, protocols)?;
-        self.transport.set_priority(stream, priority);
+        self.configure(stream, machine);
         Some(stream)
+    }
+
+    /// Applies the machine's settings to a new stream that it writes to.
+    pub(super) fn configure(&mut self, stream: StreamId, machine: &impl Protocol) {
+        self.transport.set_priority(stream, machine.priority());
+        if machine.is_best_effort() {
+            self.transport.set_best_effort(stream, true);
+        }
     }
 
     /// Ready once the stream has taken all of `unsent`.

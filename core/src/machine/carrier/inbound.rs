@@ -66,6 +66,11 @@ impl Inbound {
         }
     }
 
+    /// Whether bytes have arrived that were not read. Only for a stream that is given up, because it can consume one.
+    pub(super) fn has_unread(&self, transport: &mut dyn Transport) -> bool {
+        !self.rest.is_empty() || matches!(transport.poll_read(self.stream, 1), Poll::Ready(Ok(_)))
+    }
+
     /// Polls for the next message, and reads ahead. One that is longer than `max_len` comes in pieces.
     #[inline]
     pub(super) fn poll_buffered(

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     machine::{Failure, Limits, Machine, Out, Peer},
-    node::{MessageCounts, UndeliveredCause},
+    node::{Event, MessageCounts, UndeliveredCause},
     stream_id::StreamId,
 };
 
@@ -50,6 +50,8 @@ pub(super) struct Lane {
     pub(super) is_closing: bool,
     /// Counts towards [`MAX_LAST_BATCHES`].
     last_batches: usize,
+    /// Stops a peer that keeps replacing its stream from filling the event queues.
+    has_reported_unread: bool,
 }
 
 pub(super) struct Outbound {
@@ -62,11 +64,20 @@ pub(super) struct Outbound {
     batched: usize,
     /// Set while output waits that must be delivered or reported.
     hold: Hold,
+    /// Whether any batch had messages of the backlog. Their loss is reported even for a best-effort machine.
+    has_carried_backlog: bool,
 }
 
 impl Outbound {
     pub(super) fn new(stream: StreamId) -> Self {
-        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, hold: Hold::default() }
+        Self {
+            stream,
+            since: None,
+            unsent: VecDeque::new(),
+            batched: 0,
+            hold: Hold::default(),
+            has_carried_backlog: false,
+        }
     }
 
     fn owes_batch(&self, machine: &impl Machine) -> bool {
@@ -90,6 +101,7 @@ impl Lane {
             leaves_at: None,
             is_closing: false,
             last_batches: 0,
+            has_reported_unread: false,
         }
     }
 
@@ -187,6 +199,13 @@ impl Lane {
         report_loss(cx.transport, Some(self.id), machine.protocols().first(), messages, cx.shared.cause_of_loss());
     }
 
+    /// Reports the unread messages of the inbound stream, which is given up next.
+    pub(super) fn abandon_input<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
+        if let (Some(inbound), false) = (&self.inbound, self.has_reported_unread) {
+            self.has_reported_unread = report_unread(cx, machine, self.id, inbound);
+        }
+    }
+
     /// Whether the machine has yet to be told about the outbound stream.
     pub(super) fn is_negotiating(&self) -> bool {
         self.outbound.as_ref().is_some_and(|outbound| outbound.since.is_none())
@@ -238,7 +257,8 @@ impl Lane {
         out: &mut Out,
     ) -> Poll<Result<(), Failure>> {
         let queued = self.queued(machine);
-        let Some(Outbound { stream, since: Some(_), unsent, batched, .. }) = &mut self.outbound else {
+        let Some(Outbound { stream, since: Some(_), unsent, batched, has_carried_backlog, .. }) = &mut self.outbound
+        else {
             return Poll::Pending;
         };
         ready!(cx.flush(*stream, unsent))?;
@@ -248,6 +268,10 @@ impl Lane {
 
         let has_more = out.fill(cx.now, machine, self.peer, BATCH);
         *batched = queued.saturating_sub(machine.backlog(Some(self.peer)));
+        if *batched > 0 && !*has_carried_backlog {
+            *has_carried_backlog = true;
+            cx.transport.set_best_effort(*stream, false);
+        }
         if has_more && queued == 0 && (self.is_closing || cx.shared.closed_at.is_some()) && !machine.is_best_effort() {
             self.last_batches = self.last_batches.saturating_add(1);
             if self.last_batches == MAX_LAST_BATCHES {
@@ -262,4 +286,22 @@ impl Lane {
         ready!(cx.flush(*stream, unsent))?;
         if has_more { Poll::Ready(Ok(())) } else { cx.transport.poll_lost(*stream).map(Err) }
     }
+}
+
+/// Tells the application if a stream that is given up holds messages which it still wants. True if it does.
+pub(super) fn report_unread<M: Machine>(
+    cx: &mut Context<'_, M::Event>,
+    machine: &M,
+    peer: PeerId,
+    inbound: &Inbound,
+) -> bool {
+    let Some(protocol) = machine.protocols().first() else { return false };
+    if machine.is_best_effort() || cx.shared.is_stopped || !inbound.has_unread(cx.transport) {
+        return false;
+    }
+
+    // No warning, because any peer can cause this as often as it likes.
+    crate::log!(DEBUG, "unread messages dropped", peer = peer, protocol = protocol);
+    cx.transport.report(Event::Unread { peer, protocol: protocol.clone() });
+    true
 }

@@ -18,7 +18,7 @@ use super::{
     delivery::report_loss,
     form::{Context, Form, Input, OPEN_RETRY},
     inbound::Inbound,
-    lane::{Lane, Outbound},
+    lane::{Lane, Outbound, report_unread},
     schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
@@ -88,7 +88,7 @@ impl<M: Machine> Form<M> for Lanes {
             }
             Input::Changed(_) => {}
             Input::Stop => {
-                self.expire_parked(cx, Instant::NEVER);
+                self.expire_parked(cx, machine, Instant::NEVER);
                 self.give_up_recipients(cx, machine);
             }
         }
@@ -123,7 +123,7 @@ impl<M: Machine> Form<M> for Lanes {
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
-        self.expire_parked(cx, cx.now);
+        self.expire_parked(cx, machine, cx.now);
         while let Some(peer) = self.reopen_at.pop_due(cx.now) {
             self.open(cx, machine, peer);
         }
@@ -227,6 +227,10 @@ impl Lanes {
     fn remove<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) {
         let Some(peer) = self.by_id.remove(&id) else { return };
         self.dismiss(cx, machine, peer);
+        // A peer can leave before a busy machine has learned of it.
+        if let Some(lane) = lane(&mut self.lanes, peer) {
+            lane.abandon_input(cx, machine);
+        }
         self.release_inbound(cx, peer, NO_ERROR);
         if let Some(outbound) =
             self.lanes.get_mut(peer.index()).and_then(|lane| lane.take()?.take_outbound(cx, machine))
@@ -248,6 +252,7 @@ impl Lanes {
             lane.report(cx, machine, queued);
         }
         if lane.protocol.take().is_some() {
+            lane.abandon_input(cx, machine);
             machine.handle_gone(cx.now, peer);
             // The machine has forgotten the peer. The reset makes the peer start over, too.
             self.release_inbound(cx, peer, NO_ERROR);
@@ -266,7 +271,7 @@ impl Lanes {
             self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause.max(OPEN_RETRY)));
             return cx.transport.grant(cx.now, &Wish::Reconnect(lane.id));
         }
-        let Some(stream) = cx.open(lane.connection, machine.protocols(), machine.priority()) else {
+        let Some(stream) = cx.open(lane.connection, machine.protocols(), machine) else {
             return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
         };
         lane.outbound = Some(Outbound::new(stream));
@@ -289,6 +294,7 @@ impl Lanes {
         let peer = lane.peer;
         let mut inbound = Inbound::new(stream, usize::MAX);
         inbound.confirm(cx.transport);
+        lane.abandon_input(cx, machine);
         if let Some(earlier) = lane.inbound.replace(inbound) {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
@@ -301,9 +307,10 @@ impl Lanes {
         self.open(cx, machine, peer);
     }
 
-    fn expire_parked<E>(&mut self, cx: &mut Context<'_, E>, until: Instant) {
-        while let Some((_, stream)) = self.parked_until.pop_due(until).and_then(|id| self.parked.remove(&id)) {
+    fn expire_parked<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, until: Instant) {
+        while let Some((peer, stream)) = self.parked_until.pop_due(until).and_then(|id| self.parked.remove(&id)) {
             cx.has_worked = true;
+            report_unread(cx, machine, peer, &Inbound::new(stream, usize::MAX));
             cx.transport.release(stream, Some(SUPPLANTED));
         }
     }

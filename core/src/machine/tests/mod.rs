@@ -4,6 +4,7 @@ mod exchange_gate;
 mod exchanges;
 mod gate;
 mod leaving;
+mod losses;
 mod messages;
 mod peers;
 mod reused_streams;

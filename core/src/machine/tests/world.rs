@@ -24,6 +24,8 @@ pub(super) struct World<M: Protocol> {
     pub(super) carriers: Vec<Carrier<M>>,
     /// Streams that were accepted by hosts without a carrier.
     pub(super) accepted: Vec<StreamId>,
+    /// The events of all nodes.
+    pub(super) node_events: Vec<node::Event>,
 }
 
 pub(super) fn probes<F: Default>(count: usize, limits: Limits) -> impl Iterator<Item = Probe<F>> {
@@ -45,7 +47,7 @@ impl<M: Protocol> World<M> {
         for (host, carrier) in net.hosts.iter_mut().zip(carriers.iter().cycle()) {
             host.serve(net.now, &carrier.machine().served().iter().cloned().collect());
         }
-        Self { net, carriers, accepted: Vec::new() }
+        Self { net, carriers, accepted: Vec::new(), node_events: Vec::new() }
     }
 
     /// Connects all other hosts to the first, and discards the events of that.
@@ -58,11 +60,16 @@ impl<M: Protocol> World<M> {
 
     /// Drives a carrier only at the start, after events and at its deadline, so that a lost wake-up shows.
     pub(super) fn run(&mut self, time: Duration) {
-        let Self { net, carriers, accepted } = self;
+        let Self { net, carriers, accepted, node_events } = self;
         let (end, mut is_first) = (net.now.saturating_add(time), true);
         while net.now < end {
             for (number, host) in net.hosts.iter_mut().enumerate() {
                 let events = mem::take(&mut net.events[number]);
+                for event in &events {
+                    if let Event::Node(event) = event {
+                        node_events.push(event.clone());
+                    }
+                }
                 let Some(carrier) = carriers.get_mut(number) else {
                     let stream = |event| if let Event::Accepted { stream, .. } = event { Some(stream) } else { None };
                     accepted.extend(events.into_iter().filter_map(stream));

@@ -312,6 +312,7 @@ impl World {
             | Event::Recovered { .. }
             | Event::Undecodable { .. }
             | Event::HandlerFailed { .. }
+            | Event::Unread { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
             Event::Undelivered(_) => panic!("no data was sent"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),
