@@ -168,7 +168,7 @@ impl Stream<'_> {
         self.connection.streams().is_some_and(|streams| streams.is_unhandled(self.id))
     }
 
-    /// Keeps the loss of further output from being reported. On a new stream, this lasts until the protocol is agreed.
+    /// Makes the stream [best-effort](Self::set_best_effort), unless the peer may still lack earlier output.
     #[doc(hidden)]
     pub fn excuse_output(&mut self) {
         if let Phase::Open(streams) = &mut self.connection.phase {

@@ -259,6 +259,7 @@ impl Client {
                 peer.route.obstacle = Some(MAX_STREAMS);
                 return None;
             };
+            io.transport.set_best_effort(stream, true);
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
             let shared = Multiplexed { client, calls: OrdMap::new(), takes_contexts, uncounted: 0 };
@@ -314,8 +315,8 @@ impl Client {
                 peer.route.obstacle = Some(MAX_STREAMS);
                 return None;
             };
-            // A request that the peer never saw is sent again or fails, so it is no loss for the node to report.
-            io.transport.excuse_output(stream);
+            // A request is sent again or fails with its own error, so the node has no loss to report.
+            io.transport.set_best_effort(stream, true);
 
             // Its length was checked, and its deadline is kept here.
             let mut requester = Requester::new(&setup.options.config, io.now, &call.body, Duration::MAX).ok()?;

@@ -11,7 +11,7 @@ use crate::{
         event::Wake,
         mux::Mux,
     },
-    yamux::{Outstanding, Purpose, StreamId, WriteError},
+    yamux::{Outstanding, StreamId, WriteError},
 };
 
 /// How long a peer can send nothing before its stream counts as idle. Stops idle peers from delaying a shutdown.
@@ -72,7 +72,7 @@ impl Streams {
     pub(in crate::connection) fn excuse_output(&mut self, id: StreamId) {
         let Some((session, entry)) = self.held(id) else { return };
         if session.outstanding(id, entry.current_purpose(id, session)) == Outstanding::Nothing {
-            entry.purpose = Purpose::Untracked;
+            entry.is_best_effort = true;
         }
     }
 }
