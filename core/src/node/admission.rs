@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Endpoints, Event, LimitName, Node, Prefix,
+    Endpoints, Event, LimitName, Node, Prefix, RateLimits, Scope,
     connections::{Entry, Phase},
     leading_ip, stats,
     transition::DialState,
@@ -100,19 +100,21 @@ impl Node {
             self.limit_reached(LimitName::PendingInbound);
             evicts = Some(self.pending_to_evict(remote).ok_or(DenyReason::Limit)?);
         }
-        let prefix = if is_proxy { None } else { self.admit_ip(remote)? };
+        let is_local = self.connects.is_local(remote, RateLimits::inbound_connects());
+        let prefix = if is_proxy { None } else { self.admit_ip(remote, is_local)? };
         Ok(Slot { prefix, is_reserved: full.is_some(), evicts })
     }
 
     /// Applies the bans and limits of an IP, and returns the network under which its connection is now counted.
-    pub(super) fn admit_ip(&mut self, remote: &Multiaddr) -> Result<Option<Prefix>, DenyReason> {
+    pub(super) fn admit_ip(&mut self, remote: &Multiaddr, is_local: bool) -> Result<Option<Prefix>, DenyReason> {
         if self.is_banned_addr(remote) {
             return Err(DenyReason::Banned);
         }
         let ip = leading_ip(remote);
         let limit = self.config.max_per_prefix;
         let max = self.config.max_prefixes;
-        self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
+        let rate = if is_local { self.connects.check_local(self.now) } else { self.connects.check(self.now, ip) };
+        rate.map_err(|_| DenyReason::RateLimited)?;
         ip.map_or(Ok(None), |ip| self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit))
     }
 
@@ -171,7 +173,11 @@ impl Node {
 
         if role == Role::Listener {
             let ip = leading_ip(&entry.endpoints.remote);
-            self.handshakes.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
+            let is_local = self.scope_of(id) == Some(Scope::Machine)
+                && self.handshakes.is_local(&entry.endpoints.remote, RateLimits::handshakes());
+            let rate =
+                if is_local { self.handshakes.check_local(self.now) } else { self.handshakes.check(self.now, ip) };
+            rate.map_err(|_| DenyReason::RateLimited)?;
         }
 
         let known = self.peers.get(&peer);

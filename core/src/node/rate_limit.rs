@@ -2,9 +2,9 @@
 
 use core::{net::IpAddr, time::Duration};
 
-use super::{InvalidValue, InvalidValues, Prefix, Rate, prefix::SIZES, token_bucket::TokenBucket};
+use super::{InvalidValue, InvalidValues, Prefix, Rate, Scope, prefix::SIZES, token_bucket::TokenBucket};
 use crate::{
-    Instant,
+    Instant, Multiaddr,
     collections::{OrdMap, OrdSet},
 };
 
@@ -15,7 +15,9 @@ const DROPPED_EACH_CHECK: usize = 2;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RateLimits {
     /// Rate for each network, meaning an IPv4 address or an IPv6 /64. Stops one host from using up the overall rate. A
-    /// low rate also refuses honest peers that share an address. Default: set by the constructor.
+    /// low rate also refuses honest peers that share an address. Unless one of the two rates is below its default,
+    /// programs on this machine have a bucket of their own with the overall rate instead. Default: set by the
+    /// constructor.
     pub prefix: Rate,
     /// Rate for all networks together. Stops a flood from many hosts from using up the CPU. A low rate slows down mass
     /// reconnects. Default: set by the constructor.
@@ -81,13 +83,21 @@ pub(super) struct RateLimiter {
     limits: RateLimits,
     overall: TokenBucket,
     tables: [Buckets; SIZES.len()],
+    /// When the bucket of the programs on this machine is full again.
+    local_full_at: Instant,
     latest: Instant,
 }
 
 impl RateLimiter {
     pub(super) fn new(limits: RateLimits) -> Self {
         let tables = Default::default();
-        Self { limits, overall: TokenBucket::new(limits.overall), tables, latest: Instant::EPOCH }
+        Self {
+            limits,
+            overall: TokenBucket::new(limits.overall),
+            tables,
+            local_full_at: Instant::EPOCH,
+            latest: Instant::EPOCH,
+        }
     }
 
     /// Takes tokens for `ip` if both limits allow it. Without an IP, only the overall limit applies.
@@ -108,6 +118,24 @@ impl RateLimiter {
         }
         table.set(prefix, before, full_at);
         Ok(())
+    }
+
+    /// Takes a token for a program on this machine, such as a client in a shell loop.
+    ///
+    /// A local proxy of plain TCP looks the same. The separate bucket limits its clients, and stops them from using up
+    /// the rate of other networks.
+    pub(super) fn check_local(&mut self, now: Instant) -> Result<(), Limited> {
+        self.latest = self.latest.max(now);
+        self.local_full_at = self.limits.overall.take(self.local_full_at, self.latest).ok_or(Limited::Overall)?;
+        Ok(())
+    }
+
+    /// Whether [`check_local`](Self::check_local) applies to `remote`. A rate below its default holds for every address.
+    pub(super) fn is_local(&self, remote: &Multiaddr, defaults: RateLimits) -> bool {
+        let is_lower = |rate: Rate, default: Rate| rate.burst < default.burst || rate.interval > default.interval;
+        Scope::of(remote) == Some(Scope::Machine)
+            && !is_lower(self.limits.prefix, defaults.prefix)
+            && !is_lower(self.limits.overall, defaults.overall)
     }
 
     /// Drops all full buckets, at O(log n) each. Meant for idle periods.

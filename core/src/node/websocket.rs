@@ -3,9 +3,10 @@
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::{net::SocketAddr, time::Duration};
 
-use super::{Component, Endpoints, Event, Node, connections::Phase, leading_ip};
+use super::{Component, Endpoints, Event, Node, RateLimits, Scope, connections::Phase, leading_ip};
 use crate::{
     ConnectionId, Instant, Multiaddr,
+    connection::DenyReason,
     entry_point::EntryPoint,
     link::{ConnectionMessage, ToConnection},
     log,
@@ -169,7 +170,14 @@ impl Node {
 
         let remote = entry.endpoints.remote.clone();
         let prefix = entry.prefix;
-        let verdict = if core::mem::take(&mut entry.is_proxy) { self.admit_ip(&remote) } else { Ok(prefix) };
+        let verdict = if core::mem::take(&mut entry.is_proxy) {
+            self.admit_ip(&remote, false)
+        } else if client.min_scope > Scope::Machine && self.connects.is_local(&remote, RateLimits::inbound_connects()) {
+            // It was accepted as a local program, but its request shows a proxy or a page.
+            self.connects.check(self.now, leading_ip(&remote)).map(|()| prefix).map_err(|_| DenyReason::RateLimited)
+        } else {
+            Ok(prefix)
+        };
         let Some(entry) = self.connections.get_mut(&id) else { return };
         entry.outbox.put(ToConnection(ConnectionMessage::Admission(verdict.map(drop))));
         self.pending_outboxes.insert(id);

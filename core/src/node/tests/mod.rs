@@ -16,6 +16,7 @@ mod fallback;
 mod inspection;
 mod interfaces;
 mod limits;
+mod loopback;
 mod loss;
 mod model;
 mod pace;
