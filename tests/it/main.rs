@@ -3,6 +3,7 @@
 //! `cargo quick` runs these. Tests of the protocols on top belong to their own crates.
 
 mod draining;
+mod duplicates;
 mod fuzzed_handler;
 mod fuzzing;
 mod losses;

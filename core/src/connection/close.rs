@@ -81,8 +81,8 @@ impl Connection {
 
     /// Closes the connection gracefully once its streams have ended, because another connection replaces it.
     ///
-    /// From now on [`open`](Self::open) fails. Open streams continue while they carry data in either direction. The
-    /// connection closes when no stream is left, or when none has carried data for
+    /// From now on [`open`](Self::open) fails. Open streams and unanswered requests continue. The connection closes
+    /// when no stream is left, or when none has carried data for a time that follows from
     /// [`retire_timeout`](super::Config::retire_timeout). It stays open for at least a second, to serve streams that
     /// the peer opens before it can know. A connection that is not ready yet closes at once.
     pub fn retire(&mut self, now: Instant, code: u32) {
@@ -91,7 +91,7 @@ impl Connection {
         match &mut self.phase {
             Phase::Open(streams) if is_ready => {
                 if streams.retiring.is_none() {
-                    streams.retiring = Some(Box::new(Retiring::new(code)));
+                    streams.retiring = Some(Box::new(Retiring::new(code, self.now)));
                     streams.wake_open(&mut self.events);
                     self.timers.set(Timer::Retire, self.now.saturating_add(RETIRE_GRACE));
                 }
@@ -110,9 +110,9 @@ impl Connection {
     pub(super) fn retire_timed_out(&mut self) {
         let Phase::Open(streams) = &mut self.phase else { return };
         let moved = streams.moved();
-        let is_slow = self.records.is_inside_record() || streams.has_queued_data();
+        let max_checks = streams.check_work(self.records.is_inside_record());
         let Some(retiring) = &mut streams.retiring else { return };
-        if retiring.is_silent(moved, is_slow) {
+        if retiring.is_silent(moved, max_checks) {
             let code = retiring.code;
             return self.drain(code);
         }

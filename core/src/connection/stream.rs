@@ -190,6 +190,16 @@ impl Stream<'_> {
         }
     }
 
+    /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
+    #[doc(hidden)]
+    pub fn set_idle(&mut self, is_idle: bool) {
+        if let Phase::Open(streams) = &mut self.connection.phase
+            && let Some((_, entry)) = streams.held(self.id)
+        {
+            entry.is_idle = is_idle;
+        }
+    }
+
     /// Undoes [`hold`](Self::hold).
     #[doc(hidden)]
     pub fn unhold(&mut self) {

@@ -241,6 +241,12 @@ impl Transport for Host {
         }
     }
 
+    fn set_idle(&mut self, stream: StreamId, is_idle: bool) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.set_idle(is_idle);
+        }
+    }
+
     fn finish(&mut self, stream: StreamId) {
         if let Some(mut stream) = self.stream(stream) {
             // If the stream has failed, the next read reports it.

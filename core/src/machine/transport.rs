@@ -219,6 +219,10 @@ pub trait Transport {
     /// Undoes [`hold`](Self::hold). A graceful close still sends the bytes that the stream has taken.
     fn unhold(&mut self, _stream: StreamId) {}
 
+    /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
+    #[doc(hidden)]
+    fn set_idle(&mut self, _stream: StreamId, _is_idle: bool) {}
+
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
 

@@ -66,6 +66,10 @@ impl Session {
         })
     }
 
+    pub(crate) fn is_sending(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.output == Output::Open)
+    }
+
     pub(crate) fn flushed(&mut self, id: StreamId) -> Result<(), WriteError> {
         if self.held(id).is_some_and(|stream| stream.queued() == 0 && !stream.is_cut_off) {
             Ok(())

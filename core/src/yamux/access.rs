@@ -112,6 +112,11 @@ impl Session {
         self.streams.get(&id).is_some_and(|stream| stream.recv_half == RecvHalf::Open)
     }
 
+    /// Whether this end can still write to a stream.
+    pub(crate) fn is_sending(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.send_half == SendHalf::Open)
+    }
+
     /// Whether written data is still to be framed, or received data is unread on a stream whose remote can still send.
     ///
     /// [Corked](Self::cork) data does not count. Looks at every stream.

@@ -323,6 +323,14 @@ impl Stream {
         });
     }
 
+    pub(crate) fn set_idle(&self, is_idle: bool) {
+        self.shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).set_idle(is_idle);
+            }
+        });
+    }
+
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
     }

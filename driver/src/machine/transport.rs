@@ -332,6 +332,12 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn set_idle(&mut self, id: StreamId, is_idle: bool) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.set_idle(is_idle);
+        }
+    }
+
     fn finish(&mut self, id: StreamId) {
         if let Ok((stream, _)) = self.stream(id) {
             // If the stream has failed, the next read reports it.

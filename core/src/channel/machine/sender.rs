@@ -323,6 +323,7 @@ impl Sender {
 
         io.transport.hold(stream);
         streams.begin_sending(self.peer, stream);
+        io.transport.set_idle(stream, true);
         self.link = Link::new();
         self.last_bytes = None;
         self.obstacle.take_if(|cause| *cause == UndeliveredCause::NotConnected);

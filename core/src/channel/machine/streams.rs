@@ -172,6 +172,7 @@ impl Streams {
     pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) -> bool {
         let code = match self.begin_reading(io, peer, stream, Opener::Remote) {
             Ok(inbox) => {
+                io.transport.set_idle(stream, true);
                 io.transport.set_priority(stream, setup.options.config.priority);
                 if matches!(io.transport.poll_protocol(stream), Poll::Ready(Ok(agreed)) if setup.is_acknowledged(&agreed))
                 {

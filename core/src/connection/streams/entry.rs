@@ -43,6 +43,8 @@ pub(in crate::connection) struct Entry {
     pub(super) internal: bool,
     /// Whether a graceful close waits for its release.
     pub(in crate::connection) delays_close: bool,
+    /// Whether no call waits on it, so that it is open only for later requests or messages.
+    pub(in crate::connection) is_idle: bool,
     pub(super) purpose: Purpose,
     /// Whether its owner recovers from lost output by itself.
     pub(in crate::connection) is_best_effort: bool,
@@ -80,6 +82,7 @@ impl Entry {
             unaccepted,
             internal: false,
             delays_close: false,
+            is_idle: false,
             purpose: Purpose::Untracked,
             is_best_effort: false,
             has_response: false,

@@ -348,9 +348,10 @@ fn a_connection_without_streams_retires_in_a_second_and_one_with_an_endless_stre
         }
         let begin = pair.now;
         pair.dialer.connection.retire(begin, 7);
+        let least = Duration::from_secs(if with_stream { 30 * 60 + 1 } else { 1 });
+        pair.run_for(least - Duration::from_secs(1));
         run_to_the_end(&mut pair);
         let took = pair.now.saturating_duration_since(begin);
-        let least = Duration::from_secs(if with_stream { 11 } else { 1 });
         assert!(took >= least && took < least + Duration::from_secs(2), "{took:?}");
         assert_eq!(pair.listener.connection.close_reason(), Some(&CloseReason::Remote { code: 7 }));
     }
@@ -371,12 +372,31 @@ fn a_connection_that_retires_lives_while_a_stream_moves_either_way() {
             let to = if from == End::Dialer { End::Listener } else { End::Dialer };
             assert_eq!(read_all(pair.connection(to), id).0, b"moves");
         }
+        // The application still holds the stream, but nothing more can come of it.
+        for end in End::BOTH {
+            pair.connection(end).stream(id).finish().unwrap();
+        }
         let last = pair.now;
         run_to_the_end(&mut pair);
         let silent = pair.now.saturating_duration_since(last);
         assert!(silent >= Duration::from_secs(9) && silent < Duration::from_secs(15), "{silent:?}");
         assert_eq!(pair.listener.connection.close_reason(), Some(&CloseReason::Remote { code: 7 }));
     }
+}
+
+#[test]
+fn an_open_stream_does_not_keep_a_retiring_connection_whose_peer_is_silent() {
+    let with_pings = Config::default();
+    let mut pair = Pair::open(PairConfig { dialer: with_pings, ..echo_pair() });
+    open_stream(&mut pair, End::Dialer);
+    let connection = &mut pair.dialer.connection;
+    connection.retire(pair.now, 7);
+
+    let end = pair.now.saturating_add(Duration::from_secs(12));
+    while let Some(now) = connection.poll_timeout().filter(|now| *now < end) {
+        connection.handle_timeout(now);
+    }
+    assert!(!connection.is_open());
 }
 
 /// Stock peers keep a ping stream on every connection.

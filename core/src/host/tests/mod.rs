@@ -11,6 +11,7 @@ mod bare;
 mod chaos;
 mod delivery;
 mod delivery_wire;
+mod duplicates;
 mod failover;
 mod heap;
 mod machines;

@@ -95,6 +95,9 @@ impl Server {
                 inbound.has_response &= inbound.requests.wants_transmit();
                 inbound.hold.set(io.transport, stream, inbound.has_response);
                 count_messages(io, &mut inbound.requests, stream);
+                if self.mode == Mode::Multiplexed {
+                    io.transport.set_idle(stream, inbound.awaited.is_empty() && inbound.requests.stats().waiting == 0);
+                }
             }
         }
         while let Some((permit, stream)) = self.scheduler.next_unparked() {

@@ -1,0 +1,53 @@
+//! Requests and channels on a connection that only one end has retired.
+
+use core::time::Duration;
+
+use super::sockets::connected;
+use crate::{
+    ProtocolId,
+    channel::{Channel, ChannelOptions},
+    connection::{self, codes::connection::SUPPLANTED},
+    requests::{Event, RequestOptions, Requests},
+    testing::hosts::peer,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_shared_stream_keeps_a_retiring_connection_only_while_a_request_is_unanswered() {
+    let net = &mut connected(&connection::Config::default());
+    let create = |at| Requests::named(peer(at), "job", RequestOptions::default()).unwrap();
+    let [client, server] = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+    let old = net.hosts[1].connection_to(&peer(0)).unwrap();
+    net.hosts[1].connection(old).unwrap().retire(net.now, SUPPLANTED);
+
+    for _ in 0..2 {
+        net.hosts[0][client].request(net.now, peer(1), "work", 200 * SECOND).unwrap();
+        net.wait(70 * SECOND);
+        let request = net.hosts[1][server].next_request().unwrap();
+        net.wait(70 * SECOND);
+        net.hosts[1][server].respond(request.id, "done").unwrap();
+        net.wait(SECOND);
+        assert!(matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. })));
+    }
+
+    net.wait(15 * SECOND);
+    assert!(net.hosts[1].connection_ref(old).is_none());
+}
+
+#[test]
+fn a_quiet_channel_does_not_keep_a_retiring_connection() {
+    for (retiring, other) in [(0, 1), (1, 0)] {
+        let net = &mut connected(&connection::Config::default());
+        let protocol = ProtocolId::from_static("/chat/1");
+        let create = |at| Channel::shared(peer(at), protocol.clone(), ChannelOptions::default()).unwrap();
+        let [sender, _] = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+        net.hosts[0][sender].try_send(peer(1), "hi").unwrap();
+        net.wait(SECOND);
+
+        let old = net.hosts[retiring].connection_to(&peer(other)).unwrap();
+        net.hosts[retiring].connection(old).unwrap().retire(net.now, SUPPLANTED);
+        net.wait(20 * SECOND);
+        assert!(net.hosts[retiring].connection_ref(old).is_none());
+    }
+}

@@ -1,0 +1,105 @@
+//! A client runs twice with one key, so the server replaces the connection of the first run.
+
+use std::time::Duration;
+
+use septa::{
+    Format, Identity, Multiaddr, Node, RequestOptions, Result,
+    sim::{Context, Test},
+};
+use tokio::time::sleep;
+
+const SECOND: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(100);
+
+#[derive(Clone, Copy)]
+enum Call {
+    OwnStream,
+    SharedStream,
+    PlainStream,
+}
+
+async fn start(key: u8) -> Result<Node> {
+    Ok(septa::start_node(Node::builder(Identity::from_ed25519_seed([key; 32]))).await?)
+}
+
+fn serve_jobs(server: &Node) -> Result<()> {
+    let work = |seconds: u8| sleep(SECOND * seconds.into());
+
+    server.typed_requests::<u8, ()>("/job/1", Format::Cbor)?.serve(move |_, seconds| work(seconds));
+    server.serve("/plain/1", move |_, mut stream| async move {
+        work(stream.read_chunk().await?.unwrap()[0]).await;
+        stream.send(b"done").await?;
+        Ok(stream.finish()?)
+    })?;
+
+    let requests = server.requests("job", RequestOptions::default())?;
+    tokio::spawn(async move {
+        while let Some(request) = requests.next().await {
+            tokio::spawn(async move {
+                work(request.body()[0]).await;
+                let _ = request.respond("done");
+            });
+        }
+    });
+    Ok(())
+}
+
+async fn run_client(key: u8, address: Multiaddr, call: Call, seconds: u8) -> Result<()> {
+    let node = start(key).await?;
+    let server = node.keep(&address)?;
+    match call {
+        Call::OwnStream => {
+            let jobs = node.typed_requests::<u8, ()>("/job/1", Format::Cbor)?.with_timeout(TIMEOUT);
+            jobs.request(server, &seconds).await?;
+        }
+        Call::SharedStream => {
+            node.requests("job", RequestOptions::default())?.request(server, [seconds], TIMEOUT).await?;
+        }
+        Call::PlainStream => {
+            let mut stream = node.open(&address, "/plain/1").await?;
+            stream.send(&[seconds]).await?;
+            assert_eq!(stream.read_all(4).await?, "done");
+        }
+    }
+    node.shutdown(5 * SECOND).await;
+    Ok(())
+}
+
+async fn overlap(listen: &str, call: Call, second_job: u8) -> Result<()> {
+    // The order of the peer IDs decides which end resolves the duplicate.
+    for (server_key, client_key) in [(1, 2), (2, 1)] {
+        let server = start(server_key).await?;
+        serve_jobs(&server)?;
+        let address = server.bind(listen).await?;
+
+        let first = tokio::spawn(run_client(client_key, address.clone(), call, 80));
+        sleep(4 * SECOND).await;
+        run_client(client_key, address, call, second_job).await?;
+        first.await??;
+        server.shutdown(SECOND).await;
+    }
+    Ok(())
+}
+
+fn check(call: Call) {
+    for listen in ["tcp://0.0.0.0:0", "quic://0.0.0.0:0"] {
+        for second_job in [0, 30] {
+            Test::new().faults([]).client("machine", move |_: Context| overlap(listen, call, second_job)).check(0..1);
+        }
+    }
+}
+
+#[test]
+fn a_request_on_its_own_stream_outlasts_a_second_run() {
+    check(Call::OwnStream);
+}
+
+#[test]
+fn a_request_on_the_shared_stream_outlasts_a_second_run() {
+    check(Call::SharedStream);
+}
+
+#[test]
+fn a_plain_stream_outlasts_a_second_run() {
+    check(Call::PlainStream);
+}
