@@ -4,7 +4,7 @@ use std::{fmt::Display, net::IpAddr, str::FromStr};
 
 use septa_core::{
     Multiaddr, PeerId, ToMultiaddr,
-    multiaddr::{Location, Protocol, Transport},
+    multiaddr::{Location, Protocol, Transport, notation},
 };
 use septa_mesh::mdns::Interface;
 
@@ -12,6 +12,7 @@ use crate::{Error, ErrorKind, Result};
 
 /// Characters of an invalid argument that its error repeats.
 const QUOTED: usize = 160;
+const IS_PAGE: bool = cfg!(target_os = "unknown");
 
 /// Parses `text`. `expected` names it in the error, as in "an address".
 pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str, expected: &str) -> Result<T> {
@@ -25,17 +26,21 @@ fn invalid(text: &str, expected: &str, reason: &dyn Display) -> Error {
 
 /// Whether `text` begins like `HOST:PORT`, a URL or `HOST/p2p/`. A single word is more likely a mistyped peer id.
 fn starts_with_host(text: &str) -> bool {
-    // A page does not download the parser of these forms.
-    cfg!(not(target_os = "unknown")) && !text.starts_with('/') && text.contains([':', '/'])
+    // A page has no default port, so a host needs a port or a scheme.
+    !text.starts_with('/') && (text.contains(':') || (!IS_PAGE && text.contains('/')))
 }
 
 /// Parses a multiaddr, or an address as people type it.
 pub(crate) fn parse_address(text: &str) -> Result<Multiaddr> {
     let text = text.trim();
-    if starts_with_host(text) {
-        return text.to_multiaddr().map_err(|error| invalid(text, "an address", &error.into_explanation()));
+    if !starts_with_host(text) {
+        parse(text, "an address")
+    } else if IS_PAGE {
+        let advice = "write one like wss://example.com or /ip4/192.0.2.1/tcp/4001/ws, and after /p2p/ a whole id";
+        notation::parse_in_page(text).ok_or_else(|| invalid(text, "an address", &advice))
+    } else {
+        text.to_multiaddr().map_err(|error| invalid(text, "an address", &error.into_explanation()))
     }
-    parse(text, "an address")
 }
 
 /// Parses an IP address as socket functions print it. Drops an IPv6 zone, and unwraps an IPv4-mapped address.

@@ -39,12 +39,12 @@ export class Channel {
   /**
    * Connects to a peer and queues a message of at most 1 MiB for it. Waits while its queue is full.
    *
-   * A call that fails has sent nothing.
+   * For a kept peer that is away, the message is queued at once. A call that fails has sent nothing.
    */
   async send(peer: string, data: Data): Promise<void> {
     const bytes = bytesOf(data).slice()
     return this.#turns.take(peer, async () => {
-      const id = await this.#peers.dial(peer)
+      const id = await this.#peers.dialUnlessAway(peer)
       while (this.#driver.call('send', this.#handle, id, bytes) === BLOCKED) await this.#peers.waitForRoom(id)
     })
   }

@@ -1,4 +1,4 @@
-import { toMultiaddr } from './addresses.js'
+import { normalize } from './addresses.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
@@ -80,7 +80,7 @@ export class Node {
       wasm.call('set', [name, BigInt(value)])
     }
     for (const [name, list] of Object.entries({ relays, bootstrap })) {
-      if (list.length > 0) wasm.call(name, [[list].flat().map(toMultiaddr).join('\n')])
+      if (list.length > 0) wasm.call(name, [[list].flat().map(normalize).join('\n')])
     }
     for (const [protocol, handler] of Object.entries(protocols)) {
       this.#setHandler(protocol, handler)
@@ -113,7 +113,7 @@ export class Node {
 
   /** Dials a peer now, and again after each failure or loss, until `disconnect`. Its id must be named. */
   keep(peer: string): void {
-    this.#driver.call('keep', toMultiaddr(peer))
+    this.#driver.call('keep', normalize(peer))
   }
 
   /** Closes the connections to a peer after delivering their data as `close` does, and stops dialing it. */

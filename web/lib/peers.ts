@@ -1,6 +1,6 @@
 // The connected peers of a node, and dialing.
 
-import { toMultiaddr } from './addresses.js'
+import { normalize } from './addresses.js'
 import type { Driver } from './driver.js'
 import { hasCode, SeptaError } from './errors.js'
 import { pace } from './pace.js'
@@ -34,8 +34,8 @@ export class Peers {
 
   /** Returns the id of the peer once it is connected. */
   async dial(target: string): Promise<string> {
-    const address = toMultiaddr(target)
-    if (isAnonymous(address)) {
+    const address = normalize(target)
+    if (this.#isAnonymous(address)) {
       this.#driver.call('connect_anonymous', address)
       const [peer = ''] = await this.#driver.wait('dial', this.#driver.wasm.fields()[0])
       return this.dial(peer)
@@ -55,27 +55,50 @@ export class Peers {
     return peer
   }
 
+  /** Works like `dial`, but neither waits nor fails for a kept peer that is away, since the node dials that again. */
+  async dialUnlessAway(target: string): Promise<string> {
+    const address = normalize(target)
+    try {
+      if (!this.#isRedialing(address)) return await this.dial(address)
+    } catch (error) {
+      await pace()
+      if (!hasCode(error, 'NotConnected') || !this.#isRedialing(address)) throw error
+    }
+    await pace()
+    return this.#idOf(address)
+  }
+
   /** Waits until a queue for the peer may have room. A break fails this only if the peer cannot be dialed again. */
   async waitForRoom(peer: string): Promise<void> {
     try {
       await this.#driver.wait('room', peer)
     } catch (error) {
       if (!(error instanceof Break)) throw error
-      await this.dial(peer).catch(() => Promise.reject(error))
+      await this.dialUnlessAway(peer).catch(() => Promise.reject(error))
     }
   }
 
   /** Returns the id of a peer, and dials only an address that does not name one. */
   async resolve(target: string): Promise<string> {
-    const address = toMultiaddr(target)
-    return isAnonymous(address) ? this.dial(address) : this.#idOf(address)
+    const address = normalize(target)
+    return this.#isAnonymous(address) ? this.dial(address) : this.#idOf(address)
   }
 
   disconnect(target: string): void {
-    const peer = this.#idOf(toMultiaddr(target))
+    const peer = this.#idOf(normalize(target))
     this.#driver.call('disconnect', peer)
     if (this.connections.has(peer)) this.#leaving.add(peer)
+    else this.#driver.fail('room', peer, dialError(peer, 'this program has disconnected it'))
     this.#failDial(peer, 'this program has disconnected it')
+  }
+
+  #isAnonymous(address: string): boolean {
+    return !this.connections.has(address) && this.#driver.callEvenIfClosed('is_anonymous', address) === 1
+  }
+
+  #isRedialing(address: string): boolean {
+    if (this.connections.has(address) || this.#isAnonymous(address)) return false
+    return this.#driver.call('is_redialing', address) === 1
   }
 
   #idOf(address: string): string {
@@ -94,10 +117,6 @@ export class Peers {
   #failDial(peer: string, reason: string): void {
     this.#driver.fail('dial', peer, dialError(peer, reason))
   }
-}
-
-function isAnonymous(address: string): boolean {
-  return address.startsWith('/') && !/\/(p2p|ipfs)\//.test(address)
 }
 
 function dialError(peer: string, reason: string): SeptaError {

@@ -51,6 +51,7 @@ exports! { |host, now, io|
     sent(socket) => host.sent(now, socket)?,
 
     peer_id_of() => fields(&[&parse_peer(io.text(0))?]),
+    is_anonymous() => usize::from(Host::is_anonymous(io.text(0))),
     connect() => usize::from(host.connect(now, io.text(0))?),
     connect_anonymous() => fields(&[&host.connect_anonymous(now, io.text(0))?]),
     keep() => host.keep(now, io.text(0))?,
@@ -84,6 +85,7 @@ exports! { |host, now, io|
     },
 
     channel() => host.channel(now, io.text(0))?,
+    is_redialing() => usize::from(host.is_redialing(now, io.text(0))?),
     send(channel) => host.send(now, channel, io.text(0), &io.arguments[1])?,
     flush(channel) => host.flush(channel, io.text(0))?,
     set_at_least_once(channel, enabled) => host.set_at_least_once(channel, enabled != 0)?,

@@ -38,6 +38,19 @@ test('a deadline hands the untaken messages back, and a closed receiver still ha
   assert.deepEqual(left, [7])
 })
 
+test('messages for a kept peer that is away are queued, until it is disconnected', async () => {
+  const outcomes = await page.evaluate(async () => {
+    const [node, absent] = [await septa.createNode(), await septa.createNode()]
+    const address = `ws://127.0.0.1:4009/p2p/${absent.peerId}`
+    const send = () => tools.failure(() => node.channel('chat').send(address, 'hi'))
+    node.keep(address)
+    const kept = [await send(), await send()]
+    node.disconnect(address)
+    return [...kept, await send()]
+  })
+  assert.match(outcomes.join('\n'), /^no error.*\nno error.*\nNotConnected/)
+})
+
 test('a channel continues each time that an open relay cuts its circuit', async () => {
   const { near, far, peerId } = await relayed(page, other, { isLimited: true })
   const received = far.evaluate(async (node) => {

@@ -10,7 +10,7 @@ use septa_core::{
 };
 
 use super::{Host, Running};
-use crate::{ErrorKind, Event, Output, Result, address::parse, settings::Settings};
+use crate::{ErrorKind, Event, Output, Result, address::parse_address, settings::Settings};
 
 /// The address of a socket that is still connecting.
 pub(super) type Socket = Multiaddr;
@@ -21,10 +21,16 @@ impl Host {
         Self::create(key, Seed::from_bytes(seed), unix_time, Settings::of_page())
     }
 
+    /// Whether a text is an address that names no peer.
+    #[doc(hidden)]
+    pub fn is_anonymous(address: &str) -> bool {
+        parse_address(address).is_ok_and(|address| address.peer_id().is_none() && !address.is_circuit())
+    }
+
     /// Dials whichever peer is at an address. [`Output::Dialed`] follows, with the address that this returns.
     pub fn connect_anonymous(&mut self, now: u64, address: &str) -> Result<Multiaddr> {
         let (running, now) = self.at(now)?;
-        let address = parse(address, "an address")?;
+        let address = parse_address(address)?;
         check_reachable(&address)?;
         let dial = running.core.node_mut().dial_addr(now, &address, Scope::Machine);
         dial.map(|_| address).map_err(|error| ErrorKind::Denied.because(error))

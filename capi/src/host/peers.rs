@@ -47,6 +47,22 @@ impl Host {
         self.at(now)?.0.add_peer(address, Intent::Persistent).map(drop)
     }
 
+    /// Whether a kept peer is known to be away, so that a message should be queued without waiting for a dial.
+    ///
+    /// If so, the next dials also try `address`.
+    #[doc(hidden)]
+    pub fn is_redialing(&mut self, now: u64, address: &str) -> Result<bool> {
+        let (running, _) = self.at(now)?;
+        let peer = parse_peer(address)?;
+        let node = running.core.node();
+        let is_redialing = node.connection_to(&peer).is_none()
+            && node.peer_info(&peer).is_some_and(|info| info.intent == Intent::Persistent && info.failures > 0);
+        if is_redialing {
+            running.add_peer(address, Intent::Persistent)?;
+        }
+        Ok(is_redialing)
+    }
+
     /// Closes the connections to a peer gracefully, and stops dialing it.
     pub fn disconnect(&mut self, now: u64, peer: &str) -> Result<()> {
         let (running, now) = self.at(now)?;

@@ -141,7 +141,7 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
         return over_quic(&meant(rest, defaults)?);
     }
     if let Some((transport, rest)) = split_websocket_scheme(text) {
-        return of_url(rest, transport, defaults);
+        return of_url(rest, transport, defaults, Localhost::Ip);
     }
 
     let text = text.strip_prefix("tcp://").unwrap_or(text);
@@ -181,8 +181,35 @@ fn split_websocket_scheme(text: &str) -> Option<(Transport, &str)> {
     }
 }
 
+/// Parses a URL or `HOST:PORT` for a web page, which has only WebSockets. `http:` and `https:` stand for those too.
+pub fn parse_in_page(text: &str) -> Option<Multiaddr> {
+    let (scheme, rest) = text.split_once("://").unwrap_or(("ws", text));
+    let transport = match scheme.to_ascii_lowercase().as_str() {
+        "ws" | "http" => Transport::WebSocket,
+        "wss" | "https" => Transport::SecureWebSocket,
+        _ => return None,
+    };
+    // JavaScript writes these for a missing ID. If they passed for a path, the dial would accept any peer.
+    if rest.contains("/p2p/undefined") || rest.contains("/p2p/null") {
+        return None;
+    }
+
+    // A multiaddr has no place for a user and a password.
+    let (authority, resource) = split_before(rest, &['/', '?', '#']);
+    let host = authority.rsplit('@').next()?;
+    of_url(&format!("{host}{resource}"), transport, Defaults::default(), Localhost::Name)
+}
+
+/// The meaning of `localhost` in a URL.
+#[derive(Clone, Copy)]
+enum Localhost {
+    Ip,
+    /// A browser applies cookies and its security policy by the name.
+    Name,
+}
+
 /// Converts `HOST[:PORT][/PATH][?QUERY][#FRAGMENT]`. `/p2p/PEER_ID` can follow any of these parts.
-fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multiaddr> {
+fn of_url(text: &str, transport: Transport, defaults: Defaults, localhost: Localhost) -> Option<Multiaddr> {
     let mut slashes = text.match_indices('/').map(|(at, _)| text.split_at(at));
     let (before, rest) = slashes.find(|(_, rest)| starts_with_peer(rest)).unwrap_or((text, ""));
     let (peer, after) = split_before(rest, &['?', '#']);
@@ -198,8 +225,13 @@ fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multia
     let mut location = tcp.location()?;
     location.transport = transport;
     location.path = Some(path).filter(|path| !path.is_empty());
-    // The certificate has the name.
-    location.server_name = host.split(':').next().filter(|name| *name == "localhost");
+    if let Some(name @ "localhost") = host.split(':').next() {
+        match localhost {
+            // The certificate has the name.
+            Localhost::Ip => location.server_name = Some(name),
+            Localhost::Name => location.host = Protocol::Dns(name),
+        }
+    }
     format!("{}{peer}", location.to_multiaddr().ok()?).parse().ok()
 }
 

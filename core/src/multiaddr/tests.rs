@@ -1,4 +1,5 @@
 mod oracle;
+mod page;
 mod table;
 mod typed;
 
