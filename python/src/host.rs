@@ -326,6 +326,11 @@ impl Host {
         self.timed(|host, now| host.keep(now, peer))
     }
 
+    /// Return whether a kept peer is known to be away. If so, the next dials also try this address.
+    fn _is_redialing(&self, peer: &str) -> PyResult<bool> {
+        self.timed(|host, now| host.is_redialing(now, peer))
+    }
+
     /// Close the connections to a peer after their data was sent. A dial ends without `DialFailed`.
     fn disconnect(&self, peer: &str) -> PyResult<()> {
         self.timed(|host, now| host.disconnect(now, peer))

@@ -5,6 +5,7 @@ mod errors;
 mod events;
 mod host;
 mod interfaces;
+mod listen;
 mod plan;
 mod simulated;
 
@@ -32,6 +33,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(peer_id_of, module)?)?;
     module.add_function(wrap_pyfunction!(interfaces::interfaces, module)?)?;
     module.add_function(wrap_pyfunction!(interfaces::local_ips, module)?)?;
+    module.add_function(wrap_pyfunction!(listen::parse_listen, module)?)?;
     module.add_function(wrap_pyfunction!(open_retry_delay, module)?)?;
     module.add_function(wrap_pyfunction!(simulated::simulate_hosts, module)?)?;
     module.add_class::<plan::Plan>()?;

@@ -179,3 +179,32 @@ async def test_a_node_that_has_only_dialed_once_dials_beside_a_silent_connection
 
             server.send_signal(signal.SIGCONT)
             assert await stream.readexactly(2) == b"hi"
+
+
+async def test_messages_are_queued_while_a_kept_peer_is_away() -> None:
+    async with septa.Node() as first:
+        address = first.addresses[0]
+    async with septa.Node(listen=None) as sensor:
+        sensor.keep(address)
+        await sensor.channel("readings").send(address, b"1")
+        await sensor.channel("readings").send(first.peer_id, b"2")
+        async with septa.Node(key=first.key, listen=address.partition("/p2p/")[0]) as second:
+            assert await take(second.channel("readings"), 2) == [b"1", b"2"]
+
+
+@pytest.mark.parametrize("give_up", [septa.Node.disconnect, septa.Node.ban])
+async def test_giving_up_a_kept_peer_ends_a_wait_for_room(give_up: Callable[[septa.Node, str], None]) -> None:
+    async def flood() -> None:
+        while True:
+            await sensor.channel("readings").send(address, bytes(1_000_000))
+
+    async with septa.Node() as absent:
+        address = absent.addresses[0]
+    async with septa.Node(listen=None) as sensor:
+        sensor.keep(address)
+        await sensor.channel("readings").send(address, b"1")
+        flooding = await waiting(flood())
+        give_up(sensor, address)
+        with pytest.raises(septa.DialError):
+            await flooding
+        await sensor.aclose(0)

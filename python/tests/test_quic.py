@@ -49,3 +49,15 @@ async def test_streams_beyond_max_handlers_wait(caplog: pytest.LogCaptureFixture
     async with septa.Node(listen=QUIC, serve={PROTOCOL: echo}, max_handlers=2) as server, septa.Node() as client:
         assert await asyncio.gather(*(visit() for _ in range(20))) == [b"x"] * 20
         assert not caplog.text
+
+
+async def test_a_default_node_dials_a_url_and_a_peer_from_the_dht() -> None:
+    async with septa.Node(listen=["127.0.0.1:0", QUIC]) as server:
+        server.dht("office")
+        tcp, quic = server.addresses
+        async with septa.Node() as node:
+            await node.connect(f"quic://127.0.0.1:{quic.split('/')[4]}/p2p/{server.peer_id}")
+        async with septa.Node(listen=QUIC, bootstrap=[quic]) as printer, septa.Node(bootstrap=[tcp]) as node:
+            await printer.dht("office").provide("printer")
+            [found] = await node.dht("office").find_providers("printer")
+            await node.connect(found.peer_id)

@@ -1,36 +1,22 @@
 """Listen addresses, between the forms of libp2p and of sockets."""
 
-import re
 from typing import cast
+
+from ._native import parse_listen
 
 MAX_PORT = 65535
 # The end of an address, with a place for its port.
-TCP, WEBSOCKET, QUIC = "tcp/{}", "tcp/{}/ws", "udp/{}/quic-v1"
+TCP, QUIC = "tcp/{}", "udp/{}/quic-v1"
 
 
-def parse_quic(address: str | tuple[str, int]) -> tuple[str, int] | None:
-    """Return host and port of "/ip4/0.0.0.0/udp/4001/quic-v1", or None for any other form."""
-    found = re.fullmatch(r"/ip[46]/([^/]+)/udp/(\d+)/quic-v1/?", address.strip()) if isinstance(address, str) else None
-    return parse_listen((found[1], int(found[2]))) if found else None
-
-
-def parse_websocket(address: str | tuple[str, int]) -> tuple[str, int] | None:
-    """Return host and port of "/ip4/0.0.0.0/tcp/4001/ws" or "ws://0.0.0.0:4001", or None for any other form."""
-    found = re.fullmatch(r"(?:(/.+\d)/ws|ws://([^/]+))/?", address.strip()) if isinstance(address, str) else None
-    return parse_listen(found[1] or found[2]) if found else None
-
-
-def parse_listen(address: str | tuple[str, int]) -> tuple[str, int]:
-    """Return host and port of "/ip4/0.0.0.0/tcp/4001", "0.0.0.0:4001", "[::]:4001" or ("0.0.0.0", 4001)."""
+def socket_of(address: str | tuple[str, int]) -> tuple[str, int, str]:
+    """Return the host, the port and the transport of a listen address."""
     match address:
         case (str(host), int(port)) if 0 <= port <= MAX_PORT:
-            return host, port
+            return host, port, TCP
         case str():
-            for form in r"/ip[46]/([^/]+)/tcp/(\d+)/?", r"\[(.+)\]:(\d+)", r"([^/:]*):(\d+)":
-                if found := re.fullmatch(form, address.strip()):
-                    return parse_listen((found[1], int(found[2])))
-    forms = '("0.0.0.0", 4001) or "/ip4/0.0.0.0/tcp/4001", also with "/ws", or for QUIC "/ip4/0.0.0.0/udp/4001/quic-v1"'
-    raise ValueError(f"cannot listen on {address!r}; write {forms}")
+            return parse_listen(address)
+    raise ValueError(f'cannot listen on {address!r}; write ("0.0.0.0", 4001) or "/ip4/0.0.0.0/tcp/4001"')
 
 
 def multiaddr(ip: str, port: int, transport: str) -> str:
@@ -52,12 +38,11 @@ def split_listen(
     # JSON has no tuples, so a host and a port can come as a list.
     is_several = isinstance(listen, list) and all(isinstance(address, str) for address in listen)
     for address in cast("list[str]", listen if is_several else [] if listen is None else [listen]):
-        if found := parse_quic(address):
-            quic.append(found)
-            continue
-        found = parse_websocket(address)
-        socket, transport = (found, WEBSOCKET) if found else (parse_listen(address), TCP)
-        if shared := [served for other, served in tcp if other == socket and transport not in served]:
+        host, port, transport = socket_of(address)
+        socket = host, port
+        if transport == QUIC:
+            quic.append(socket)
+        elif shared := [served for other, served in tcp if other == socket and transport not in served]:
             shared[0].append(transport)
         else:
             tcp.append((socket, [transport]))

@@ -6,7 +6,7 @@ from weakref import WeakValueDictionary
 
 from ._mailboxes import Mailboxes, Receiver, as_bytes
 from ._native import peer_id_of
-from .errors import ClosedError
+from .errors import ClosedError, DialError
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,16 +36,16 @@ class Channel(Receiver):
         """Connect to a peer and queue a message of at most 1 MiB for it. Wait while its queue is full.
 
         Calls for one peer take effect in the order in which they began. One that is cancelled or raises has sent
-        nothing. Messages stay queued until the peer opens the channel.
+        nothing. Messages stay queued until the peer opens the channel, and while a kept peer is away.
         """
         data, peer_id = as_bytes(data), peer_id_of(peer)
         async with self._turns.setdefault(peer_id, asyncio.Lock()):
             await self._mailboxes.pace()
             # Also after each wait, which ends if the connection does.
-            await self._mailboxes.connect(peer)
+            await self._connect_unless_away(peer)
             while not self._mailboxes.command().send(self._handle, peer_id, data):
                 await self._mailboxes.wait((self._handle, peer_id))
-                await self._mailboxes.connect(peer)
+                await self._connect_unless_away(peer)
 
     async def flush(self, peer: str) -> None:
         """Wait until the peer's program has taken every message for which `send` has returned.
@@ -75,6 +75,16 @@ class Channel(Receiver):
     def set_at_least_once(self, enabled: bool = True) -> None:
         """Send the messages in doubt again when their receiver has restarted. It can then get a message twice."""
         self._mailboxes.host.set_at_least_once(self._handle, enabled)
+
+    async def _connect_unless_away(self, peer: str) -> None:
+        """Connect, but neither wait nor fail for a kept peer that is away, since the node dials that again."""
+        if self._mailboxes.command()._is_redialing(peer):
+            return
+        try:
+            await self._mailboxes.connect(peer)
+        except DialError:
+            if not self._mailboxes.command()._is_redialing(peer):
+                raise
 
     def _handle_closed(self, peer: str) -> None:
         self._mailboxes.wake((self._handle, peer))

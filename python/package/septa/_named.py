@@ -53,6 +53,11 @@ class Named:
         """Return the running handlers of requests."""
         return [task for requests in self._requests.values() for task in requests._tasks.values()]
 
+    def wake_senders(self, peer: str) -> None:
+        """Make the tasks that wait for room in a queue for `peer` check whether it can still be reached."""
+        for channel in self._channels.values():
+            channel._handle_closed(peer)
+
     def handle(self, event: events.Event) -> None:
         """Resume the tasks that an event concerns."""
         match event:
@@ -69,8 +74,7 @@ class Named:
                     if task := requests._tasks.get(request):
                         task.cancel()
             case events.Closed(peer=str(peer)):
-                for channel in self._channels.values():
-                    channel._handle_closed(peer)
+                self.wake_senders(peer)
             case events.Reserved():
                 self._mailboxes.wake(events.Reserved)
             case events.Stopped():

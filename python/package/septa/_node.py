@@ -18,6 +18,7 @@ from ._dht import Dht
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
 from ._interfaces import InterfaceWatch
+from ._listener import Listener
 from ._mailboxes import Mailboxes
 from ._multicast import Multicast
 from ._named import Named
@@ -46,8 +47,8 @@ class Node:
 
     Args:
         key: The private key, from `load_or_create_key` or `Node.key`. Default: a new one.
-        listen: (host, port), "/ip4/0.0.0.0/tcp/4001", "/ip4/0.0.0.0/udp/4001/quic-v1", a list of such texts, or None
-            to only dial. "/ws" after a TCP port accepts WebSockets. Default: a free TCP port on loopback.
+        listen: (host, port), a text such as "4001", "quic://0.0.0.0:4001", "ws://*:4001" or a multiaddr, a list of
+            texts, or None to only dial. Without a transport, it means TCP. Default: a free TCP port on loopback.
         serve: A handler for each protocol; see `Node.serve`. Default: only ping and identify.
         announce: The addresses that peers are told, without "/p2p/...". Default: those of `listen`.
         relays: The addresses of relays through which peers can reach this node. Default: none.
@@ -108,7 +109,6 @@ class Node:
         self._mailboxes = Mailboxes(self._host, self._command, self._reach)
         self._named = Named(self._host, self._mailboxes)
         self._listen, self._listen_quic = split_listen(listen)
-        self._first_dials = " ".join([*(relays or []), *(bootstrap or [])])
         self._announced = announce
         self._websocket = allowed_origins, trusted_proxies
         self._on_event = on_event
@@ -117,7 +117,7 @@ class Node:
         self._streams: WeakSet[Stream] = WeakSet()
         self._addresses: list[str] = []
         self._driver: Driver | None = None
-        self._servers: list[asyncio.Server] = []
+        self._servers: list[Listener] = []
         self._pid = os.getpid()
         # Otherwise handlers would inherit the variables of the task that happened to dial.
         self._context = copy_context()
@@ -264,7 +264,6 @@ class Node:
 
     def keep(self, peer: str) -> None:
         """Stay connected to a peer until `disconnect`: dial now, and with growing delays after each failure or loss."""
-        self._running().udp.prepare(peer)
         self._command().keep(peer)
 
     def disconnect(self, peer: str) -> None:
@@ -303,13 +302,15 @@ class Node:
         self._mailboxes.start(driver)
         try:
             # Before the first await, during which the host can dial.
-            quic = [(*driver.udp.bind(*address, listen=True), QUIC) for address in self._listen_quic]
-            driver.udp.prepare(self._first_dials)
+            quic = [(*end, QUIC) for address in self._listen_quic for end in driver.udp.listen(*address)]
+            driver.udp.enable_dials()
             bound: list[tuple[str, int, str]] = []
             for address, transports in self._listen:
                 server = await driver.loop.create_server(lambda: Socket(driver.sockets), *address)
-                self._servers.append(server)
-                ends = [socket.getsockname() for socket in server.sockets]
+                listener = Listener(server, driver.sockets)
+                self._servers.append(listener)
+                listener.start()
+                ends = [socket.getsockname() for socket in sorted(server.sockets, key=lambda it: it.family)]
                 bound += [(end[0], end[1], it) for end in ends for it in transports]
                 self._host.websocket([multiaddr(*it) for it in bound], *self._websocket)
                 for socket in server.sockets if self._has_relays else ():
@@ -321,8 +322,8 @@ class Node:
             if self._has_mdns:
                 self._multicast = Multicast(self._host, driver.poll_soon)
         except BaseException:
-            for server in self._servers:
-                server.close()
+            for listener in self._servers:
+                listener.close()
             await self.aclose()
             raise
 
@@ -441,7 +442,6 @@ class Node:
     async def _connect(self, peer: str) -> str:
         """Work like `connect`, but without a pause that could reorder calls."""
         peer_id = peer_id_of(peer)
-        self._running().udp.prepare(peer)
         try:
             connected = self._command().connect(peer)
         except ValueError as error:
@@ -473,6 +473,7 @@ class Node:
     def _fail_dial(self, peer: str, reason: str) -> None:
         """End the waits for a dial that the host has given up without an event."""
         self._peers.handle(events.DialFailed(peer_id_of(peer), will_retry=False, reason=reason))
+        self._named.wake_senders(peer_id_of(peer))
 
     async def _wait_connected(self, peer: str, kind: type[News]) -> None:
         """Wait for an event of `kind`, or for a change of the connections that the peer survives."""

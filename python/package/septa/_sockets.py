@@ -50,6 +50,19 @@ class Sockets:
             case events.Close(handle):
                 self.by_handle.pop(handle).close()
 
+    def adopt(self, tcp: socket.socket) -> None:
+        """Offer a socket that was just accepted to the host."""
+
+        async def wrap() -> None:
+            await self._loop.connect_accepted_socket(lambda: Socket(self), tcp)
+
+        def close_unless_wrapped(task: asyncio.Task[None]) -> None:
+            if task.cancelled() or task.exception():
+                tcp.close()
+
+        # A task that is cancelled before its first step runs no `finally`.
+        self._spawn(wrap()).add_done_callback(close_unless_wrapped)
+
     def abort(self) -> None:
         """Close every socket without telling the host."""
         self.aborted = True

@@ -2,11 +2,13 @@
 
 import asyncio
 import socket
+from asyncio.proactor_events import BaseProactorEventLoop
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 
 from ._native import Host
 from ._udp_options import CONTROL_LEN, forbid_fragments, from_ip, local_ip, report_local_ips
+from .errors import Error
 from .events import SendUdp
 
 # More than any datagram that a peer sends.
@@ -24,7 +26,6 @@ class Udp:
         self._host, self._poll_now = host, poll_now
         self._loop = asyncio.get_running_loop()
         self._sockets: dict[int, socket.socket] = {}
-        self._can_dial = False
 
     def bind(self, host: str, port: int, *, listen: bool) -> tuple[str, int]:
         """Open a socket, and return its IP address and port."""
@@ -45,14 +46,24 @@ class Udp:
         self._loop.add_reader(udp, self._receive, handle, has_local_ips)
         return ip, port
 
-    def prepare(self, address: str) -> None:
-        """Open the sockets to dial from, at the first address that needs them."""
-        if "/quic-v1" in address and not self._can_dial:
-            self._can_dial = True
-            for everywhere in "0.0.0.0", "::":
-                # The machine may lack the family. The dial then reports it.
-                with suppress(OSError):
-                    self.bind(everywhere, 0, listen=False)
+    def listen(self, host: str, port: int) -> list[tuple[str, int]]:
+        """Open the sockets of a listen address, and return their addresses. The host "" stands for both families."""
+        bound = [self.bind(host or "0.0.0.0", port, listen=True)]
+        if not host:
+            # The machine may lack IPv6.
+            with suppress(OSError):
+                bound.append(self.bind("::", bound[0][1], listen=True))
+        return bound
+
+    def enable_dials(self) -> None:
+        """Open the sockets to dial from. Without them, the host ignores the QUIC addresses that peers tell it."""
+        # The default loop of Windows cannot watch a socket.
+        if isinstance(self._loop, BaseProactorEventLoop):
+            return
+        for everywhere in "0.0.0.0", "::":
+            # The machine may lack the family, and a private network has no QUIC. A dial then reports the cause.
+            with suppress(OSError, ValueError, Error):
+                self.bind(everywhere, 0, listen=False)
 
     def send(self, event: SendUdp) -> None:
         """Send a datagram, or lose it as the network might."""
