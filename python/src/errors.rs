@@ -22,8 +22,20 @@ const NEGOTIATION_FAILED: u32 = 0x1001;
 
 #[cold]
 pub(crate) fn exception(error: septa_capi::Error) -> PyErr {
+    let exception = exception_of_kind(&error);
+    let call = error.call();
+    for (name, is_set) in [("is_unhandled", call.is_unhandled), ("_is_at_deadline", call.is_at_deadline)] {
+        if is_set && let Err(failure) = Python::attach(|py| exception.value(py).setattr(name, true)) {
+            return failure;
+        }
+    }
+    exception
+}
+
+fn exception_of_kind(error: &septa_capi::Error) -> PyErr {
     let text = error.to_string();
     match error.kind() {
+        _ if error.call().is_of_dial => DialError::new_err(text),
         ErrorKind::Refused if error.reset_code().is_none_or(|code| code == NEGOTIATION_FAILED) => {
             StreamRefusedError::new_err(text)
         }

@@ -184,6 +184,11 @@ impl Host {
         }
     }
 
+    /// Refuse new requests and streams, and return whether earlier ones are still running. `shutdown` must follow.
+    fn _drain(&self) -> PyResult<bool> {
+        self.timed(septa_capi::Host::drain)
+    }
+
     /// Return the current metrics in the text format of Prometheus.
     fn metrics(&self) -> PyResult<String> {
         self.timed(septa_capi::Host::metrics)
@@ -360,6 +365,13 @@ impl Host {
         self.timed(|host, now| unless_blocked(host.open(now, peer, protocol, 0)))
     }
 
+    /// Work like `open`, but dial the peer if necessary, and wait for room. `Negotiated` or `Refused` follows.
+    ///
+    /// Until then, reads and writes are blocked. A peer that is full or restarts is asked again for 10 seconds.
+    fn connect_and_open(&self, peer: &str, protocol: &str) -> PyResult<u64> {
+        self.timed(|host, now| host.connect_and_open(now, peer, protocol, 0))
+    }
+
     /// Return up to `n` bytes, or b"" once the peer has finished. None means that nothing has come: `Readable` follows.
     #[pyo3(signature = (stream, n = SCRATCH))]
     fn read<'py>(&self, py: Python<'py>, stream: u64, n: usize) -> PyResult<Option<Bound<'py, PyBytes>>> {
@@ -453,7 +465,18 @@ impl Host {
         self.timed(|host, now| host.requests(now, name))
     }
 
-    /// Send a request, without dialing. Return its number, which gets `Receivable` within `seconds` and needs `close`.
+    /// Work like `request`, but also store the address, and name the cause of failed dials.
+    fn _connect_and_request(&self, requests: u64, peer: &str, data: &[u8], seconds: f64) -> PyResult<u64> {
+        let timeout = duration(seconds)?;
+        self.timed(|host, now| host.connect_and_request(now, requests, peer, data, timeout))
+    }
+
+    /// Return whether a request should wait for a peer that is away.
+    fn _is_expected(&self, peer: &str) -> PyResult<bool> {
+        self.with(|host, _| host.is_expected(peer))
+    }
+
+    /// Send a request to a known peer. Return its number, which gets `Receivable` within `seconds` and needs `close`.
     fn request(&self, requests: u64, peer: &str, data: &[u8], seconds: f64) -> PyResult<u64> {
         let timeout = duration(seconds)?;
         self.timed(|host, now| host.request(now, requests, peer, data, timeout))

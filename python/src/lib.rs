@@ -9,21 +9,12 @@ mod listen;
 mod plan;
 mod simulated;
 
-use std::time::Duration;
-
 use pyo3::prelude::*;
 
 /// Return the peer id that an address ends in, as events write it.
 #[pyfunction]
 fn peer_id_of(peer: &str) -> PyResult<String> {
     septa_capi::parse_peer(peer).map(|peer| peer.to_string()).map_err(errors::exception)
-}
-
-/// Return the seconds before opening a stream again that the peer has refused with `code`, or None to give up.
-#[pyfunction]
-fn open_retry_delay(code: u32, waited: f64) -> Option<f64> {
-    let waited = Duration::try_from_secs_f64(waited).ok()?;
-    septa_capi::open_retry_delay(code, waited).map(|delay| delay.as_secs_f64())
 }
 
 /// The native part of septa.
@@ -34,7 +25,6 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(interfaces::interfaces, module)?)?;
     module.add_function(wrap_pyfunction!(interfaces::local_ips, module)?)?;
     module.add_function(wrap_pyfunction!(listen::parse_listen, module)?)?;
-    module.add_function(wrap_pyfunction!(open_retry_delay, module)?)?;
     module.add_function(wrap_pyfunction!(simulated::simulate_hosts, module)?)?;
     module.add_class::<plan::Plan>()?;
     module.add_class::<host::Host>()

@@ -154,11 +154,7 @@ async def test_a_peer_killed_before_it_answers_ends_open_and_ping() -> None:
                     await task
 
 
-async def test_streams_beyond_max_handlers_are_reset(
-    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("septa._node.open_retry_delay", lambda *_: None)
-
+async def test_streams_beyond_max_handlers_wait(caplog: pytest.LogCaptureFixture) -> None:
     async def visit() -> septa.Stream:
         stream = await node.open(server.addresses[0], PROTOCOL)
         await stream.write(b"x")
@@ -167,11 +163,11 @@ async def test_streams_beyond_max_handlers_are_reset(
 
     async with septa.Node(serve={PROTOCOL: echo}, max_handlers=2) as server, septa.Node() as node:
         held = [await visit(), await visit()]
-        for _ in range(3):
-            with pytest.raises(septa.StreamResetError) as reset:
-                await visit()
-            assert reset.value.code == 0x1002
+        third = asyncio.create_task(visit())
+        await until(lambda: "raise max_handlers" in caplog.text)
+        assert not third.done()
         held[0].close()
-        await until(lambda: "3 were reset" in caplog.text)
+        (await third).close()
+        await until(lambda: "were reset" in caplog.text)
         assert caplog.text.count("raise max_handlers") == 1
         await visit()

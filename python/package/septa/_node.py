@@ -16,19 +16,19 @@ from ._channel import Channel
 from ._congestion import Congestion
 from ._dht import Dht
 from ._driver import Driver
-from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
+from ._handlers import MAX_HANDLERS, Handler, Handlers, log
 from ._interfaces import InterfaceWatch
 from ._listener import Listener
 from ._mailboxes import Mailboxes
 from ._multicast import Multicast
 from ._named import Named
-from ._native import Host, open_retry_delay, peer_id_of
+from ._native import Host, peer_id_of
 from ._peers import News, Peers
 from ._requests import NO_TIMEOUT, Requests
 from ._sockets import Socket, share_port
 from ._stream import Stream
 from ._topic import Topic
-from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamResetError
+from .errors import ClosedError, ConnectionLostError, DialError, Error
 
 # Seconds. A peer need not answer identify at all.
 IDENTIFY_TIMEOUT = 30
@@ -36,6 +36,8 @@ IDENTIFY_TIMEOUT = 30
 CANCEL_TIMEOUT_MS, DEFAULT_DRAIN_TIMEOUT_MS = 2000, 1000
 # The part of that time that is left for reporting the losses and closing the sockets.
 CLEANUP_MS = 200
+# Seconds between two checks whether the handlers have ended, during the grace of a close.
+DRAIN_INTERVAL = 0.02
 
 
 class Node:
@@ -125,6 +127,7 @@ class Node:
         self._cancel_timeout = (CANCEL_TIMEOUT_MS + drain_timeout_ms - CLEANUP_MS) / 1000
         self._exception_at_start: BaseException | None = None
         self._closing = False
+        self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
         for protocol, handler in (serve or {}).items():
             self.serve(protocol, handler)
@@ -209,36 +212,21 @@ class Node:
         """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
 
         Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
-        its own limit is asked again for 10 seconds, and then StreamResetError is raised.
+        its own limit or is shutting down is asked again for 10 seconds, and then StreamResetError is raised. A peer
+        that is kept or has been connected is dialed again for as long, and then DialError is raised.
         """
-        peer, driver = await self._connect(peer), self._running()
-        # Asking a full peer again is safe, because the program has not written anything yet.
-        first_refusal: float | None = None
-        delay: float | None = None
-        while True:
-            async with self._peers.open_lock(peer):
-                if delay is not None:
-                    await asyncio.sleep(delay)
-                while (handle := self._command().open(peer, protocol)) is None:
-                    await self._wait_connected(peer, events.OpenUnblocked)
-            stream = self._new_stream(handle, peer, protocol)
-            try:
-                if not (refusal := await driver.negotiated(handle)):
-                    # Raises if it was the end of the node that woke this task.
-                    self._running()
-                    return stream
-            except BaseException:
-                stream.reset()
-                raise
-            if isinstance(refusal, StreamResetError) and refusal.code != RESOURCE_LIMIT:
-                # The reset of a handler has overtaken the agreement. The first read raises it, as it otherwise would.
-                return stream
+        driver = self._running()
+        handle = self._command().connect_and_open(peer, protocol)
+        stream = self._new_stream(handle, peer_id_of(peer), protocol)
+        try:
+            if refusal := await driver.negotiated(handle):
+                raise refusal
+            # Raises if it was the end of the node that woke this task.
+            self._running()
+        except BaseException:
             stream.reset()
-            if not isinstance(refusal, StreamResetError):
-                raise refusal
-            first_refusal = first_refusal or driver.loop.time()
-            if (delay := open_retry_delay(refusal.code, driver.loop.time() - first_refusal)) is None:
-                raise refusal
+            raise
+        return stream
 
     async def ping(self, peer: str) -> float:
         """Connect to a peer and return the round-trip time in seconds. Raise Error if it does not answer."""
@@ -292,6 +280,10 @@ class Node:
             self._running()
         await self._stopped.wait()
 
+    async def shutting_down(self) -> None:
+        """Wait until `aclose` has begun. A handler that would run for ever, such as a long poll, should end then."""
+        await self._shutting_down.wait()
+
     async def start(self) -> None:
         """Start the node, as `async with` does. Raise OSError if it cannot listen."""
         if self._driver or self._closing:
@@ -330,11 +322,16 @@ class Node:
     async def aclose(
         self,
         timeout: float | None = None,  # noqa: ASYNC109 - it also prolongs the wait for a peer that pauses
+        *,
+        grace: float = 0,
     ) -> None:
         """Stop the node, as the end of `async with` does.
 
-        This cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams have
-        accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
+        New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
+        the running ones go on and can use the whole node. A stream whose peer sends nothing for 2 seconds gets none.
+
+        Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
+        have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
         cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`.
 
         If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
@@ -346,6 +343,11 @@ class Node:
             if not timeout >= 0:
                 raise ValueError("the timeout must be at least 0 seconds")
             timeout = min(timeout, NO_TIMEOUT)
+        if not grace >= 0:
+            raise ValueError("the grace must be at least 0 seconds")
+        if self._driver and not self._closing:
+            await self._drain(grace)
+
         default_timeout = self._cancel_timeout if self._is_cancelled() else None
         if self._closing or not self._driver:
             is_handler = asyncio.current_task() in self._handler_tasks()
@@ -358,15 +360,11 @@ class Node:
                 await self._stopped.wait()
             return
         driver = self._running()
-        if os.getpid() != self._pid:
-            # Closing would take the sockets out of a selector that the parent shares.
-            raise RuntimeError("the node was created before fork(); create a new one in the child")
         self._closing = True
         began = driver.loop.time()
         handlers = [task for task in self._handler_tasks() if task is not asyncio.current_task()]
         try:
-            for server in self._servers:
-                server.close()
+            self._report_cut_off(had_grace=grace > 0)
             for task in handlers:
                 task.cancel()
             self._peers.close()
@@ -408,6 +406,41 @@ class Node:
 
     def __repr__(self) -> str:
         return f"<septa.Node {self.peer_id}>"
+
+    async def _drain(self, grace: float) -> None:
+        """Refuse new work, and wait for up to `grace` seconds while peers' requests and streams are running."""
+        loop = self._running().loop
+        if os.getpid() != self._pid:
+            # Closing would take the sockets out of a selector that the parent shares.
+            raise RuntimeError("the node was created before fork(); create a new one in the child")
+        while self._servers:
+            self._servers.pop().close()
+        self._shutting_down.set()
+
+        deadline = loop.time() + grace
+        try:
+            # A stream becomes idle by time alone, without an event.
+            while not self._closing and self._has_work() and loop.time() < deadline:  # noqa: ASYNC110
+                await asyncio.sleep(DRAIN_INTERVAL)
+        except asyncio.CancelledError:
+            await self.aclose(0)
+            raise
+
+    def _has_work(self) -> bool:
+        self._mailboxes.command_even_if_closed()
+        try:
+            return self._host._drain()
+        except RuntimeError:
+            # The host is disabled, and its sockets must be closed all the same.
+            return False
+
+    def _report_cut_off(self, *, had_grace: bool) -> None:
+        """Report the handlers that a close cancels. Without a grace, that is the ordinary end of a stream's handler."""
+        others = (task for task in self._named.tasks() if task is not asyncio.current_task())
+        requests = sum(not task.done() and not task.cancelling() for task in others)
+        if requests or (had_grace and self._has_work()):
+            reason = "closing the node has cancelled running handlers; give `aclose` a longer `grace`"
+            self._handle(events.Dropped(0, None, reason, requests))
 
     def _is_cancelled(self) -> bool:
         """Return whether the caller is handling a cancellation or Ctrl-C that came after the start of the node."""

@@ -1,7 +1,6 @@
 """The connected peers of a node, and the tasks that wait for news of one."""
 
 import asyncio
-from weakref import WeakValueDictionary
 
 from .errors import ClosedError
 from .events import Closed, DialFailed, Identified, Opened, OpenUnblocked, PingFailed, Pong
@@ -18,15 +17,10 @@ class Peers:
         self.leaving: set[str] = set()
         self._identities: dict[int, Identified] = {}
         self._waiters: dict[str, dict[asyncio.Future[News], tuple[type[News], ...]]] = {}
-        self._open_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     def identity(self, peer: str) -> Identified | None:
         """Return a connected peer's description of itself, if it has arrived."""
         return next(filter(None, map(self._identities.get, self.connections.get(peer, ()))), None)
-
-    def open_lock(self, peer: str) -> asyncio.Lock:
-        """Return the lock at which tasks queue for a stream to `peer`. Only its holder waits for the host."""
-        return self._open_locks.setdefault(peer, asyncio.Lock())
 
     async def wait(self, peer: str, *kinds: type[News]) -> News:
         """Return the next event about `peer` that is of one of `kinds`."""

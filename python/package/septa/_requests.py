@@ -1,7 +1,6 @@
 """The requests of a node, for asyncio."""
 
 import asyncio
-import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import copy_context
@@ -10,11 +9,11 @@ from functools import partial
 from ._handlers import report
 from ._mailboxes import Mailboxes, Message, as_bytes
 from ._native import Host
-from .errors import ClosedError, ConnectionLostError, RequestRefusedError, RequestTimeoutError
+from .errors import ClosedError, ConnectionLostError, DialError, Error, RequestRefusedError, RequestTimeoutError
 
 RequestHandler = Callable[[Message], Awaitable[bytes | bytearray | memoryview]]
 
-# Seconds. The timeout of the event loop ends a request instead, because it also covers the dial.
+# Seconds. The host takes no infinite time.
 NO_TIMEOUT = 1e9
 
 
@@ -42,22 +41,28 @@ class Requests:
     ) -> bytes:
         """Connect to a peer, send it a request and return its response. Each has at most 1 MiB.
 
-        Cancelling the call cancels the peer's handler. Raise RequestRefusedError if that refuses or fails, and
-        StreamRefusedError if the peer does not know the name. After RequestTimeoutError or ConnectionLostError, the
-        peer may or may not have acted on the request.
+        If the peer is kept or has been connected, the request follows it through a restart until the timeout, and is
+        never handled twice. Any other peer is dialed once. Cancelling the call cancels the peer's handler.
+
+        Raise RequestRefusedError if that refuses or fails, and StreamRefusedError if the peer does not know the name.
+        Unless an error `is_unhandled`, the peer may have acted on the request.
         """
         data = as_bytes(data)
+        seconds = NO_TIMEOUT if timeout is None else min(timeout, NO_TIMEOUT)
         try:
-            async with asyncio.timeout(None if timeout == math.inf else timeout):
-                peer = await self._mailboxes.connect(peer)
-                request = self._mailboxes.command().request(self._handle, peer, data, NO_TIMEOUT)
-                try:
-                    return (await self._mailboxes.retry(request, lambda host: host.receive(request)))[1]
-                finally:
-                    with suppress(ClosedError):
-                        self._mailboxes.command().close(request)
+            if not self._mailboxes.command()._is_expected(peer):
+                seconds = await self._connect(peer, seconds)
+            return await self._send(peer, data, max(seconds, 0))
         except TimeoutError:
-            raise RequestTimeoutError(f"{peer} has not answered {self._name!r} in {timeout} s") from None
+            cause, is_unhandled = "the dial was still running", True
+        except Error as error:
+            if not error._is_at_deadline or isinstance(error, DialError):
+                raise
+            cause, is_unhandled = str(error), error.is_unhandled
+
+        timed_out = RequestTimeoutError(f"{peer} has not answered {self._name!r} in {timeout} s: {cause}")
+        timed_out.is_unhandled = is_unhandled
+        raise timed_out
 
     def serve(self, handler: RequestHandler) -> None:
         """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
@@ -76,6 +81,22 @@ class Requests:
 
     def __repr__(self) -> str:
         return f"<septa.Requests {self._name!r}>"
+
+    async def _connect(self, peer: str, seconds: float) -> float:
+        """Connect to a peer within `seconds`, and return those that are left."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + seconds
+        async with asyncio.timeout_at(None if seconds == NO_TIMEOUT else deadline):
+            await self._mailboxes.connect(peer)
+        return deadline - loop.time()
+
+    async def _send(self, peer: str, data: bytes, seconds: float) -> bytes:
+        request = self._mailboxes.command()._connect_and_request(self._handle, peer, data, seconds)
+        try:
+            return (await self._mailboxes.retry(request, lambda host: host.receive(request)))[1]
+        finally:
+            with suppress(ClosedError):
+                self._mailboxes.command().close(request)
 
     def _start_handlers(self) -> None:
         while self._handler and (received := self._host.receive(self._handle)):
@@ -102,5 +123,4 @@ class Requests:
         # This refuses the request unless it was answered. The task may have been cancelled before it began.
         with suppress(ValueError):
             self._host.close(request)
-        with suppress(ClosedError):
-            self._mailboxes.command()
+        self._mailboxes.command_even_if_closed()

@@ -15,11 +15,19 @@ __all__ = [
 
 
 class Error(ConnectionError):
-    """The base of all errors here. Its text names the cause."""
+    """The base of all errors here. Its text names the cause.
+
+    After a request, `is_unhandled` is true if the peer's program has certainly not seen it. Otherwise it may have.
+    """
+
+    is_unhandled: bool = False
+    _is_at_deadline = False
 
 
 class DialError(Error):
     """No connection to the peer could be made."""
+
+    is_unhandled = True
 
 
 class ConnectionLostError(Error):
@@ -47,7 +55,7 @@ class RequestRefusedError(Error):
 
 
 class RequestTimeoutError(Error, TimeoutError):
-    """The peer has not answered a request in time. It may or may not have acted on it."""
+    """The peer has not answered a request in time. Unless it `is_unhandled`, the peer may have acted on it."""
 
 
 class DhtError(Error):

@@ -1,0 +1,69 @@
+"""Handlers while their node closes, and the errors of calls that do not get through."""
+
+import asyncio
+
+import pytest
+import septa
+
+
+async def test_a_grace_lets_requests_and_streams_finish_with_the_whole_node() -> None:
+    began = asyncio.Barrier(3)
+
+    async def echo(request: septa.Message) -> bytes:
+        return request.data
+
+    async def work(request: septa.Message) -> bytes:
+        await began.wait()
+        await server.shutting_down()
+        return await server.requests("echo").request(backend.addresses[0], request.data)
+
+    async def download(stream: septa.Stream) -> None:
+        await stream.read()
+        await began.wait()
+        await call
+        await asyncio.sleep(0.1)
+        await stream.write(b"file")
+
+    async with septa.Node() as backend, septa.Node(serve={"/file/1": download}) as server, septa.Node() as node:
+        backend.requests("echo").serve(echo)
+        server.requests("work").serve(work)
+        call = asyncio.create_task(node.requests("work").request(server.addresses[0], b"job"))
+        stream = await node.open(server.addresses[0], "/file/1")
+        stream.finish()
+        await began.wait()
+
+        await server.aclose(grace=60)
+        assert (await call, await stream.read()) == (b"job", b"file")
+
+
+async def test_a_request_that_is_cut_off_is_reported_and_may_have_been_handled() -> None:
+    began = asyncio.Event()
+    events: list[septa.events.PeerEvent] = []
+
+    async def endless(_: septa.Message) -> bytes:
+        began.set()
+        await asyncio.Event().wait()
+        return b""
+
+    async with septa.Node(on_event=events.append) as server, septa.Node() as node:
+        server.requests("work").serve(endless)
+        call = asyncio.create_task(node.requests("work").request(server.addresses[0], b""))
+        await began.wait()
+        await server.aclose(grace=0.05)
+
+        with pytest.raises(septa.Error) as cut_off:
+            await call
+        assert not cut_off.value.is_unhandled
+        assert [event.messages for event in events if isinstance(event, septa.events.Dropped)] == [1]
+
+        with pytest.raises(septa.Error) as too_late:
+            await node.requests("work").request(server.peer_id, b"", timeout=0.3)
+        assert too_late.value.is_unhandled
+
+
+async def test_a_request_to_a_kept_peer_names_a_wrong_key_at_once() -> None:
+    async with septa.Node() as server, septa.Node() as node:
+        old_address = server.addresses[0].replace(server.peer_id, septa.Node().peer_id)
+        node.keep(old_address)
+        with pytest.raises(septa.DialError, match="another peer answered"):
+            await node.requests("work").request(old_address, b"", timeout=None)
