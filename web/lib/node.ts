@@ -2,16 +2,14 @@ import { normalize } from './addresses.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
-import { hasCode, report, SeptaError } from './errors.js'
+import { report, SeptaError } from './errors.js'
 import { listen, type NodeEvents } from './events.js'
 import type { WasmSource } from './load.js'
 import { pace } from './pace.js'
 import { Peers } from './peers.js'
 import { Requests } from './requests.js'
 import { Stream } from './stream.js'
-import { sleep } from './timers.js'
 import { Topic } from './topic.js'
-import { Turns } from './turns.js'
 import { BLOCKED, type Wasm } from './wasm.js'
 
 /** Takes over a stream that a peer has opened. An exception resets the stream. */
@@ -49,7 +47,6 @@ export class Node {
   readonly #identity: Bytes
   readonly #driver: Driver
   readonly #peers: Peers
-  readonly #opening = new Turns()
   readonly #handlers = new Map<string, StreamHandler>()
   readonly #channels = new Map<string, Channel>()
   readonly #requests = new Map<string, Requests>()
@@ -131,37 +128,18 @@ export class Node {
 
   /**
    * Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn.
-   * A peer that is at its own limit is asked again for 10 seconds.
+   * A peer that is at its own limit or restarts is asked again for 10 seconds.
    */
   async openStream(peer: string, protocol: string): Promise<Stream> {
-    const id = await this.dial(peer)
-    let firstRefusal: number | undefined
-    let delay = 0
-    for (;;) {
-      try {
-        return await this.#openAfter(delay, id, protocol)
-      } catch (error) {
-        if (!hasCode(error, 'Refused') || error.resetCode === undefined) throw error
-        firstRefusal ??= performance.now()
-        const waited = Math.floor(performance.now() - firstRefusal)
-        delay = this.#driver.call('open_retry_delay', BigInt(error.resetCode), BigInt(waited))
-        if (delay === BLOCKED) throw error
-      }
+    const { id, address } = await this.#peers.name(peer)
+    const handle = BigInt(this.#driver.call('connect_and_open', address, protocol))
+    try {
+      await this.#driver.wait('readable', handle)
+      return new Stream(this.#driver, handle, id, protocol)
+    } catch (error) {
+      this.#driver.release(handle)
+      throw error
     }
-  }
-
-  async #openAfter(delay: number, id: string, protocol: string): Promise<Stream> {
-    const driver = this.#driver
-    const { stream } = await this.#opening.take(id, async () => {
-      if (delay > 0) await sleep(delay)
-      for (;;) {
-        const handle = driver.call('open', id, protocol)
-        // In an object, so that the turn does not last for the round trip.
-        if (handle !== BLOCKED) return { stream: this.#negotiate(BigInt(handle), id, protocol) }
-        await driver.wait('room', id)
-      }
-    })
-    return stream
   }
 
   /** Calls `handler` with each stream that a peer opens for `protocol`. */
@@ -195,6 +173,7 @@ export class Node {
   /**
    * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
    *
+   * First it refuses new requests and streams, and waits for the running handlers of requests.
    * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
    * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
    */
@@ -221,18 +200,6 @@ export class Node {
     if (this.#closed && !isQueued) this.#loss ??= reason
     // The only listener is the one that has called this.
     if (this.#driver.listenerCount('dropped') === 1) console.warn(`septa: ${reason}`)
-  }
-
-  async #negotiate(handle: bigint, peer: string, protocol: string): Promise<Stream> {
-    try {
-      const [isAgreed] = await this.#driver.wait('readable', handle)
-      // Throws the reason why the stream has ended before the peer's reply.
-      if (!isAgreed) this.#driver.call('flushed', handle)
-      return new Stream(this.#driver, handle, peer, protocol)
-    } catch (error) {
-      this.#driver.release(handle)
-      throw error
-    }
   }
 
   #setHandler(protocol: string, handler: StreamHandler): void {

@@ -84,6 +84,20 @@ export class Peers {
     return this.#isAnonymous(address) ? this.dial(address) : this.#idOf(address)
   }
 
+  /** Returns the id of a peer, and a text for the host that names it. Dials only an address that names none. */
+  async name(target: string): Promise<{ id: string; address: string }> {
+    await pace()
+    const address = normalize(target)
+    const id = await this.resolve(address)
+    return { id, address: this.#isAnonymous(address) ? id : address }
+  }
+
+  /** Returns the text for a request. A new peer is dialed first, so that a wrong address fails at once. */
+  async prepareRequest(target: string): Promise<string> {
+    const { address } = await this.name(target)
+    return this.#driver.call('is_expected', address) === 1 ? address : this.dial(address)
+  }
+
   disconnect(target: string): void {
     const peer = this.#idOf(normalize(target))
     this.#driver.call('disconnect', peer)

@@ -9,7 +9,7 @@ import type { Peers } from './peers.js'
 export type RequestHandler = (request: Message, signal: AbortSignal) => Data | Promise<Data>
 
 export interface RequestOptions {
-  /** Milliseconds to wait for the response, once the peer is connected. Default: 30,000. */
+  /** Milliseconds to wait for the response. The first dial of a peer does not count. Default: 30,000. */
   timeout?: number
   /** Cancels the request, and the peer's handler. */
   signal?: AbortSignal
@@ -31,14 +31,19 @@ export class Requests {
     this.#handle = BigInt(driver.call('requests', name))
   }
 
-  /** Connects to a peer, sends it a request and returns the response. After the code `Lost`, the peer may have acted. */
+  /**
+   * Connects to a peer, sends it a request and returns the response.
+   *
+   * If the peer is kept or has been connected, the request follows it through a restart, and is never handled twice.
+   * After the codes `NotConnected` and `Limit` it was not handled. After `Lost`, the peer may have acted.
+   */
   async request(peer: string, data: Data, { timeout = 30_000, signal }: RequestOptions = {}): Promise<Bytes> {
     if (!(timeout > 0)) throw new SeptaError('Invalid', 'the timeout must be a positive number of milliseconds')
     signal?.throwIfAborted()
     const bytes = bytesOf(data).slice()
-    const id = await unlessAborted(this.#peers.dial(peer), signal)
+    const address = await unlessAborted(this.#peers.prepareRequest(peer), signal)
     const millis = BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS)))
-    const request = BigInt(this.#driver.call('request', this.#handle, millis, id, bytes))
+    const request = BigInt(this.#driver.call('connect_and_request', this.#handle, millis, address, bytes))
     try {
       return (await unlessAborted(receive(this.#driver, request), signal))[0].data
     } finally {

@@ -59,11 +59,7 @@ exports! { |host, now, io|
     ping() => host.ping(now, io.text(0))?,
 
     serve() => host.serve(io.text(0))?,
-    open() => host.open(now, io.text(0), io.text(1), 0)?,
-    open_retry_delay(code, waited) => {
-        let delay = septa_capi::open_retry_delay(code as u32, Duration::from_millis(waited));
-        delay.ok_or(ErrorKind::Blocked)?.as_millis() as u64
-    },
+    connect_and_open() => host.connect_and_open(now, io.text(0), io.text(1), 0)?,
     read(stream) => host.read(stream, &mut io.data)?,
     write(stream) => host.write(stream, &io.arguments[0])?,
     flushed(stream) => host.with_stream(stream, |mut stream| Ok(stream.flushed()?))?,
@@ -96,7 +92,10 @@ exports! { |host, now, io|
     },
 
     requests() => host.requests(now, io.text(0))?,
-    request(name, millis) => host.request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?,
+    is_expected() => usize::from(host.is_expected(io.text(0))?),
+    connect_and_request(name, millis) => {
+        host.connect_and_request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?
+    },
     respond(request) => host.respond(request, &io.arguments[0])?,
     refuse(request) => host.refuse(request, io.text(0))?,
 

@@ -42,7 +42,7 @@ fn describe_event(event: Event) {
         Event::Pong { peer, outcome: Err(error), .. } => failure("pong", &peer, &error),
         Event::Accepted { stream, peer, protocol, .. } => fields(&[&"accepted", &stream, &peer, &protocol]),
         Event::Readable { stream, .. } => fields(&[&"readable", &stream]),
-        Event::Negotiated { stream, .. } => fields(&[&"readable", &stream, &"agreed"]),
+        Event::Negotiated { stream, .. } => fields(&[&"readable", &stream]),
         Event::StreamRefused { stream, error, .. } => failure("readable", &stream, &error),
         Event::Writable { stream, .. } => fields(&[&"writable", &stream]),
         Event::Connect { .. } | Event::Resolve { .. } | Event::Closed { .. } | Event::PeerDenied { .. } => {}

@@ -1,6 +1,7 @@
 //! The C and Python examples, which use only installed files, against stock peers and the `septa` program.
 
 mod messages;
+mod restarts;
 
 use std::{
     path::{Path, PathBuf},

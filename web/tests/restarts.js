@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { start } from './harness.js'
+import { page } from './pages.js'
+
+const JOB_SERVER = join(dirname(process.env.SEPTA_PROGRAM ?? ''), 'examples', 'job_server')
+
+test('no request fails or is handled twice while its server restarts', async () => {
+  // The tests have a network of their own, so this port is free.
+  const startServer = () => start(JOB_SERVER, 'ws://127.0.0.1:4077', 'jobs.key')
+  let server = startServer()
+  const address = await server.prints(/\/ip4\S+\/p2p\/\w{52}/)
+
+  const state = await page.evaluateHandle(() => ({ isDone: false }))
+  const answered = state.evaluate(async (state, address) => {
+    const node = await septa.createNode()
+    const calls = []
+    for (let number = 0; !state.isDone; number++) {
+      calls.push(node.requests('jobs').request(address, `${number}`))
+      await tools.sleep(20)
+    }
+    const responses = await Promise.all(calls)
+    await node.close()
+    return responses.map((response) => Number(tools.text(response)))
+  }, address)
+
+  const handled = []
+  for (const isLast of [false, false, true]) {
+    await server.prints(/(job \d+\n){15}/)
+    if (isLast) {
+      await state.evaluate((state) => Object.assign(state, { isDone: true }))
+      await answered
+    }
+    server.child.stdin.end()
+    assert.deepEqual(await once(server.child, 'close'), [0, null])
+    const jobs = await server.prints(/(job \d+\n)+/)
+    handled.push(...Array.from(jobs.matchAll(/\d+/g), Number))
+    if (!isLast) server = startServer()
+  }
+  handled.sort((one, other) => one - other)
+  assert.deepEqual(handled, await answered)
+})
