@@ -5,10 +5,11 @@ use core::{iter::from_fn, time::Duration};
 
 use super::sockets::connected;
 use crate::{
-    connection,
-    host::{Event, Running},
+    ProtocolId, connection,
+    host::{Event, Running, StreamId},
     machine::{Limits, Question, Runnable},
     node::{self, DialError, UndeliveredCause},
+    requests::{RequestOptions, Requests},
     testing::{
         hosts::{Net, peer},
         machines::{Messages, Probe, Questions, Seen},
@@ -118,4 +119,56 @@ fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
         assert!(matches!(net.hosts[1].next_event(far), Some(Seen::Answer(1, Ok(_)))), "disconnects: {disconnects}");
         assert_eq!(losses(&net), []);
     }
+}
+
+/// Returns the two ends of a stream that the second host has opened. The first has read all, and awaits more.
+fn with_upload() -> (Net, StreamId, StreamId) {
+    const UPLOAD: ProtocolId = ProtocolId::from_static("/upload/1");
+    let mut net = connected(&connection::Config { protocols: [UPLOAD].into_iter().collect(), ..Default::default() });
+    let far = net.hosts[1].open(net.now, &peer(0), &[UPLOAD]).unwrap();
+    net.wait(SECOND);
+    let near = StreamId { connection: net.hosts[0].connection_to(&peer(1)).unwrap(), ..far };
+    assert_eq!(net.hosts[0].read_available(near, &mut Vec::new()), Ok(false));
+    (net, near, far)
+}
+
+#[test]
+fn a_shutdown_waits_for_a_stream_until_its_peer_pauses() {
+    let (mut net, near, far) = with_upload();
+    net.hosts[0].shutdown_within(net.now, 60 * SECOND);
+    let mut upload = Vec::new();
+    for _ in 0..20 {
+        net.hosts[1].write(far, "x").unwrap();
+        net.wait(SECOND);
+        assert_eq!(net.hosts[0].read_available(near, &mut upload), Ok(false));
+    }
+    assert_eq!(upload.len(), 20);
+    assert!(ends_within(&mut net, 3 * SECOND));
+}
+
+#[test]
+fn a_stream_that_is_not_answered_by_the_deadline_is_reported() {
+    let (mut net, _, far) = with_upload();
+    net.hosts[1].stream(far).unwrap().finish().unwrap();
+    net.wait(10 * SECOND);
+    net.hosts[0].shutdown_within(net.now, 20 * SECOND);
+    assert!(!ends_within(&mut net, 19 * SECOND));
+    assert!(ends_within(&mut net, 21 * SECOND));
+    assert!(net.events[0].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_)))));
+}
+
+#[test]
+fn a_request_that_is_never_answered_does_not_hang_a_shutdown_without_a_deadline() {
+    let mut net = connected(&connection::Config::default());
+    let [near, far] = [0, 1].map(|host| {
+        let requests = Requests::named(peer(host), "jobs", RequestOptions::default()).unwrap();
+        net.hosts[host].run(net.now, requests).unwrap()
+    });
+    net.hosts[1][far].request(net.now, peer(0), "job", Duration::MAX).unwrap();
+    net.wait(SECOND);
+    assert!(net.hosts[0][near].next_request().is_some());
+
+    net.hosts[0].shutdown(net.now);
+    assert!(ends_within(&mut net, 11 * SECOND));
+    assert_eq!(losses(&net), [UndeliveredCause::Unanswered]);
 }
