@@ -58,9 +58,8 @@ impl Mux {
         finish(self: &mut Self, id: StreamId) -> Result<(), WriteError>;
         stop(self: &mut Self, id: StreamId, code: u32);
         reset(self: &mut Self, id: StreamId, code: u32);
-        release(self: &mut Self, id: StreamId);
+        release_with_limit(self: &mut Self, id: StreamId, max_discarded: u64);
         track(self: &mut Self, id: StreamId, purpose: Purpose);
-        mark_download(self: &mut Self, id: StreamId);
         outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
         outstanding_of_released(self: &Self) -> Outstanding;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;

@@ -263,6 +263,15 @@ impl Stream<'_> {
         self.connection.release_stream(self.id);
     }
 
+    /// Prepares the release by a machine, which reports for itself: resets the stream with `code`, or if it is unfinished.
+    #[doc(hidden)]
+    pub fn abandon(&mut self, code: Option<u32>) {
+        let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) else { return };
+        if code.is_some() || !(entry.finished || entry.is_finishing()) {
+            self.reset(code.unwrap_or(super::codes::stream::NO_ERROR));
+        }
+    }
+
     /// Puts an unused inbound QUIC stream back, so that the peer waits. It is accepted again later.
     ///
     /// Returns false, and changes nothing, over Yamux or if the stream or its connection has ended.

@@ -315,18 +315,17 @@ impl Streams {
     }
 
     fn forget(&mut self, id: StreamId, events: &mut Events) {
+        let mut max_discarded = yamux::MAX_DISCARDED;
         if let Some(entry) = self.entries.remove(&id) {
             entry.track(id, &mut self.session);
-            if entry.is_download() {
-                self.session.mark_download(id);
-            }
+            max_discarded = entry.max_discarded();
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
                 self.ended.add(protocol, entry.traffic, false);
                 self.hasten_deferred(protocol);
             }
         }
-        self.session.release(id);
+        self.session.release_with_limit(id, max_discarded);
         events.remove_stream(id);
     }
 

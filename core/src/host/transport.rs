@@ -261,9 +261,7 @@ impl Transport for Host {
 
     fn release(&mut self, stream: StreamId, reset: Option<u32>) {
         let Some(mut stream) = self.stream(stream) else { return };
-        if let Some(code) = reset {
-            stream.reset(code);
-        }
+        stream.abandon(reset);
         stream.release();
     }
 }

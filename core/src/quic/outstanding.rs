@@ -24,12 +24,6 @@ impl Session {
         }
     }
 
-    pub(crate) fn mark_download(&mut self, id: StreamId) {
-        if let Some(stream) = self.held(id) {
-            stream.is_download = true;
-        }
-    }
-
     /// Whether a reset can destroy data that the library has taken from an unfinished stream.
     ///
     /// A reset ends retransmission, and the peer's library drops what it holds (RFC 9000, section 19.4).

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     buf::{BLOCK_LEN, ChunkQueue, SpareBlocks},
     node::UndeliveredCause,
-    yamux::{INITIAL_WINDOW, Purpose, ReadError, StreamId, max_discarded},
+    yamux::{INITIAL_WINDOW, Purpose, ReadError, StreamId},
 };
 
 /// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
@@ -186,7 +186,7 @@ impl Session {
         if let Some((code, dropped)) = stream.stopped
             && stream.input == Input::Open
             && stream.is_output_over()
-            && (stream.released.is_none() || code != 0 || dropped as u64 > max_discarded(stream.is_download))
+            && (stream.released.is_none() || code != 0 || dropped as u64 > stream.max_discarded)
         {
             self.quic.stop(to_wire(id), code);
             stream.input = Input::Reset(code);

@@ -264,7 +264,7 @@ impl Session {
         inbound.map(|(id, _)| id.get()).fold(self.last_forgotten, u32::max)
     }
 
-    pub(crate) fn release(&mut self, id: StreamId) {
+    pub(crate) fn release_with_limit(&mut self, id: StreamId, max_discarded: u64) {
         let is_over = self.is_over;
         let check_at = self.now.saturating_add(self.config.linger_timeout);
         let Some(stream) = self.held(id) else { return };
@@ -272,6 +272,7 @@ impl Session {
             return self.reset(id, codes::stream::NO_ERROR);
         }
 
+        stream.max_discarded = max_discarded;
         stream.released = Some((stream.stats.bytes_sent, 0));
         self.check_released_at.get_or_insert(check_at);
         self.discard_input(id, codes::stream::NO_ERROR);

@@ -42,8 +42,8 @@ pub(super) struct Stream {
     /// Whether the peer is known to have all data that the library has taken. Checked only at a finish or a close.
     pub(super) is_acknowledged: bool,
     pub(super) purpose: Purpose,
-    /// After its release, it discards less input before it is stopped.
-    pub(super) is_download: bool,
+    /// Set at its release: the bytes of input that it can discard before it is stopped.
+    pub(super) max_discarded: u64,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,
     /// When it last passed data to the library, in turns of the session.

@@ -5,7 +5,7 @@ use alloc::{boxed::Box, vec::Vec};
 use super::{
     OpenError, Priority, Purpose, Session, StreamId,
     flow::{ReceiveWindow, SendWindow},
-    lingering::max_discarded,
+    lingering::MAX_DISCARDED,
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
@@ -163,8 +163,13 @@ impl Session {
     /// still sent, and input is discarded until the remote finishes, too: after a reset, some peers would drop data
     /// that they have not read yet. The stream stays live until then. It is reset if it makes no progress for
     /// [`linger_timeout`](super::Config::linger_timeout) after the remote has received everything, or once more than
-    /// [`MAX_DISCARDED`](super::MAX_DISCARDED) bytes were discarded.
+    /// [`MAX_DISCARDED`] bytes were discarded.
     pub fn release(&mut self, id: StreamId) {
+        self.release_with_limit(id, MAX_DISCARDED);
+    }
+
+    /// Works like [`release`](Self::release), and discards at most `max_discarded` bytes.
+    pub(crate) fn release_with_limit(&mut self, id: StreamId, max_discarded: u64) {
         let can_flush = self.can_flush();
         let due = self.now.saturating_add(self.config.linger_timeout);
         let Some(stream) = self.held_stream(id) else { return };
@@ -175,7 +180,7 @@ impl Session {
 
         let send_half = stream.send_half;
         let stats = stream.stats;
-        let max_received = stats.bytes_received.saturating_add(max_discarded(stream.is_download));
+        let max_received = stats.bytes_received.saturating_add(max_discarded);
         self.discard_received(id);
         self.lingering.insert(id, due, stats.frames_sent, max_received);
         self.let_go(id, send_half);

@@ -17,15 +17,6 @@ use crate::{Instant, collections::OrdMap};
 /// enough to end a download without a reader soon.
 pub const MAX_DISCARDED: u64 = 16 * 1024 * 1024;
 
-/// Replaces [`MAX_DISCARDED`] for a download that the application has given up. A response that is nearly complete still
-/// ends without a reset.
-const MAX_DISCARDED_DOWNLOAD: u64 = 64 * 1024;
-
-/// Returns the number of bytes that a released stream can discard.
-pub(crate) fn max_discarded(is_download: bool) -> u64 {
-    if is_download { MAX_DISCARDED_DOWNLOAD } else { MAX_DISCARDED }
-}
-
 /// For how many [linger timeouts](super::Config::linger_timeout) the application's unsent data waits for a reader that
 /// pauses. Stops a peer that never reads from filling the connection with such streams.
 pub(crate) const MAX_PAUSED_CHECKS: u8 = 15;
@@ -75,7 +66,7 @@ impl Lingering {
         self.0.as_ref().map(|table| table.next)
     }
 
-    /// Whether the stream has received more than [`max_discarded`] bytes since it was released.
+    /// Whether the stream has received more than its limit since it was released.
     pub(super) fn is_flooded(&self, id: StreamId, bytes_received: u64) -> bool {
         self.0
             .as_ref()

@@ -42,7 +42,7 @@ pub(crate) use header::go_away_frame;
 pub(crate) use header::recode_header;
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
-pub(crate) use lingering::{MAX_PAUSED_CHECKS, max_discarded};
+pub(crate) use lingering::MAX_PAUSED_CHECKS;
 pub(crate) use memory::Account;
 pub use memory::{MemoryLimits, MemoryPool};
 pub(crate) use outstanding::{Outstanding, Purpose};

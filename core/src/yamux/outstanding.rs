@@ -68,13 +68,6 @@ impl Session {
         }
     }
 
-    /// Lowers the amount of input that the stream discards after its release.
-    pub(crate) fn mark_download(&mut self, id: StreamId) {
-        if let Some(stream) = self.held_stream(id) {
-            stream.is_download = true;
-        }
-    }
-
     /// The state of a stream's output, if it has this purpose.
     pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
         match self.streams.get(&id).filter(|stream| purpose != Purpose::Untracked && !stream.is_reset()) {

@@ -128,8 +128,6 @@ pub(super) struct Stream {
     /// Bytes that the stream can still send in its turn; 0 while it waits for one.
     pub(super) deficit: u32,
     pub(super) purpose: Purpose,
-    /// After its release, it discards less input before it is reset.
-    pub(super) is_download: bool,
     /// The first ping after its last data frame.
     pub(super) confirming_ping: PingId,
     pub(super) stats: StreamStats,
@@ -191,7 +189,6 @@ impl Stream {
             priority: Priority::default(),
             deficit: 0,
             purpose: Purpose::Untracked,
-            is_download: false,
             confirming_ping: PingId::default(),
             stats: StreamStats::default(),
         }

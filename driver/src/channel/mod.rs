@@ -296,7 +296,7 @@ impl Channel {
             Poll::Ready(outcome) => Ok(outcome),
             Poll::Pending => Err(Interest::Flushed(peer)),
         };
-        self.shared.machine.wait(check).await
+        self.shared.machine.wait_unconstrained(check).await
     }
 
     /// Waits for the next message that the channel has given up. `None` once it is closed and has no more.

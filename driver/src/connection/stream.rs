@@ -241,6 +241,16 @@ impl Stream {
         }
     }
 
+    /// Gives up the stream of a machine.
+    pub(crate) fn abandon(self, code: Option<u32>) {
+        // The drop that follows wakes the connection's task.
+        self.shared.update(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).abandon(code);
+            }
+        });
+    }
+
     pub(crate) fn cut_off(&self, code: u32) {
         self.update_and_wake(|mut stream| stream.reset(code));
     }

@@ -355,8 +355,8 @@ impl Transport for NodeTransport {
     }
 
     fn release(&mut self, id: StreamId, reset: Option<u32>) {
-        if let (Some(mut stream), Some(code)) = (self.remove(id), reset) {
-            stream.reset(code);
+        if let Some(stream) = self.remove(id) {
+            stream.abandon(reset);
         }
     }
 }

@@ -129,7 +129,7 @@ impl Topic {
 
     /// Explains why messages may not arrive. Print the result.
     pub fn diagnose(&self) -> Diagnosis {
-        let Membership { mesh, name, joined } = &*self.0;
+        let Membership { mesh, name, joined, .. } = &*self.0;
         let discovery = mesh.0.discovery.problems();
         let lagged = joined.messages.dropped();
         mesh.0.machine.without_waking(|mesh, _| mesh.diagnose_with(name, discovery, lagged))

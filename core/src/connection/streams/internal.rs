@@ -48,7 +48,7 @@ impl Streams {
 
     /// Releases the connection's own stream.
     pub(in crate::connection) fn release_internal(&mut self, id: StreamId) {
-        self.session.release(id);
+        self.session.release_with_limit(id, crate::yamux::MAX_DISCARDED);
         if let Some(entry) = self.entries.remove(&id) {
             self.deadlines.remove(entry.deadline, id);
         }

@@ -4,7 +4,7 @@ use super::{Entry, Streams};
 use crate::{
     ProtocolId,
     connection::mux::Mux,
-    yamux::{Outstanding, Purpose, StreamId},
+    yamux::{MAX_DISCARDED, Outstanding, Purpose, StreamId},
 };
 
 /// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
@@ -27,6 +27,9 @@ const CHANNEL: &str = "/septa/channel/";
 
 /// Up to this many bytes of output, any response shows that they have arrived. More can still be on a slow line.
 const MAX_ANSWERED_LEN: u64 = 4 * 1024;
+/// Replaces [`MAX_DISCARDED`] for a download that the application has given up. A response that is nearly complete still
+/// ends without a reset.
+const MAX_DISCARDED_DOWNLOAD: u64 = 64 * 1024;
 
 /// The purpose of a new stream.
 pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool) -> Purpose {
@@ -69,12 +72,13 @@ impl Entry {
         }
     }
 
-    /// Whether the application has sent only a short request, and wanted the response. Its release is then a
-    /// cancellation. In any other case, the peer may write while it still works through an upload.
-    pub(super) fn is_download(&self) -> bool {
-        self.purpose == Purpose::Unsolicited
-            && self.traffic.sent <= MAX_ANSWERED_LEN
-            && (self.has_response || self.awaits_response)
+    /// The bytes of input that the stream can discard after its release.
+    ///
+    /// After a short request whose response was wanted, a release is a cancellation. In any other case, the peer may
+    /// write while it still works through an upload.
+    pub(super) fn max_discarded(&self) -> u64 {
+        let is_request = self.purpose == Purpose::Unsolicited && self.traffic.sent <= MAX_ANSWERED_LEN;
+        if is_request && (self.has_response || self.awaits_response) { MAX_DISCARDED_DOWNLOAD } else { MAX_DISCARDED }
     }
 
     /// Lets the session report the loss of a finished stream's output.

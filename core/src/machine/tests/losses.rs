@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::world::{SECOND, World, probes};
 use crate::{
     Instant, PeerId, ProtocolId,
-    machine::{Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation},
-    node::Event,
+    machine::{Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Transport, Violation},
+    node::{Event, UndeliveredCause},
     testing::{
         hosts::peer,
         machines::{Messages, PROBE},
@@ -57,6 +57,24 @@ fn a_peer_that_keeps_replacing_its_unread_stream_is_reported_once() {
         world.run(SECOND);
     }
     assert_eq!(unread(&world), [peer(1)]);
+}
+
+#[test]
+fn the_release_of_an_unfinished_stream_is_reported_unless_a_machine_owns_it() {
+    for is_of_machine in [false, true] {
+        let mut world = World::new(2, probes::<Messages>(1, Limits::default())).star();
+        let stream = world.inject(1, b"unsent");
+        let host = &mut world.net.hosts[1];
+        if is_of_machine {
+            Transport::release(host, stream, None);
+        } else {
+            host.stream(stream).unwrap().release();
+        }
+        world.run(SECOND);
+        let is_report =
+            |event: &Event| matches!(event, Event::Undelivered(it) if it.cause == UndeliveredCause::Unfinished);
+        assert_eq!(world.node_events.iter().any(is_report), !is_of_machine);
+    }
 }
 
 struct Echo {

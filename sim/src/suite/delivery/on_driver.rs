@@ -136,7 +136,12 @@ impl Scheduler for OnDriver {
 
 /// Polls the pending call, or else `new`.
 fn poll_call<T>(call: &mut Call<T>, cx: &mut Context<'_>, new: impl Future<Output = T> + Send + 'static) -> Poll<T> {
-    let outcome = call.get_or_insert_with(|| Box::pin(new)).as_mut().poll(cx);
+    let future = call.get_or_insert_with(|| Box::pin(new));
+    let mut outcome = future.as_mut().poll(cx);
+    // The first poll may only have yielded, and the application takes `Pending` for an empty queue.
+    if outcome.is_pending() {
+        outcome = future.as_mut().poll(cx);
+    }
     if outcome.is_ready() {
         *call = None;
     }
