@@ -13,9 +13,9 @@ const TIMEOUT: Duration = Duration::from_secs(100);
 
 #[derive(Clone, Copy)]
 enum Call {
-    OwnStream,
-    SharedStream,
-    PlainStream,
+    Exchange,
+    Multiplexed,
+    Stream,
 }
 
 async fn start(key: u8) -> Result<Node> {
@@ -48,14 +48,14 @@ async fn run_client(key: u8, address: Multiaddr, call: Call, seconds: u8) -> Res
     let node = start(key).await?;
     let server = node.keep(&address)?;
     match call {
-        Call::OwnStream => {
+        Call::Exchange => {
             let jobs = node.typed_requests::<u8, ()>("/job/1", Format::Cbor)?.with_timeout(TIMEOUT);
             jobs.request(server, &seconds).await?;
         }
-        Call::SharedStream => {
+        Call::Multiplexed => {
             node.requests("job", RequestOptions::default())?.request(server, [seconds], TIMEOUT).await?;
         }
-        Call::PlainStream => {
+        Call::Stream => {
             let mut stream = node.open(&address, "/plain/1").await?;
             stream.send(&[seconds]).await?;
             assert_eq!(stream.read_all(4).await?, "done");
@@ -91,15 +91,15 @@ fn check(call: Call) {
 
 #[test]
 fn a_request_on_its_own_stream_outlasts_a_second_run() {
-    check(Call::OwnStream);
+    check(Call::Exchange);
 }
 
 #[test]
 fn a_request_on_the_shared_stream_outlasts_a_second_run() {
-    check(Call::SharedStream);
+    check(Call::Multiplexed);
 }
 
 #[test]
 fn a_plain_stream_outlasts_a_second_run() {
-    check(Call::PlainStream);
+    check(Call::Stream);
 }

@@ -19,6 +19,7 @@ async fn pair() -> Result<(Node, Node)> {
     Ok((server, client))
 }
 
+#[allow(clippy::disallowed_methods, reason = "the work must block its thread")]
 fn work() {
     std::thread::sleep(Duration::from_millis(1));
 }

@@ -226,8 +226,10 @@ pub fn requests_count_as_messages(ends: &Ends) {
             select(pin!(ask(near, bob, 10)), pin!(answer(far, alice))).await;
         }
         let unanswered = pin!(near.request(bob, b"?", LONG));
-        let _taken = select(unanswered, pin!(far.next())).await;
+        let next = pin!(far.next());
+        let Either::Right((taken, _)) = select(unanswered, next).await else { panic!("it has ended") };
         assert_eq!([alice.messages(bob), bob.messages(alice)], [(3, 4), (4, 3)]);
+        taken.refuse("counted").unwrap();
     });
 }
 

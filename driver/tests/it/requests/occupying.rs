@@ -89,9 +89,9 @@ fn cancellations_are_heard_behind_requests_for_which_there_is_no_room() {
     nodes.run(async {
         let requests = connected(&nodes, Mode::Many, &RequestOptions::default()).await;
         let asking: Vec<_> =
-            (0..65).map(|number| ask(&nodes, &requests[1], nodes.peer(0), &[number], ENOUGH)).collect();
+            (0..225).map(|number| ask(&nodes, &requests[1], nodes.peer(0), &[number], ENOUGH)).collect();
         let held = taken(&nodes, &requests[0]).await;
-        assert_eq!(held.len(), 64);
+        assert_eq!(held.len(), 224);
         drop(asking);
         for request in &held {
             request.cancelled().await;
