@@ -213,13 +213,17 @@ class Node:
 
         Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
         its own limit or is shutting down is asked again for 10 seconds, and then StreamResetError is raised. A peer
-        that is kept or has been connected is dialed again for as long, and then DialError is raised.
+        that is kept or has been connected is dialed again for as long.
         """
         driver = self._running()
         handle = self._command().connect_and_open(peer, protocol)
         stream = self._new_stream(handle, peer_id_of(peer), protocol)
+        was_connected = stream.peer in self._peers.connections and stream.peer not in self._peers.leaving
         try:
-            if refusal := await driver.negotiated(handle):
+            refusal = await driver.negotiated(handle)
+            if was_connected and isinstance(refusal, DialError):
+                raise ConnectionLostError(f"connection lost: {refusal}")
+            if refusal:
                 raise refusal
             # Raises if it was the end of the node that woke this task.
             self._running()
