@@ -126,7 +126,7 @@ fn what_was_said_is_there_in_the_clear_and_in_order() {
                 "alice         connection 1 > noise record, ",
                 r#"alice         connection 1 > yamux data SYN stream 3 length 50 "\x13/multistream/1.0.0\n\x11/test/greeting/1\ngood morning""#,
                 r#"bob           connection 1 > yamux data ACK stream 3 length 52 "\x13/multistream/1.0.0\n\x11/test/greeting/1\ngood \"evening\"""#,
-                "alice         connection 1 > yamux go away stream 0 length ",
+                "alice         connection 1 > yamux go away FIN stream 0 length ",
                 "alice         connection 1 ends its output",
                 "connection 1 is closed",
                 "# FAILED: not met: nothing: there is\\nsomething",

@@ -17,7 +17,7 @@ pub struct Config {
     /// responses from filling memory. Default: 1000.
     pub max_pending: usize,
     /// Maximum number of requests being answered, per stream. Further ones are held. Stops a peer that sends requests
-    /// faster than the application answers them. Default: 224, which leaves other protocols 32 of a connection's streams.
+    /// faster than the application answers them. Keep it below a connection's `max_streams`. Default: 224.
     #[doc(alias = "max_inbound_requests")]
     pub max_answering: usize,
     /// Maximum number of requests held until others are answered, per stream. Stops a fast peer from filling memory.

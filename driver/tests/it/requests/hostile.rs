@@ -186,6 +186,7 @@ fn an_asker_that_does_not_read_stops_itself_only() {
     let nodes = Nodes::new(calm(), 2);
     nodes.run(async {
         let mut options = RequestOptions::default();
+        options.config.max_answering = 64;
         options.config.watermarks.high_bytes = 500_000;
         options.config.watermarks.low_bytes = 100_000;
         let far = Mode::Many.open(&nodes, 1, options).unwrap();

@@ -213,7 +213,8 @@ fn a_disconnect_that_waits_for_a_reader_sends_nothing_meanwhile() {
                 }
             });
         }
-        simulation.run_for(Duration::from_millis(6250)).unwrap();
+        // Ends that close at once trade ever shorter stateless resets for a while (RFC 9000, section 10.3.3).
+        simulation.run_for(Duration::from_millis(6450)).unwrap();
         let before = simulation.stats().bytes;
         simulation.run_for(SECOND / 2).unwrap();
         assert_eq!(simulation.stats().bytes, before, "{case:?}");
