@@ -84,6 +84,8 @@ class Driver:
             self._report_losses()
 
     def _report_losses(self) -> None:
+        # Without a deadline first, or the open stream of each cancelled handler would count as lost data.
+        self.host.shutdown()
         self.host.shutdown(0)
         while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):
             self._has_stopped = isinstance(event, Stopped)
