@@ -55,10 +55,6 @@ impl<'m, K, V> Entry<'m, K, V> {
 
 #[expect(clippy::indexing_slicing, reason = "the index was in bounds, and the array has been borrowed since")]
 impl<'m, K, V> OccupiedEntry<'m, K, V> {
-    pub(crate) fn key(&self) -> &K {
-        &self.pairs[self.index].0
-    }
-
     pub(crate) fn into_mut(self) -> &'m mut V {
         &mut self.pairs[self.index].1
     }

@@ -44,7 +44,7 @@ macro_rules! call_map {
                 $Entry::Vacant(entry) => show([entry.insert(value)]),
             },
             6 => show($map.pop_first()),
-            7 => show($map.first_entry().map(|entry| (*entry.key(), entry.remove()))),
+            7 => show($map.first_entry().map(|entry| entry.remove())),
             8 => show($map.range(bounds(key, value)).rev().collect::<Vec<_>>()),
             9 => show($map.range_mut(bounds(key, value)).map(|(_, old)| replace(old, value)).collect::<Vec<_>>()),
             10 => {
