@@ -28,8 +28,8 @@ impl Host {
     ///
     /// New connections, requests and streams of peers are refused. Once the application has answered its requests, it
     /// can no longer dial or send. Each wait ends after 10 s without progress, and the connections then
-    /// [close](crate::Connection::close) within their own limits. [`Undelivered`](crate::node::Event::Undelivered)
-    /// reports the rest. [`Event::ShutDown`](super::Event::ShutDown) follows once the last socket is closed.
+    /// [close](crate::Connection::close) within their own limits. [`Undelivered`](node::Event::Undelivered)
+    /// reports the rest. [`Event::ShutDown`] follows once the last socket is closed.
     pub fn shutdown(&mut self, now: Instant) {
         self.begin_shutdown(now, None, false);
     }
