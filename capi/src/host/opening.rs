@@ -7,13 +7,16 @@ use septa_core::{
     opener::{OpenId, OpenOutcome, Opener},
 };
 
-use super::{Host, Running, streams::Held};
+use super::{
+    Host, Running,
+    streams::{Held, no_room},
+};
 use crate::{Error, Event, Output, Result, address::parse};
 
 /// Exists from the first call on.
 pub(super) struct Opening {
     opener: host::Running<Opener>,
-    /// The handle of each call that has not ended. `max_held_streams` bounds them.
+    /// The handle of each call that has not ended. Only the program adds to them.
     handles: BTreeMap<OpenId, u64>,
 }
 
@@ -44,6 +47,11 @@ impl Host {
 }
 
 impl Running {
+    /// Counts the handles that still wait for their stream.
+    pub(super) fn opening_count(&self) -> usize {
+        self.opening.as_ref().map_or(0, |opening| opening.handles.len())
+    }
+
     /// Gives up the call of a stream that is not open yet, if there is one.
     pub(super) fn cancel_opening(&mut self, handle: u64) {
         let call = self.streams.get_mut(&handle).and_then(|held| held.call.take());
@@ -55,6 +63,7 @@ impl Running {
 
     /// Queues the events for the next outcome of the opener. False if `machine` is another, or there is none.
     pub(super) fn take_opened(&mut self, machine: MachineId) -> bool {
+        let has_room = self.has_room();
         let Some(opening) = self.opening.as_mut().filter(|opening| opening.opener.id() == machine) else {
             return false;
         };
@@ -71,6 +80,15 @@ impl Running {
 
         held.call = None;
         let user = held.user;
+        let result = match result {
+            Ok(id) if !has_room => {
+                if let Some(unwanted) = self.core.stream(id) {
+                    unwanted.release();
+                }
+                Err(no_room())
+            }
+            result => result.map_err(Error::from),
+        };
         match result {
             Ok(id) => {
                 held.id = Some(id);
@@ -83,8 +101,7 @@ impl Running {
                 self.pending.push_back(Output::Event(Event::Writable { socket, stream, user }));
                 self.pending.push_back(Output::Event(Event::Readable { socket, stream, user }));
             }
-            Err(failure) => {
-                let error = Error::from(failure);
+            Err(error) => {
                 held.reset_code = error.reset_code();
                 self.pending.push_back(Output::Event(Event::StreamRefused { socket: 0, stream, user, error }));
             }

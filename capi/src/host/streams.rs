@@ -131,13 +131,14 @@ impl Running {
 
     pub(super) fn check_room(&self) -> Result<()> {
         if !self.has_room() {
-            return Err(ErrorKind::Limit.because("max_held_streams is reached; close streams that have ended"));
+            return Err(no_room());
         }
         Ok(())
     }
 
-    fn has_room(&self) -> bool {
-        self.streams.len() < self.max_held_streams
+    pub(super) fn has_room(&self) -> bool {
+        // Calls that wait their turn hold no stream yet, and must not lock out the peers' streams.
+        self.streams.len().saturating_sub(self.opening_count()) < self.max_held_streams
     }
 
     fn hold(&mut self, id: StreamId, user: u64) -> u64 {
@@ -160,4 +161,8 @@ impl Running {
 
 fn unknown() -> Error {
     ErrorKind::Unknown.because("there is no such stream; it may have been closed")
+}
+
+pub(super) fn no_room() -> Error {
+    ErrorKind::Limit.because("max_held_streams is reached; close streams that have ended")
 }

@@ -116,3 +116,17 @@ fn a_stream_that_waits_for_its_peer_is_blocked_and_can_be_cancelled() {
     let accepted = take!(pair.b, Event::Accepted { stream, .. } => stream);
     assert_eq!(pair.b.read(accepted), Ok(b"hello".to_vec()));
 }
+
+#[test]
+fn an_open_counts_as_a_held_stream_only_once_it_has_one() {
+    let mut pair = Pair::joined(&[("max_held_streams", 2)]);
+    pair.stream();
+
+    let [first, second] = [(); 2].map(|()| pair.b.host.connect_and_open(0, &pair.a.id, ECHO, 0).unwrap());
+    pair.settle();
+
+    assert_eq!(take!(pair.b, Event::Negotiated { stream, .. } => stream), first);
+    let (stream, error) = take!(pair.b, Event::StreamRefused { stream, error, .. } => (stream, error));
+    assert_eq!(stream, second);
+    assert_fails(Err::<(), _>(error), Limit, "max_held_streams");
+}
