@@ -15,9 +15,11 @@ use septa_core::{
     connection::{CloseReason, Priority, ProtocolError, codes},
     quic::{self, Datagrams, Event, MAX_DATAGRAM_LEN, Path, Read, Status},
     tls::Alert,
+    yamux::Receipt,
 };
 
 use crate::{
+    close_summary::CloseSummary,
     congestion::Congestion,
     endpoint::Shared,
     handshake::Starter,
@@ -30,8 +32,6 @@ use crate::{
 
 /// The reason of a close that may have lost data. It tells the peer what a reset of TCP would.
 const ABORTED: &[u8] = b"aborted";
-/// The reason of a graceful close begins with this. The number of the last stream that may have been handled follows.
-const LAST_STREAM: &str = "last stream ";
 /// The most datagrams in one batch, which is also the limit of Linux for GSO.
 const MAX_SEGMENTS: usize = 64;
 
@@ -62,7 +62,7 @@ pub(crate) struct Connection {
     earliest: Instant,
     /// Whether waiting after the close is useless: the peer has closed, too, or has never been heard.
     is_alone: bool,
-    last_stream_of_close: Option<u32>,
+    remote_close: Option<Box<CloseSummary>>,
 }
 
 impl Connection {
@@ -94,7 +94,7 @@ impl Connection {
             deadline: None,
             earliest: Instant::EPOCH,
             is_alone: false,
-            last_stream_of_close: None,
+            remote_close: None,
         }
     }
 
@@ -223,7 +223,7 @@ impl quic::Connection for Connection {
                 quinn_proto::Event::Connected => self.secured(),
                 quinn_proto::Event::ConnectionLost { reason } => {
                     self.is_alone |= !matches!(reason, ConnectionError::TransportError(_));
-                    self.last_stream_of_close = last_stream_of(&reason);
+                    self.remote_close = CloseSummary::of(&reason).map(Box::new);
                     Event::Ended(reason_of(reason, &self.starter))
                 }
                 quinn_proto::Event::Stream(event) => match event {
@@ -282,13 +282,17 @@ impl quic::Connection for Connection {
         self.close_with(now, code, Bytes::from_static(reason));
     }
 
-    fn close_after(&mut self, now: Instant, code: u32, last_stream: u32) {
-        // A reason is shortened to fit its packet. The full stop shows that the number is whole.
-        self.close_with(now, code, format!("{LAST_STREAM}{last_stream}.").into());
+    fn close_after(&mut self, now: Instant, code: u32, last_stream: u32, receipts: &[Receipt]) {
+        let summary = CloseSummary { last_stream, receipts: receipts.to_vec() };
+        self.close_with(now, code, summary.encode().into());
     }
 
     fn last_stream_of_close(&self) -> Option<u32> {
-        self.last_stream_of_close
+        self.remote_close.as_ref().map(|close| close.last_stream)
+    }
+
+    fn receipts_of_close(&self) -> &[Receipt] {
+        self.remote_close.as_ref().map_or(&[], |close| &close.receipts)
     }
 
     fn is_over(&self) -> bool {
@@ -364,11 +368,6 @@ impl quic::Connection for Connection {
     fn is_acknowledged(&mut self, unfinished: u64) -> bool {
         send_window::is_empty(&mut self.quinn, stream_id(unfinished))
     }
-}
-
-fn last_stream_of(error: &ConnectionError) -> Option<u32> {
-    let ConnectionError::ApplicationClosed(close) = error else { return None };
-    str::from_utf8(&close.reason).ok()?.strip_prefix(LAST_STREAM)?.strip_suffix('.')?.parse().ok()
 }
 
 impl Drop for Connection {

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod clock;
+mod close_summary;
 mod config;
 mod congestion;
 mod connection;

@@ -60,7 +60,7 @@
 pub use septa_core::multiaddr::Transport;
 pub use septa_driver::{Disk, EventLoop};
 pub use septa_sim_engine::{
-    Failed, Failure, Menu, NatOptions, Run, Scenario, Simulation, check, history, main,
+    Failed, Failure, LinkOptions, Menu, NatOptions, Run, Scenario, Simulation, check, history, main,
     plan::{FaultKind, Plan},
     plan_of, play,
 };

@@ -1,4 +1,4 @@
-//! A client runs twice with one key, so the server replaces the connection of the first run.
+//! A client or a server runs twice with one key, so the connection of the second run replaces that of the first.
 
 use std::time::Duration;
 
@@ -102,4 +102,36 @@ fn a_request_on_the_shared_stream_outlasts_a_second_run() {
 #[test]
 fn a_plain_stream_outlasts_a_second_run() {
     check(Call::Stream);
+}
+
+#[test]
+fn calls_go_to_the_new_server_while_the_old_one_drains() {
+    async fn deploy(_: Context) -> Result<()> {
+        for (server_key, client_key) in [(1, 2), (2, 1)] {
+            let old = start(server_key).await?;
+            serve_jobs(&old)?;
+            let address = old.bind("tcp://0.0.0.0:0").await?;
+
+            let client = start(client_key).await?;
+            let server = client.keep(&address)?;
+            let jobs = client.typed_requests::<u8, ()>("/job/1", Format::Cbor)?;
+            let long = tokio::spawn(jobs.with_timeout(TIMEOUT).request(server, &80));
+            sleep(SECOND).await;
+
+            let shutdown = tokio::spawn(async move { old.shutdown_checked(TIMEOUT).await });
+            sleep(SECOND).await;
+            let short = tokio::spawn(jobs.request(server, &0));
+            sleep(3 * SECOND).await;
+            let new = start(server_key).await?;
+            serve_jobs(&new)?;
+            new.bind(format!("tcp://0.0.0.0:{}", address.socket_addr().unwrap().port())).await?;
+
+            short.await??;
+            long.await??;
+            shutdown.await??;
+            jobs.request(server, &0).await?;
+        }
+        Ok(())
+    }
+    Test::new().faults([]).client("machine", deploy).check(0..2);
 }

@@ -1,6 +1,6 @@
 //! Closing a connection: draining, GoAway, lingering, closed.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use core::{mem, time::Duration};
 
 use super::{
@@ -13,7 +13,7 @@ use crate::{
     Instant, ProtocolId, Role,
     node::UndeliveredCause,
     time::TimerTable,
-    yamux::{self, Outstanding},
+    yamux::{self, Outstanding, Receipt, StreamId},
 };
 
 /// How soon after [`Event::Open`] an unexplained end counts as a denial by the listener. Listeners decide at once, and
@@ -100,8 +100,9 @@ impl Connection {
         }
     }
 
-    /// Returns until when a shutdown waits for the inbound streams whose protocols `is_work` selects.
-    pub(crate) fn busy_until(&mut self, now: Instant, is_work: &dyn Fn(&ProtocolId) -> bool) -> Instant {
+    /// Returns until when a shutdown waits for the inbound streams that `is_work` selects.
+    #[doc(hidden)]
+    pub fn busy_until(&mut self, now: Instant, is_work: &dyn Fn(StreamId, &ProtocolId) -> bool) -> Instant {
         let Phase::Open(streams) = &mut self.phase else { return Instant::EPOCH };
         streams.inbound_busy_until(now, self.role, is_work)
     }
@@ -239,7 +240,8 @@ impl Connection {
     /// Handles the peer's GoAway. Other implementations drop every stream when they send one, so sending the rest of
     /// our data would be pointless.
     pub(super) fn remote_go_away(&mut self, code: u32) {
-        let reason = if self.was_denied(1) { CloseReason::DeniedByRemote } else { CloseReason::Remote { code } };
+        let is_denial = code != codes::connection::SHUTDOWN && self.was_denied(1);
+        let reason = if is_denial { CloseReason::DeniedByRemote } else { CloseReason::Remote { code } };
         self.linger(reason);
     }
 
@@ -291,11 +293,21 @@ impl Connection {
             _ => false,
         };
         if speaks_yamux && !self.is_holding_back() {
+            for receipt in self.receipts() {
+                self.sealed_output.extend_from_slice(receipt.frames().as_flattened());
+            }
             let frame = yamux::go_away_frame(code, self.is_septa() && self.has_answered_all());
             self.sealed_output.extend_from_slice(&frame);
             self.linger(reason);
         } else {
             self.closed(reason);
+        }
+    }
+
+    pub(super) fn receipts(&mut self) -> Vec<Receipt> {
+        match &mut self.phase {
+            Phase::Open(streams) => streams.receipts(),
+            _ => Vec::new(),
         }
     }
 
@@ -327,7 +339,7 @@ impl Connection {
         let is_lost = match reason {
             // Peers usually close right after the last data that they expect, before a ping could confirm it.
             CloseReason::Local | CloseReason::Remote { .. } | CloseReason::Eof => {
-                outstanding >= Outstanding::Unanswered
+                outstanding >= Outstanding::Unanswered || streams.has_overtaken_data()
             }
             _ => outstanding != Outstanding::Nothing,
         };

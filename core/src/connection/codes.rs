@@ -36,6 +36,29 @@ pub mod stream {
     ///
     /// The peer sends a request again after this code, so never use it for one that was acted on.
     pub const NOT_HANDLED: u32 = 0x5e04;
+    /// Septa's own: the application has dropped the stream without reading its data.
+    pub(crate) const UNREAD: u32 = 0x5e05;
+    /// Septa's own: a machine reads no further. The low 16 bits are those of the number of bytes that have arrived.
+    pub(crate) const RECEIPT: u32 = 0x5e5e_0000;
+
+    /// Returns the code of a [`RECEIPT`] for `len` bytes.
+    pub(crate) fn receipt(len: u64) -> u32 {
+        RECEIPT | (len & 0xffff) as u32
+    }
+
+    pub(crate) fn is_receipt(code: u32) -> bool {
+        code & !0xffff == RECEIPT
+    }
+
+    /// If `code` is a [`RECEIPT`], returns at least how many of `len` bytes had not arrived.
+    pub(crate) fn missing(code: u32, len: u64) -> Option<u32> {
+        is_receipt(code).then(|| receipt(len).wrapping_sub(code) & 0xffff)
+    }
+
+    /// Returns the code that the application sees. To it, every drop is a reset with code 0.
+    pub(crate) fn visible(code: u32) -> u32 {
+        if code == UNREAD || is_receipt(code) { NO_ERROR } else { code }
+    }
 
     /// Returns what to try after the peer has sent `code`.
     pub(crate) fn hint(code: u32) -> Option<&'static str> {

@@ -250,10 +250,11 @@ impl Connection {
     pub(super) fn close_quic(&mut self, code: Option<u32>) {
         let now = self.now;
         let is_septa = self.is_septa();
+        let receipts = self.receipts();
         if let Some(session) = self.quic() {
             let last_taken = session.last_taken();
             match code {
-                Some(code) if is_septa => session.quic.close_after(now, code, last_taken),
+                Some(code) if is_septa => session.quic.close_after(now, code, last_taken, &receipts),
                 _ => session.quic.close(now, code),
             }
             if code.is_none() {

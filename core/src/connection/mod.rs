@@ -261,7 +261,8 @@ impl Connection {
         self.advance(now);
         let now = self.now;
         if self.timers.expire(Timer::Upgrade, now) {
-            return self.closed(self.reason_of_upgrade_timeout());
+            let reason = if self.closes_when_secured() { CloseReason::Local } else { self.reason_of_upgrade_timeout() };
+            return self.closed(reason);
         }
         if self.timers.expire(Timer::WriteStall, now) {
             self.write_stall_timed_out();
@@ -349,14 +350,21 @@ impl Connection {
 
         let purpose = protocols.first().map(|protocol| streams::purpose_of(protocol, false)).unwrap_or_default();
         let opened = streams.open(negotiation, purpose, &mut cx);
-        if opened == Err(yamux::OpenError::Blocked) {
-            streams.opening.arm();
+        match opened {
+            Err(yamux::OpenError::Blocked) => streams.opening.arm(),
+            Err(yamux::OpenError::IdsExhausted) => self.report_lack_of_ids(),
+            _ => {}
         }
         opened.map_err(|error| match error {
             yamux::OpenError::Blocked => OpenError::Blocked,
             yamux::OpenError::IdsExhausted => OpenError::IdsExhausted,
             yamux::OpenError::GoneAway | yamux::OpenError::Closing => OpenError::Closing,
         })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn use_up_stream_ids(&mut self) {
+        self.any_streams().and_then(|streams| streams.session.yamux_mut()).unwrap().next_id = None;
     }
 
     /// Returns the next inbound stream whose protocol is agreed. After `None`, [`Event::Incoming`] announces the next

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use core::mem;
 
-use super::{Connection, phase::Phase, watchdog::Watchdog};
+use super::{Connection, Timer, codes::connection::SHUTDOWN, phase::Phase, watchdog::Watchdog};
 use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
@@ -34,6 +34,10 @@ pub(super) struct Reporting {
     probe: u32,
     /// See [`Report::loss`].
     loss: Option<(u16, UndeliveredCause)>,
+    /// See [`Report::lacks_ids`].
+    lacks_ids: bool,
+    /// Whether the node shuts down, and the handshake goes on only so that the dialer can be told.
+    closes_when_secured: bool,
     pub(super) watchdog: Watchdog,
 }
 
@@ -67,10 +71,38 @@ impl Connection {
             ConnectionMessage::Policy(protocols) => self.serve(protocols),
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Retire { code } => self.retire(now, code),
+            ConnectionMessage::Close { code: SHUTDOWN } | ConnectionMessage::CloseBy { .. }
+                if self.role == Role::Listener
+                    && matches!(self.phase, Phase::Handshaking(_) | Phase::QuicHandshake(_)) =>
+            {
+                self.close_when_secured();
+            }
             ConnectionMessage::Close { code } => self.close(now, code),
             ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
             ConnectionMessage::Abandon => self.handle_failure(now, ABANDONED),
             ConnectionMessage::Retired => {}
+        }
+    }
+
+    /// Gives the dialer the drain timeout for its last handshake message.
+    ///
+    /// It may already be sending calls. Only a close after the handshake can tell it that those were not handled.
+    fn close_when_secured(&mut self) {
+        let Some(reporting) = &mut self.reporting else { return };
+        reporting.closes_when_secured = true;
+        let end = self.now.saturating_add(self.config.drain_timeout);
+        self.timers.set(Timer::Upgrade, self.timers.get(Timer::Upgrade).map_or(end, |other| other.min(end)));
+    }
+
+    pub(super) fn closes_when_secured(&self) -> bool {
+        self.reporting.as_ref().is_some_and(|reporting| reporting.closes_when_secured)
+    }
+
+    /// Asks the node to replace this connection, because it has used up its stream IDs.
+    pub(super) fn report_lack_of_ids(&mut self) {
+        if let Some(reporting) = &mut self.reporting {
+            reporting.watchdog.has_changed |= !reporting.lacks_ids;
+            reporting.lacks_ids = true;
         }
     }
 
@@ -190,6 +222,7 @@ impl Connection {
             rtt: self.rtt(),
             probe,
             is_twin,
+            lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
             loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             usage: self.is_closed().then(|| Box::new(self.usage())),

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{
-    Connection, ReadError, WriteError,
+    Connection, ReadError, WriteError, codes,
     event::Wake,
     mux::Mux,
     phase::Phase,
@@ -182,11 +182,11 @@ impl Stream<'_> {
         self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
-    /// Sets whether the owner of a stream recovers from lost output by itself. If so, no loss is reported.
+    /// Sets whether the owner of a stream recovers by itself if the next writes are lost. If so, that is not reported.
     #[doc(hidden)]
     pub fn set_best_effort(&mut self, is_best_effort: bool) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.is_best_effort = is_best_effort;
+            entry.best_effort_from = is_best_effort.then(|| entry.tracked_len());
         }
     }
 
@@ -222,7 +222,7 @@ impl Stream<'_> {
         streams.finish(self.id).map_err(write_error)
     }
 
-    /// Aborts both halves and sends the peer an advisory code (see [`codes::stream`](super::codes::stream)).
+    /// Aborts both halves and sends the peer an advisory code (see [`codes::stream`]).
     ///
     /// Unsent data is lost. The stream no longer exists: later calls return `Unknown`, and it emits no more events.
     /// Does nothing once the connection has ended.
@@ -266,9 +266,12 @@ impl Stream<'_> {
     /// Prepares the release by a machine, which reports for itself: resets the stream with `code`, or if it is unfinished.
     #[doc(hidden)]
     pub fn abandon(&mut self, code: Option<u32>) {
-        let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) else { return };
+        let Some(streams) = self.connection.any_streams() else { return };
+        let code = if code == Some(codes::stream::RECEIPT) { Some(streams.receipt_code(self.id)) } else { code };
+        let Some((_, entry)) = streams.held(self.id) else { return };
+        entry.knows_reset = true;
         if code.is_some() || !(entry.finished || entry.is_finishing()) {
-            self.reset(code.unwrap_or(super::codes::stream::NO_ERROR));
+            self.reset(code.unwrap_or(codes::stream::NO_ERROR));
         }
     }
 
@@ -331,7 +334,10 @@ impl Stream<'_> {
                 }
                 Err(ReadError::Blocked)
             }
-            Err(yamux::ReadError::Reset(code)) => Err(ReadError::Reset(code)),
+            Err(yamux::ReadError::Reset(code)) => {
+                entry.knows_reset = true;
+                Err(ReadError::Reset(codes::stream::visible(code)))
+            }
             Err(yamux::ReadError::ResourceLimit) => Err(ReadError::ResourceLimit),
             Err(yamux::ReadError::Unknown) => Err(ReadError::Unknown),
         }
@@ -373,7 +379,7 @@ impl Stream<'_> {
 fn write_error(error: yamux::WriteError) -> WriteError {
     match error {
         yamux::WriteError::Blocked => WriteError::Blocked,
-        yamux::WriteError::Reset(code) => WriteError::Reset(code),
+        yamux::WriteError::Reset(code) => WriteError::Reset(codes::stream::visible(code)),
         yamux::WriteError::ResourceLimit => WriteError::ResourceLimit,
         yamux::WriteError::Finished => WriteError::Finished,
         yamux::WriteError::Unknown => WriteError::Unknown,

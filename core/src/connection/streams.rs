@@ -11,6 +11,7 @@ mod holding;
 mod internal;
 mod negotiating;
 mod outstanding;
+mod receipts;
 mod retiring;
 mod unfinished;
 mod work;
@@ -36,7 +37,6 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId, ProtocolSet, Role,
     collections::OrdMap,
-    node::UndeliveredCause,
     time::earlier,
     yamux::{self, Purpose, StreamId, Violation},
 };
@@ -236,7 +236,10 @@ impl Streams {
         entry.active_at = cx.now;
         match entry.state {
             EntryState::Negotiating(_) => self.drive_negotiation(id, cx),
-            EntryState::Agreed(_) | EntryState::Refused(_) => entry.wake_readable(id, cx.events),
+            EntryState::Agreed(_) | EntryState::Refused(_) => {
+                entry.check_receipt(id, &mut self.session);
+                entry.wake_readable(id, cx.events);
+            }
         }
     }
 
@@ -303,8 +306,8 @@ impl Streams {
             entry.released = true;
             events.remove_stream(id);
         } else {
-            if !finished && !lost && self.would_reset_lose_data(id) {
-                *self.session.loss() = Some(UndeliveredCause::Unfinished);
+            if !lost {
+                self.check_release(id, finished);
             }
             self.forget(id, events);
         }

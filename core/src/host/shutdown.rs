@@ -174,7 +174,7 @@ impl Host {
         self.ending.as_ref().filter(|ending| ending.is_held || ending.stages.deadline().is_some())?;
         self.builtins.as_ref()?;
 
-        let is_work = |protocol: &ProtocolId| {
+        let is_work = |_, protocol: &ProtocolId| {
             let is_built_in = services::PROTOCOLS.contains(protocol) || *protocol == perf::PROTOCOL;
             !is_built_in && !self.machines.as_ref().is_some_and(|machines| machines.serves(protocol))
         };

@@ -105,6 +105,10 @@ impl Transport for Host {
         self.node_mut().dial_for_call(now, peer, is_explicit)
     }
 
+    fn dial_successor(&mut self, now: Instant, peer: PeerId) {
+        self.node_mut().dial_successor(now, peer);
+    }
+
     fn is_expected(&mut self, peer: &PeerId) -> bool {
         self.node().is_expected(peer)
     }

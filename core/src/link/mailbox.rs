@@ -110,6 +110,8 @@ pub(crate) struct Report {
     pub(crate) probe: u32,
     /// Whether the peer is another node with this end's identity.
     pub(crate) is_twin: bool,
+    /// Whether this end has used up its stream IDs.
+    pub(crate) lacks_ids: bool,
     /// The serial number and the cause of the last possible loss of written data.
     pub(crate) loss: Option<(u16, UndeliveredCause)>,
     /// Set while the peer does not answer.

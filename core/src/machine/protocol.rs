@@ -82,7 +82,8 @@ pub trait Protocol {
     /// Whether the protocol recovers from lost messages by itself. Must not change.
     ///
     /// If not, as by default, a shutdown or a disconnect waits for the messages and responses that the machine has
-    /// written. Those that cannot be sent are [reported](crate::node::Event::Undelivered).
+    /// written. Those that cannot be sent are [reported](crate::node::Event::Undelivered). A shutdown also waits for
+    /// the responses that the machine has put off.
     fn is_best_effort(&self) -> bool {
         false
     }

@@ -89,6 +89,10 @@ pub trait Transport {
         Ok(())
     }
 
+    /// Calls [`Node::dial_successor`].
+    #[doc(hidden)]
+    fn dial_successor(&mut self, _now: Instant, _peer: PeerId) {}
+
     /// Calls [`Node::is_expected`].
     #[doc(hidden)]
     fn is_expected(&mut self, _peer: &PeerId) -> bool {

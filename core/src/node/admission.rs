@@ -218,7 +218,8 @@ impl Node {
         let kind = |entry: &Entry| (entry.role, entry.is_relayed, entry.is_restricted);
         let mut others = peer.connections.iter().filter_map(|id| self.connection(id));
         others.find(|other| {
-            other.is_admitted && !other.is_leaving() && other.silence().is_none() && kind(other) == kind(new)
+            let stays = !other.is_leaving() && !other.awaits_successor && other.silence().is_none();
+            other.is_admitted && stays && kind(other) == kind(new)
         })
     }
 

@@ -45,6 +45,8 @@ pub(super) struct Entry {
     pub(super) rank: u8,
     /// Whether the machine has [lost](Node::handle_interfaces) its local address.
     pub(super) has_lost_address: bool,
+    /// Whether its peer is shutting down, so that any [new connection](Node::dial_successor) replaces it.
+    pub(super) awaits_successor: bool,
     /// The port of its peer's [pin](Node::pin) when it was dialed.
     pub(super) pinned_port: Option<u16>,
     pub(super) phase: Phase,
@@ -122,6 +124,7 @@ impl Entry {
             is_deferred: false,
             rank: 0,
             has_lost_address: false,
+            awaits_successor: false,
             pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
@@ -271,6 +274,7 @@ impl Node {
         let _ = self.step(peer, Input::Opened);
         self.start_queued_dials();
         self.replace_silent(peer);
+        self.replace_predecessor(peer);
         self.resume_deferred(peer);
         self.suspect_older(peer, id);
         self.settle_duplicates(peer);
@@ -291,6 +295,9 @@ impl Node {
     }
 
     fn reported(&mut self, id: ConnectionId, report: Box<Report>) {
+        if report.lacks_ids {
+            self.retire_connection(id, codes::connection::NO_ERROR);
+        }
         self.store_report(id, report);
         if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
             self.settle_duplicates(peer);

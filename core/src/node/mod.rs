@@ -59,6 +59,7 @@ mod snapshot;
 mod stats;
 mod stepping;
 mod storing;
+mod successor;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "serde")]

@@ -34,10 +34,11 @@ impl Node {
     /// Ends a dial whose addresses have all failed, and schedules the next one or gives up.
     pub(super) fn dial_failed(&mut self, id: PeerId) {
         self.leave_queue(Target::Peer(id));
+        let is_present = self.presence(&id) == Presence::Present;
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let Some(dial) = peer.dial.take() else { return };
-        // The peer of a failover is still connected.
-        if dial.turn.is_some() && peer.failover.is_some() {
+        // The peer of a failover, or one whose successor was dialed, is still connected.
+        if is_present || (dial.turn.is_some() && peer.failover.is_some()) {
             let _ = self.step(id, Input::DialFailed);
             return;
         }

@@ -15,7 +15,7 @@ use crate::{
     connection::{CloseReason, Congestion},
     sync::Arc,
     tls::CipherSuite,
-    yamux::{self, Priority},
+    yamux::{self, Priority, Receipt},
 };
 
 /// The QUIC side of one UDP socket. It sorts datagrams into a queue for each connection.
@@ -99,12 +99,16 @@ pub trait Connection: Send + Sync {
     /// Closes at once with `code`, or without one as a failure. Unacknowledged data is lost.
     fn close(&mut self, now: Instant, code: Option<u32>);
     /// Works like [`close`](Self::close), and tells the peer that no stream with a higher number was handled.
-    fn close_after(&mut self, now: Instant, code: u32, _last_stream: u32) {
+    fn close_after(&mut self, now: Instant, code: u32, _last_stream: u32, _receipts: &[Receipt]) {
         self.close(now, Some(code));
     }
     /// The number that the peer has given to [`close_after`](Self::close_after).
     fn last_stream_of_close(&self) -> Option<u32> {
         None
+    }
+    /// The receipts that the peer has given to [`close_after`](Self::close_after).
+    fn receipts_of_close(&self) -> &[Receipt] {
+        &[]
     }
     /// Whether it has closed, and has nothing more to tell the peer.
     fn is_over(&self) -> bool;

@@ -33,7 +33,7 @@ impl Session {
     }
 
     /// Takes input from the library until the stream's queue has `limit` bytes.
-    pub(super) fn fill(&mut self, id: StreamId, limit: usize) {
+    pub(crate) fn fill(&mut self, id: StreamId, limit: usize) {
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.input == Input::Open) else { return };
         let occupied = stream.recv.capacity();
         let mut taken = 0_usize;
@@ -57,7 +57,9 @@ impl Session {
         if taken > 0 {
             self.last_input = self.now;
         }
-        if stream.released.is_some() && matches!(next, Read::Reset(code) if stream.purpose.is_rejected_by(code)) {
+        if stream.released.is_some()
+            && matches!(next, Read::Reset(code) if stream.purpose.is_rejected_by(code, stream.stats.bytes_sent))
+        {
             stream.purpose = Purpose::Untracked;
             self.loss = Some(UndeliveredCause::Broken);
         }

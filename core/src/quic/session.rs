@@ -254,8 +254,10 @@ impl Session {
         self.forget(id);
         if code == codes::stream::NOT_HANDLED {
             self.last_forgotten = last_forgotten;
-            self.has_unsent_refusals = true;
         }
+        // A close would discard these resets, and with them what they tell.
+        self.has_unsent_refusals |=
+            matches!(code, codes::stream::NOT_HANDLED | codes::stream::UNREAD) || codes::stream::is_receipt(code);
     }
 
     /// The highest number of an inbound stream that may have been handled, or 0.

@@ -11,7 +11,7 @@ use super::{
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
-use crate::node::UndeliveredCause;
+use crate::{connection::codes, node::UndeliveredCause};
 
 impl Session {
     /// Opens a stream. Nothing is sent before the first write or [`finish`](Self::finish): the SYN is a flag of the
@@ -263,7 +263,10 @@ impl Session {
         if self.can_flush() {
             self.owed.push_reset(id, code);
             // nim-libp2p takes the code for credit before it sees the reset, and sends the data that it had queued.
-            self.closed_stream_credit = self.closed_stream_credit.saturating_add(code.into());
+            // Only Septa gets receipts.
+            if !codes::stream::is_receipt(code) {
+                self.closed_stream_credit = self.closed_stream_credit.saturating_add(code.into());
+            }
         }
     }
 

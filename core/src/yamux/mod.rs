@@ -21,6 +21,7 @@ mod owed;
 mod pacing;
 #[doc(hidden)]
 pub mod raw;
+mod receipts;
 mod receive;
 mod scheduler;
 mod session;
@@ -47,6 +48,8 @@ pub(crate) use memory::Account;
 pub use memory::{MemoryLimits, MemoryPool};
 pub(crate) use outstanding::{Outstanding, Purpose};
 pub(crate) use pacing::Piece;
+#[doc(hidden)]
+pub use receipts::{MAX_RECEIPTS, Receipt};
 pub use scheduler::Priority;
 pub use session::{Event, Session, SessionStats};
 pub use stream::{StreamId, StreamStats};

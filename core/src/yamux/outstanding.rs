@@ -4,6 +4,7 @@ use super::{
     Session, StreamId,
     stream::{RecvHalf, Stream},
 };
+use crate::connection::codes;
 
 /// How much the output of a stream matters to the application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -39,8 +40,8 @@ impl Purpose {
     /// Whether the remote's reset of a released stream shows that it has not taken the output.
     ///
     /// Code 0 shows nothing, because peers also drop a stream that they have read to its end.
-    pub(crate) fn is_rejected_by(self, code: u32) -> bool {
-        self == Self::Unsolicited && code != 0
+    pub(crate) fn is_rejected_by(self, code: u32, bytes_sent: u64) -> bool {
+        self == Self::Unsolicited && code != 0 && codes::stream::missing(code, bytes_sent) != Some(0)
     }
 
     /// The state of sent, unconfirmed output. `is_receiving` is true while the remote's half is open.

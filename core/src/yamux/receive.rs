@@ -215,7 +215,8 @@ impl Session {
             (false, true) if self.pinger.pong(header.length, self.now, self.config.keep_alive) => return Ok(()),
             (false, true) if self.handle_probe_pong(header.length) => return Ok(()),
             (false, true) => self.stats.unexpected_pongs = self.stats.unexpected_pongs.saturating_add(1),
-            _ => {}
+            (false, false) => self.handle_receipt_frame(header),
+            (true, true) => {}
         }
         self.flood.empty_frame(&self.config)
     }
@@ -337,7 +338,8 @@ impl Session {
     pub(super) fn apply_reset(&mut self, id: StreamId, recv_half: RecvHalf, send_half: SendHalf) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         let is_unwatched = stream.released && stream.recv_half == RecvHalf::Open;
-        let is_rejected = matches!(recv_half, RecvHalf::Reset(code) if stream.purpose.is_rejected_by(code));
+        let is_rejected =
+            matches!(recv_half, RecvHalf::Reset(code) if stream.purpose.is_rejected_by(code, stream.stats.bytes_sent));
         if stream.has_tracked_queue() || (is_unwatched && is_rejected) {
             self.loss = Some(UndeliveredCause::Broken);
         }

@@ -1,10 +1,10 @@
 //! The session: its state, getters, timers and events.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use super::{
-    Config, KeepAliveTimeout, StreamId, StreamStats, Violation,
+    Config, KeepAliveTimeout, Receipt, StreamId, StreamStats, Violation,
     backlog::BacklogLimit,
     flood::FloodGuard,
     keep_alive::{PingId, Pinger},
@@ -40,7 +40,7 @@ pub struct Session {
     pub(crate) last_granted: Instant,
     pub(super) streams: Streams,
     /// Id of the next stream that we open; `None` once all are used.
-    pub(super) next_id: Option<StreamId>,
+    pub(crate) next_id: Option<StreamId>,
     /// Streams that we opened and the remote has not acknowledged.
     pub(super) unacknowledged: u32,
     /// The number of streams for which a host with a bounded heap has room.
@@ -75,6 +75,8 @@ pub struct Session {
     pub(super) remote_go_away: Option<u32>,
     /// Whether that GoAway had the [promise](super::go_away_frame) that unanswered streams were not handled.
     pub(crate) has_remote_answered_all: bool,
+    /// Those that came before the GoAway.
+    pub(crate) receipts: Vec<Receipt>,
     pub(super) failed: Option<Violation>,
     pub(super) open_armed: bool,
     pub(super) incoming_armed: bool,
@@ -200,6 +202,7 @@ impl Session {
             own_go_away: OwnGoAway::None,
             remote_go_away: None,
             has_remote_answered_all: false,
+            receipts: Vec::new(),
             failed: None,
             open_armed: false,
             incoming_armed: true,

@@ -179,6 +179,10 @@ impl Transport for NodeTransport {
         dialed.unwrap_or(Err(DialError::ShuttingDown))
     }
 
+    fn dial_successor(&mut self, _: Instant, peer: PeerId) {
+        let _ = self.node.command_core(|core, now| core.dial_successor(now, peer));
+    }
+
     fn is_expected(&mut self, peer: &PeerId) -> bool {
         self.node.with_core(|core| core.is_expected(peer))
     }

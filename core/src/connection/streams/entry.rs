@@ -46,12 +46,16 @@ pub(in crate::connection) struct Entry {
     /// Whether no call waits on it, so that it is open only for later requests or messages.
     pub(in crate::connection) is_idle: bool,
     pub(super) purpose: Purpose,
-    /// Whether its owner recovers from lost output by itself.
-    pub(in crate::connection) is_best_effort: bool,
+    /// The offset from which its owner recovers from lost output by itself.
+    pub(in crate::connection) best_effort_from: Option<u64>,
+    /// Whether the owner has learned of the peer's reset, so that it needs no report.
+    pub(in crate::connection) knows_reset: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
     pub(in crate::connection) awaits_response: bool,
+    /// The bytes of output before those of the application.
+    pub(super) negotiation_len: u32,
     pub(in crate::connection) traffic: Traffic,
     /// Set by the application, for itself.
     pub(in crate::connection) tag: u64,
@@ -84,9 +88,11 @@ impl Entry {
             delays_close: false,
             is_idle: false,
             purpose: Purpose::Untracked,
-            is_best_effort: false,
+            best_effort_from: None,
+            knows_reset: false,
             has_response: false,
             awaits_response: false,
+            negotiation_len: 0,
             traffic: Traffic::default(),
             tag: 0,
             span: Default::default(),
@@ -160,7 +166,9 @@ impl Entry {
                 Err(yamux::ReadError::Reset(codes::stream::NEGOTIATION_FAILED)) => {
                     return Some(Err(RefuseReason::Unsupported));
                 }
-                Err(yamux::ReadError::Reset(code)) => return Some(Err(RefuseReason::Reset(code))),
+                Err(yamux::ReadError::Reset(code)) => {
+                    return Some(Err(RefuseReason::Reset(codes::stream::visible(code))));
+                }
                 Err(yamux::ReadError::ResourceLimit) => return Some(Err(RefuseReason::ResourceLimit)),
                 Err(yamux::ReadError::Unknown) => return Some(Err(RefuseReason::Reset(codes::stream::NO_ERROR))),
                 Ok(_) if negotiation.is_held() => return None,
@@ -192,6 +200,7 @@ impl Entry {
             return true;
         }
         self.delivery = Delivery::default();
+        self.negotiation_len = self.negotiation_len.saturating_add(message.len().try_into().unwrap_or(u32::MAX));
         session.write(id, &message) == Ok(message.len())
     }
 }

@@ -3,8 +3,9 @@
 use super::{Entry, Streams};
 use crate::{
     ProtocolId,
-    connection::mux::Mux,
-    yamux::{MAX_DISCARDED, Outstanding, Purpose, StreamId},
+    connection::{codes, mux::Mux},
+    node::UndeliveredCause,
+    yamux::{MAX_DISCARDED, Outstanding, Purpose, ReadError, StreamId},
 };
 
 /// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
@@ -54,10 +55,15 @@ pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool)
 }
 
 impl Entry {
+    /// The length of the output without its best-effort tail.
+    pub(in crate::connection) fn tracked_len(&self) -> u64 {
+        self.best_effort_from.unwrap_or(self.traffic.sent)
+    }
+
     /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
     pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
         // Gossip also carries messages outside its backlog that a close should wait for.
-        if self.traffic.sent == 0 || (self.is_best_effort && self.purpose != Purpose::Gossip) {
+        if self.traffic.sent == 0 || (self.tracked_len() == 0 && self.purpose != Purpose::Gossip) {
             return Purpose::Untracked;
         }
         if self.purpose != Purpose::Unsolicited || !self.has_response {
@@ -104,8 +110,44 @@ impl Streams {
         live.fold(self.session.outstanding_of_released(), Ord::max)
     }
 
+    /// Notes the losses of a stream that the application releases, or tells the peer of its own.
+    pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
+        if is_finished {
+            if self.has_unseen_rejection(id) {
+                *self.session.loss() = Some(UndeliveredCause::Broken);
+            }
+        } else if self.would_reset_lose_data(id) {
+            *self.session.loss() = Some(UndeliveredCause::Unfinished);
+        } else if self.takes_early_end && self.is_unread_upload(id) {
+            self.session.reset(id, codes::stream::UNREAD);
+        }
+    }
+
+    /// Whether the peer has rejected the output, and no read has returned that.
+    fn has_unseen_rejection(&mut self, id: StreamId) -> bool {
+        let Some(entry) = self.entries.get(&id).filter(|entry| !entry.knows_reset && !entry.has_response) else {
+            return false;
+        };
+        let purpose = entry.current_purpose(id, &self.session);
+        purpose == Purpose::Unsolicited
+            && matches!(self.session.peek(id), Err(ReadError::Reset(code)) if purpose.is_rejected_by(code, entry.written_len()))
+    }
+
+    /// Whether the application has neither answered an inbound stream nor read all that has arrived on it.
+    fn is_unread_upload(&mut self, id: StreamId) -> bool {
+        let Some(entry) = self.entries.get(&id) else { return false };
+        if entry.purpose != Purpose::Expected || entry.traffic.sent > 0 {
+            return false;
+        }
+        match self.session.peek(id) {
+            Ok(unread) => !unread.is_empty(),
+            Err(ReadError::Blocked) => entry.traffic.received == 0,
+            Err(_) => false,
+        }
+    }
+
     /// Whether a reset of an unfinished stream can keep written data from the peer's application.
-    pub(super) fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
+    fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
         let Some(entry) = self.entries.get(&id).filter(|entry| !entry.delays_close) else { return false };
         let purpose = entry.current_purpose(id, &self.session);
         if !matches!(purpose, Purpose::Expected | Purpose::Unsolicited) {

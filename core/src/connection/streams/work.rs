@@ -31,19 +31,19 @@ impl Streams {
         self.entries.get_mut(&id).map_or(Instant::NEVER, |entry| entry.busy_until(now, awaits_input))
     }
 
-    /// Returns the latest such time of the unfinished inbound streams whose protocols `is_work` selects.
+    /// Returns the latest such time of the unfinished inbound streams that `is_work` selects.
     pub(in crate::connection) fn inbound_busy_until(
         &mut self,
         now: Instant,
         role: Role,
-        is_work: &dyn Fn(&ProtocolId) -> bool,
+        is_work: &dyn Fn(StreamId, &ProtocolId) -> bool,
     ) -> Instant {
         let is_blocked = |wake: &Wake| matches!(wake, Wake::Armed | Wake::Overtaken);
         let mut latest = Instant::EPOCH;
         for (id, entry) in &mut self.entries {
             let EntryState::Agreed(protocol) = &entry.state else { continue };
             let is_inbound = id.is_dialer_initiated() != (role == Role::Dialer);
-            let is_taken = is_inbound && entry.is_held() && is_work(protocol);
+            let is_taken = is_inbound && entry.is_held() && is_work(*id, protocol);
             if !is_taken || entry.finished || self.session.lost(*id) != WriteError::Blocked {
                 continue;
             }
@@ -72,7 +72,7 @@ impl Streams {
     pub(in crate::connection) fn excuse_output(&mut self, id: StreamId) {
         let Some((session, entry)) = self.held(id) else { return };
         if session.outstanding(id, entry.current_purpose(id, session)) == Outstanding::Nothing {
-            entry.is_best_effort = true;
+            entry.best_effort_from = Some(0);
         }
     }
 }

@@ -51,3 +51,25 @@ fn a_quiet_channel_does_not_keep_a_retiring_connection() {
         assert!(net.hosts[retiring].connection_ref(old).is_none());
     }
 }
+
+#[test]
+fn a_connection_without_stream_ids_is_replaced_and_finishes_its_calls() {
+    let net = &mut connected(&connection::Config::default());
+    let protocol = ProtocolId::from_static("/job/1");
+    let create = |at| Requests::exchanges(peer(at), protocol.clone(), RequestOptions::default()).unwrap();
+    let [client, server] = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+    net.hosts[0].set_several_sockets(true);
+    let old = net.hosts[0].connection_to(&peer(1)).unwrap();
+
+    for _ in 0..2 {
+        net.hosts[0][client].request(net.now, peer(1), "work", 10 * SECOND).unwrap();
+        net.wait(SECOND);
+        net.hosts[0].connection(old).unwrap().use_up_stream_ids();
+    }
+    for _ in 0..2 {
+        let request = net.hosts[1][server].next_request().unwrap();
+        net.hosts[1][server].respond(request.id, "done").unwrap();
+        net.wait(SECOND);
+        assert!(matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. })));
+    }
+}

@@ -172,3 +172,21 @@ fn a_request_that_is_never_answered_does_not_hang_a_shutdown_without_a_deadline(
     assert!(ends_within(&mut net, 11 * SECOND));
     assert_eq!(losses(&net), [UndeliveredCause::Unanswered]);
 }
+
+#[test]
+fn a_shutdown_waits_for_a_later_reply_or_reports_it() {
+    for replies in [true, false] {
+        let (mut net, [near, far]) = probes::<Questions, _>();
+        let request = Question { id: 1, to: peer(0), body: "?".into(), timeout: 30 * SECOND };
+        net.hosts[1][far].form.unasked.push_back(request);
+        net.wait(SECOND);
+
+        net.hosts[0].shutdown_within(net.now, 5 * SECOND);
+        net.wait(3 * SECOND);
+        net.hosts[0][near].form.replies = replies;
+        assert!(ends_within(&mut net, 3 * SECOND));
+
+        let is_answered = from_fn(|| net.hosts[1].next_event(far)).any(|seen| matches!(seen, Seen::Answer(1, Ok(_))));
+        assert_eq!((is_answered, losses(&net).is_empty()), (replies, replies));
+    }
+}

@@ -52,6 +52,8 @@ pub(super) struct Conversation {
     pub(super) has_received: bool,
     /// Whether a message has arrived in any turn. The first was admitted with the stream.
     has_request: bool,
+    /// Whether the machine has only waited since the last message of the peer that began the dialogue.
+    pub(super) owes_response: bool,
     /// A further request on the stream, which waits at the inbound limits.
     unadmitted: Option<Bytes>,
     /// The end of a delay for the peer's rate.
@@ -91,6 +93,7 @@ impl Conversation {
             is_negotiated: false,
             has_received: false,
             has_request: false,
+            owes_response: false,
             unadmitted: None,
             not_before: None,
             hands_over: false,
@@ -174,6 +177,7 @@ impl Conversation {
             }
             let step = if self.hands_over { Step::HandOver } else { machine.poll_step(cx.now, id) };
             self.hands_over = step == Step::HandOver;
+            self.owes_response &= step == Step::Wait;
             match step {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
@@ -199,6 +203,7 @@ impl Conversation {
                     }
 
                     self.has_received = true;
+                    self.owes_response = self.role == Role::Listener && !machine.is_best_effort();
                     cx.transport.count_messages(&self.peer, stream.connection, MessageCounts::received(1));
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                     if self.not_before.is_some() {

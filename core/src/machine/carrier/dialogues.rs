@@ -13,7 +13,7 @@ use super::{
 use crate::{
     Instant, PeerId, Role,
     collections::{OrdMap, OrdSet},
-    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     machine::{Dialogue, DialogueId, Failure, Handover, Limits, Wish},
     node::UndeliveredCause,
     progress::Progress,
@@ -140,7 +140,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
 
 impl Dialogues {
     pub(super) fn unsent_responses(&self) -> usize {
-        self.running.values().filter(|conversation| conversation.hold.is_set()).count()
+        self.running.values().filter(|conversation| conversation.hold.is_set() || conversation.owes_response).count()
     }
 
     fn of_peer(&self, peer: PeerId) -> Vec<DialogueId> {
@@ -167,7 +167,7 @@ impl Dialogues {
     fn accept<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: PeerId, stream: StreamId) {
         // Stops peers from prolonging a shutdown with new requests.
         if cx.shared.closed_at.is_some() && !machine.is_best_effort() {
-            return cx.transport.release(stream, Some(NO_ERROR));
+            return cx.transport.release(stream, Some(NOT_HANDLED));
         }
 
         // Before the rate, so that a stream counts only once however long it waits.
@@ -304,6 +304,8 @@ impl Dialogues {
             let is_late = outcome == Err(Failure::TimedOut);
             let cause = if is_late { UndeliveredCause::NotTaken } else { cx.shared.cause_of_loss() };
             report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cause);
+        } else if ended.owes_response && cx.shared.closed_at.is_some() && outcome == Err(Failure::Disconnected) {
+            report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cx.shared.cause_of_loss());
         }
         if let Some(stream) = ended.stream() {
             self.by_stream.remove(&stream);

@@ -64,20 +64,11 @@ pub(super) struct Outbound {
     batched: usize,
     /// Set while output waits that must be delivered or reported.
     hold: Hold,
-    /// Whether any batch had messages of the backlog. Their loss is reported even for a best-effort machine.
-    has_carried_backlog: bool,
 }
 
 impl Outbound {
     pub(super) fn new(stream: StreamId) -> Self {
-        Self {
-            stream,
-            since: None,
-            unsent: VecDeque::new(),
-            batched: 0,
-            hold: Hold::default(),
-            has_carried_backlog: false,
-        }
+        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, hold: Hold::default() }
     }
 
     fn owes_batch(&self, machine: &impl Machine) -> bool {
@@ -257,8 +248,7 @@ impl Lane {
         out: &mut Out,
     ) -> Poll<Result<(), Failure>> {
         let queued = self.queued(machine);
-        let Some(Outbound { stream, since: Some(_), unsent, batched, has_carried_backlog, .. }) = &mut self.outbound
-        else {
+        let Some(Outbound { stream, since: Some(_), unsent, batched, .. }) = &mut self.outbound else {
             return Poll::Pending;
         };
         ready!(cx.flush(*stream, unsent))?;
@@ -267,10 +257,11 @@ impl Lane {
         }
 
         let has_more = out.fill(cx.now, machine, self.peer, BATCH);
+        let was_backlog = *batched > 0;
         *batched = queued.saturating_sub(machine.backlog(Some(self.peer)));
-        if *batched > 0 && !*has_carried_backlog {
-            *has_carried_backlog = true;
-            cx.transport.set_best_effort(*stream, false);
+        // The loss of a backlog is reported even for a best-effort machine.
+        if was_backlog != (*batched > 0) && machine.is_best_effort() {
+            cx.transport.set_best_effort(*stream, *batched == 0);
         }
         if has_more && queued == 0 && (self.is_closing || cx.shared.closed_at.is_some()) && !machine.is_best_effort() {
             self.last_batches = self.last_batches.saturating_add(1);

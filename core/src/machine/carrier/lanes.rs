@@ -26,7 +26,7 @@ use crate::{
     collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
-        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SHUTDOWN, SUPPLANTED},
+        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, SHUTDOWN, SUPPLANTED},
     },
     machine::{Failure, Machine, Out, Peer, Transport, Wish},
     node::UndeliveredCause,
@@ -231,7 +231,7 @@ impl Lanes {
         if let Some(lane) = lane(&mut self.lanes, peer) {
             lane.abandon_input(cx, machine);
         }
-        self.release_inbound(cx, peer, NO_ERROR);
+        self.release_inbound(cx, peer, RECEIPT);
         if let Some(outbound) =
             self.lanes.get_mut(peer.index()).and_then(|lane| lane.take()?.take_outbound(cx, machine))
         {
@@ -255,7 +255,7 @@ impl Lanes {
             lane.abandon_input(cx, machine);
             machine.handle_gone(cx.now, peer);
             // The machine has forgotten the peer. The reset makes the peer start over, too.
-            self.release_inbound(cx, peer, NO_ERROR);
+            self.release_inbound(cx, peer, RECEIPT);
         }
     }
 

@@ -10,6 +10,8 @@ use crate::{ConnectionId, Instant, PeerId, time::earlier};
 
 /// First and longest pause before a connection is asked again. A server whose calls end quickly has room again soon.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// From this pause on, the successor of a peer that is shutting down is dialed. Most shutdowns have ended by then.
+const SUCCESSOR_PAUSE: Duration = Duration::from_millis(150);
 /// How long a peer that was away can lack a protocol. Many programs listen before they serve all of theirs.
 const START_TIME: Duration = Duration::from_secs(3);
 
@@ -45,7 +47,7 @@ pub(crate) struct Route {
 impl Route {
     /// Returns the connection for the next call. Without one, it dials if that is due.
     pub(crate) fn connection(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<ConnectionId> {
-        self.paused.take_if(|(_, until)| *until <= io.now);
+        let resumed = self.paused.take_if(|(_, until)| *until <= io.now).map(|(connection, _)| connection);
         let Some(connection) = io.connection_to(peer) else {
             if let Some(Unreached::Failed { .. }) = self.redial.failure() {
                 self.away_at = Some(io.now);
@@ -61,7 +63,10 @@ impl Route {
         if self.paused.is_some_and(|(paused, _)| paused == connection) {
             return None;
         }
-        self.obstacle = None;
+        let is_leaving = self.obstacle.take() == Some(Obstacle::PeerLeaving) && resumed == Some(connection);
+        if is_leaving && self.pause >= SUCCESSOR_PAUSE {
+            io.transport.dial_successor(io.now, peer);
+        }
         Some(connection)
     }
 

@@ -4,7 +4,7 @@ use std::vec;
 
 use super::support::*;
 use crate::yamux::{
-    Event, OpenError, ReadError, Violation, WriteError,
+    Event, MAX_RECEIPTS, OpenError, ReadError, Receipt, Violation, WriteError,
     header::Kind::{Data, WindowUpdate},
     stream::Opening,
 };
@@ -405,4 +405,15 @@ fn a_reset_code_counts_as_credit_for_a_remote_that_takes_it_for_that() {
     assert_eq!(sent(&mut session), [(WindowUpdate, RST, 1, 0x1002)]);
     recv(&mut session, &[data(NONE, 1, &vec![0; 256 * 1024 + 0x1002])]).unwrap();
     assert_eq!(recv(&mut session, &[data(NONE, 1, b"x")]), Err(Violation::UnknownStreamData));
+}
+
+#[test]
+fn receipts_are_kept_up_to_their_limit_and_get_no_answer() {
+    let mut session = dialer(quiet());
+    let receipt = Receipt { stream: 3, len: 120 };
+    for _ in 0..=MAX_RECEIPTS {
+        recv(&mut session, &[receipt.frames().concat()]).unwrap();
+    }
+    assert_eq!(session.receipts, [receipt; MAX_RECEIPTS]);
+    assert_eq!(sent(&mut session), []);
 }

@@ -1,0 +1,96 @@
+//! Finds the data that the peer's graceful close has overtaken.
+//!
+//! Peers usually close right after the last data that they expect, before anything could confirm it. So the end that
+//! closes tells how much it has received of each stream that it still reads. A machine that gives up its inbound
+//! stream before that tells it in the code of the reset.
+
+use alloc::vec::Vec;
+
+use super::{Entry, Streams};
+use crate::{
+    connection::{codes, event::Wake, mux::Mux},
+    node::UndeliveredCause,
+    yamux::{MAX_RECEIPTS, Outstanding, Purpose, ReadError, Receipt, StreamId},
+};
+
+impl Entry {
+    /// Whether the application would miss further input. It does not if it has stopped reading after a response.
+    fn expects_input(&self) -> bool {
+        let is_satisfied = self.finished && self.has_response && self.readable == Wake::Idle;
+        self.purpose != Purpose::Untracked && !self.released && !is_satisfied
+    }
+
+    pub(super) fn written_len(&self) -> u64 {
+        self.traffic.sent.saturating_add(self.negotiation_len.into())
+    }
+
+    /// Whether it must be reported that the last `missing` bytes of the output have not arrived.
+    fn is_loss(&self, missing: u32) -> bool {
+        // The owner of a stream that delays the close reports for itself.
+        let is_tracked = self.purpose != Purpose::Untracked && self.tracked_len() > 0 && !self.delays_close;
+        is_tracked && self.traffic.sent.saturating_sub(missing.into()) < self.tracked_len()
+    }
+
+    /// Notes a loss if the first input of a one-way stream is a reset whose receipt falls short.
+    #[inline]
+    pub(super) fn check_receipt(&mut self, id: StreamId, session: &mut Mux) {
+        if self.traffic.received == 0
+            && self.tracked_len() > 0
+            && let Err(ReadError::Reset(code)) = session.peek(id)
+            && let Some(missing) = codes::stream::missing(code, self.written_len())
+        {
+            self.knows_reset = true;
+            if self.is_loss(missing) {
+                *session.loss() = Some(UndeliveredCause::Broken);
+            }
+        }
+    }
+}
+
+impl Streams {
+    /// Returns the receipts for a close that is sent now. The oldest streams come first.
+    pub(in crate::connection) fn receipts(&mut self) -> Vec<Receipt> {
+        let mut receipts = Vec::new();
+        for (id, _) in self.entries.iter().filter(|(_, entry)| self.takes_early_end && entry.expects_input()) {
+            if let Mux::Quic(session) = &mut self.session {
+                session.fill(*id, usize::MAX);
+            }
+            if let Some(stats) = self.session.stream_stats(*id).filter(|_| self.session.is_receiving(*id)) {
+                receipts.push(Receipt { stream: id.get(), len: wrapped(stats.bytes_received) });
+            }
+            if receipts.len() == MAX_RECEIPTS {
+                break;
+            }
+        }
+        receipts
+    }
+
+    /// Whether the peer's receipts show that it lacks data of the application.
+    pub(in crate::connection) fn has_overtaken_data(&self) -> bool {
+        let receipts = match &self.session {
+            Mux::Yamux(session) => &session.receipts,
+            Mux::Quic(session) => session.quic.receipts_of_close(),
+        };
+        receipts.iter().any(|receipt| self.is_short(*receipt))
+    }
+
+    fn is_short(&self, receipt: Receipt) -> bool {
+        let Some(id) = StreamId::new(receipt.stream) else { return false };
+        if let Some(entry) = self.entries.get(&id) {
+            return entry.is_loss(wrapped(entry.written_len()).wrapping_sub(receipt.len));
+        }
+        let is_whole = self.session.stream_stats(id).is_some_and(|stats| wrapped(stats.bytes_sent) == receipt.len);
+        !is_whole && self.session.outstanding_of_released() >= Outstanding::Unconfirmed
+    }
+
+    /// Returns the code for the reset of a stream whose reader gives it up.
+    pub(in crate::connection) fn receipt_code(&self, id: StreamId) -> u32 {
+        let stats = self.session.stream_stats(id).filter(|_| self.takes_early_end);
+        stats.map_or(codes::stream::NO_ERROR, |stats| codes::stream::receipt(stats.bytes_received))
+    }
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "windows keep the difference of two counts far below 2^32")]
+fn wrapped(len: u64) -> u32 {
+    len as u32
+}
