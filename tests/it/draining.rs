@@ -2,7 +2,10 @@
 
 use std::{future::pending, time::Duration};
 
-use septa::{Format, RequestOptions, UndeliveredCause};
+use septa::{
+    Format, Node, ProtocolId, RequestOptions, UndeliveredCause,
+    sim::{Context, LinkOptions, Test, Transport},
+};
 
 use crate::typed::with_server;
 
@@ -87,7 +90,7 @@ fn a_protocol_whose_handle_was_dropped_before_the_shutdown_is_not_called_unsuppo
 #[test]
 fn requests_that_wait_for_room_do_not_run_into_the_read_timeout() {
     with_server(|cx, server| async move {
-        let protocol = septa::ProtocolId::from_static("/job/1");
+        let protocol = ProtocolId::from_static("/job/1");
         let little_room = RequestOptions { max_received_bytes: 1, ..RequestOptions::default() };
         let incoming = server.unprefixed_exchanges(protocol, little_room)?.typed::<u8, u8>(Format::Json);
         let jobs = cx.node().typed_requests::<u8, u8>("/job/1", Format::Json)?.with_timeout(100 * SECOND);
@@ -114,7 +117,7 @@ fn calls_beyond_the_room_of_a_server_with_lower_limits_wait() {
     with_server(|cx, server| async move {
         let mut as_released = RequestOptions::default();
         as_released.config.max_answering = 64;
-        let incoming = server.unprefixed_exchanges(septa::ProtocolId::from_static("/job/1"), as_released)?;
+        let incoming = server.unprefixed_exchanges(ProtocolId::from_static("/job/1"), as_released)?;
         let clock = cx.clone();
         incoming.typed::<(), ()>(Format::Json).serve(move |_peer, ()| {
             let clock = clock.clone();
@@ -150,4 +153,117 @@ fn a_flush_names_a_denial_and_a_wrong_key() {
         }
         Ok(())
     });
+}
+
+/// Answers one upload in a task of its own, after 10 s of work.
+fn accept_job(cx: &Context, server: &Node) -> septa::Result<()> {
+    let mut incoming = server.accept(ProtocolId::from_static("/job/1"))?;
+    let clock = cx.clone();
+    cx.spawn(async move {
+        let mut stream = incoming.next().await.unwrap().stream;
+        if let Ok(upload) = stream.read_all(100).await {
+            clock.sleep(10 * SECOND).await;
+            let _ = stream.send(&upload).await.and_then(|()| stream.finish());
+        }
+        Ok(())
+    });
+    Ok(())
+}
+
+#[test]
+fn a_shutdown_waits_for_the_task_of_an_accepted_stream() {
+    with_server(|cx, server| async move {
+        accept_job(&cx, &server)?;
+        let mut stream = cx.node().open(server.peer_id(), "/job/1").await?;
+        let shutdown = cx.spawn(async move { Ok(server.shutdown_checked(60 * SECOND).await?) });
+
+        for _ in 0..8 {
+            stream.send(b"x").await?;
+            cx.sleep(SECOND).await;
+        }
+        stream.finish()?;
+        assert_eq!(stream.read_all(100).await?.len(), 8);
+        cx.timeout(3 * SECOND, shutdown).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn an_accepted_stream_that_misses_the_deadline_is_reported() {
+    with_server(|cx, server| async move {
+        accept_job(&cx, &server)?;
+        let mut stream = cx.node().open(server.peer_id(), "/job/1").await?;
+        stream.finish()?;
+        cx.sleep(SECOND).await;
+
+        let error = server.shutdown_checked(5 * SECOND).await.unwrap_err();
+        assert_eq!(error.undelivered[0].peer, Some(cx.node().peer_id()));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_shutdown_waits_neither_for_an_idle_stream_nor_for_that_of_its_own_task() {
+    with_server(|cx, server| async move {
+        accept_job(&cx, &server)?;
+        let _idle = cx.node().open(server.peer_id(), "/job/1").await?;
+        cx.sleep(3 * SECOND).await;
+
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
+        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
+        near.finish()?;
+        let mut far = incoming.next().await.unwrap().stream;
+        far.read_all(0).await?;
+
+        cx.timeout(SECOND, server.shutdown_checked(60 * SECOND)).await??;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_shutdown_remembers_the_last_64_protocols_that_are_no_longer_served() {
+    with_server(|cx, server| async move {
+        server.typed_requests::<(), ()>("/wait/1", Format::Json)?.serve(|_peer, ()| pending());
+        let peer = server.peer_id();
+        let wait = cx.node().typed_requests::<(), ()>("/wait/1", Format::Json)?;
+        wait.request(peer, &()).await.unwrap_err();
+
+        for version in 0..=64 {
+            drop(server.accept(ProtocolId::new(&format!("/job/{version}"))?)?);
+        }
+        assert!(cx.timeout(SECOND, server.shutdown(60 * SECOND)).await.is_err());
+
+        for (protocol, is_forgotten) in [("/job/0", true), ("/job/1", false)] {
+            let error = cx.node().open(peer, protocol).await.unwrap_err();
+            assert_eq!(error.code() == "unsupported", is_forgotten, "{error}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_shutdown_at_any_moment_of_the_handshake_leaves_no_call_in_doubt() {
+    for transports in [&[Transport::Tcp], &[Transport::Quic]] {
+        for millis in (5..100).step_by(10) {
+            Test::new()
+                .faults([])
+                .setup(|sim| sim.set_link(LinkOptions { latency: Duration::from_millis(10), ..LinkOptions::default() }))
+                .listen_on(transports)
+                .host("server", move |cx| async move {
+                    cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?.serve(|_peer, ()| async {});
+                    cx.sleep(SECOND + Duration::from_millis(millis)).await;
+                    cx.node().shutdown(5 * SECOND).await;
+                    Ok(())
+                })
+                .client("client", |cx| async move {
+                    let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+                    cx.sleep(SECOND).await;
+                    if let Err(error) = jobs.request(cx.node().keep(cx.address("server"))?, &()).await {
+                        assert_eq!(error.code(), "not_connected", "{error}");
+                    }
+                    Ok(())
+                })
+                .check(0..1);
+        }
+    }
 }

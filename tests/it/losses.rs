@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use septa::{
     Event, Format, Node, Result, Stream,
-    sim::{Context, Test, Transport},
+    sim::{Context, LinkOptions, Test, Transport},
 };
 use septa_driver::node::{Subscription, UndeliveredCause as Cause};
 
@@ -30,6 +30,10 @@ cases! {
     a_dropped_download_ends_soon
     an_upload_outlives_its_handle_however_much_the_peer_responds
     a_failure_of_the_peer_is_reported_after_all_data_has_left
+    an_upload_that_the_peer_drops_is_reported_only_if_it_is_unread
+    a_reset_of_a_held_stream_is_reported_unless_a_read_has_returned_it
+    a_response_is_reported_only_if_the_close_of_its_peer_overtakes_it
+    the_flush_of_a_reopened_channel_covers_the_closed_one
 }
 
 fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
@@ -38,6 +42,7 @@ where
 {
     Test::new()
         .faults([])
+        .setup(|sim| sim.set_link(LinkOptions { latency: Duration::from_millis(10), ..LinkOptions::default() }))
         .listen_on(transports)
         .host("server", |cx| async move {
             cx.shared(|server: &mut Option<Node>| *server = Some(cx.node().clone()));
@@ -170,5 +175,89 @@ async fn a_failure_of_the_peer_is_reported_after_all_data_has_left(cx: Context, 
         far.reset(code);
         assert_eq!(losses(&cx, &mut events).await, expected);
     }
+    Ok(())
+}
+
+async fn an_upload_that_the_peer_drops_is_reported_only_if_it_is_unread(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for (is_read, expected) in [(true, &[][..]), (false, &[Cause::Broken])] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        drop(near);
+        cx.sleep(SECOND).await;
+
+        if is_read {
+            far.read_chunk().await?;
+        }
+        drop(far);
+        assert_eq!(losses(&cx, &mut events).await, expected);
+    }
+    Ok(())
+}
+
+async fn a_reset_of_a_held_stream_is_reported_unless_a_read_has_returned_it(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for (reads, expected) in [(true, &[][..]), (false, &[Cause::Broken])] {
+        let (mut near, far) = stream(&cx, &server).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        cx.sleep(SECOND).await;
+        drop(far);
+        cx.sleep(SECOND).await;
+
+        if reads {
+            assert_eq!(near.read_chunk().await, Err(septa::ReadError::Reset(0)));
+        }
+        drop(near);
+        assert_eq!(losses(&cx, &mut events).await, expected);
+    }
+    Ok(())
+}
+
+async fn a_response_is_reported_only_if_the_close_of_its_peer_overtakes_it(cx: Context, server: Node) -> Result<()> {
+    let mut events = server.events();
+    for (is_finished, is_overtaken) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.finish()?;
+        far.read_all(0).await?;
+        far.send(b"first").await?;
+        near.read_chunk().await?;
+        assert!(cx.timeout(3 * SECOND, near.read_chunk()).await.is_err());
+
+        if is_overtaken {
+            cx.node().disconnect(server.peer_id())?;
+        }
+        far.send(b"second").await?;
+        if is_finished {
+            far.finish()?;
+            drop(far);
+        }
+        assert_eq!(near.read_chunk().await.is_err(), is_overtaken);
+        cx.node().disconnect(server.peer_id())?;
+
+        assert_eq!(losses(&cx, &mut events).await.len(), usize::from(is_overtaken), "finished: {is_finished}");
+    }
+    Ok(())
+}
+
+async fn the_flush_of_a_reopened_channel_covers_the_closed_one(cx: Context, server: Node) -> Result<()> {
+    let peer = server.peer_id();
+    let inbox = server.channel("news")?;
+    cx.node().channel("news")?.send(peer, "taken").await?;
+
+    let second = cx.node().channel("news")?;
+    assert!(cx.timeout(SECOND, second.flush(peer)).await.is_err());
+    inbox.recv().await.unwrap();
+    second.flush(peer).await?;
+
+    second.send(peer, "lost").await?;
+    drop(second);
+    let third = cx.node().channel("news")?;
+    cx.sleep(SECOND).await;
+    inbox.close();
+    cx.sleep(30 * SECOND).await;
+    assert_eq!(third.flush(peer).await.map_err(|loss| loss.messages), Err(1));
+    assert_eq!(third.flush(peer).await, Ok(()));
     Ok(())
 }

@@ -116,3 +116,24 @@ async fn a_stream_yields() -> Result<()> {
     assert_yields(async || far.read_chunk().await.unwrap()).await;
     Ok(())
 }
+
+#[tokio::test]
+async fn broadcasting_and_flushing_yield() -> Result<()> {
+    let (server, client) = pair().await?;
+    let outbox = client.channel("jobs")?;
+    assert_yields(async || outbox.flush(server.peer_id()).await.unwrap()).await;
+    assert_yields(async || outbox.broadcast([server.peer_id()], "1", Duration::MAX, 1).await).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn accepting_and_taking_events_yield() -> Result<()> {
+    let server = septa::start().await?;
+    let mut incoming = server.accept(ProtocolId::from_static("/test/1"))?;
+    let mut events = server.events();
+    server.shutdown(Duration::ZERO).await;
+
+    assert_yields(async || incoming.next().await).await;
+    assert_yields(async || events.next().await).await;
+    Ok(())
+}

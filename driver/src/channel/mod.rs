@@ -3,17 +3,10 @@
 //! [`septa_core::channel::Channel`] makes every decision. This module gives it a task, and lets futures wait for it.
 
 mod codecs;
+mod flush;
 mod typed;
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    future::poll_fn,
-    pin::pin,
-    sync::{Arc, Mutex, PoisonError},
-    task::Poll,
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 pub use septa_core::channel::{
     ChannelError, ChannelName, ChannelOptions, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage,
@@ -24,12 +17,12 @@ pub use septa_core::channel::{
 pub use septa_core::channel::{CompressionLevel, InvalidCompressionLevel};
 use septa_core::{
     PeerId, ProtocolId,
-    channel::{Channel as Machine, Encoded, Event, LossCursor, Message, Place, inboxes::Delivery},
+    channel::{Channel as Machine, Encoded, Event, Message, Place, inboxes::Delivery},
     node::Undelivered,
 };
 pub use typed::TypedChannel;
 
-use self::codecs::Codecs;
+use self::{codecs::Codecs, flush::Flusher};
 use crate::{
     Node,
     broadcast::broadcast,
@@ -61,17 +54,10 @@ use crate::{
 /// | the queue is full, and [`WhenFull`] is set to drop | are only counted |
 ///
 /// Dropping the last clone [closes](Self::close) the channel.
+#[derive(Clone)]
 pub struct Channel {
     shared: Arc<ChannelShared>,
-    /// Locked only while the machine is.
-    losses: Mutex<LossCursor>,
-}
-
-impl Clone for Channel {
-    fn clone(&self) -> Self {
-        let losses = self.shared.machine.without_events(|channel| channel.loss_cursor());
-        Self { shared: self.shared.clone(), losses: Mutex::new(losses) }
-    }
+    flusher: Flusher,
 }
 
 struct ChannelShared {
@@ -169,9 +155,9 @@ impl Node {
     fn open_channel(&self, machine: Machine, options: ChannelOptions) -> Result<Channel, ChannelError> {
         let protocol = machine.protocol().clone();
         let codecs = Codecs::new(options);
-        let losses = Mutex::new(machine.loss_cursor());
         let machine = HandleOwner::run(self, "channel", machine)?;
-        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs, yielding: Arc::default() }), losses })
+        let flusher = Flusher::new(self, &protocol, &machine);
+        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs, yielding: Arc::default() }), flusher })
     }
 }
 
@@ -267,7 +253,10 @@ impl Channel {
                 Some(sent) => Ok(sent?),
                 None => Err(TrySendError::Full { peer, channel: self.protocol().clone() }),
             };
-        broadcast(peers, max_parallel, send_to).await
+        let results = broadcast(peers, max_parallel, send_to).await;
+        // Only now, so that the messages keep the order of first polls.
+        poll_fn(|cx| self.shared.machine.poll_proceed(cx)).await;
+        results
     }
 
     /// Waits until [`try_send`](Self::try_send) would accept a message for the peer. Another sender may take the room
@@ -290,13 +279,7 @@ impl Channel {
     /// # Errors
     /// Messages were given up since the last flush, the peer refuses them, or its protocol has no acknowledgements.
     pub async fn flush(&self, peer: PeerId) -> Result<(), Undelivered> {
-        let losses = || self.losses.lock().unwrap_or_else(PoisonError::into_inner);
-        let flush = self.shared.machine.with(|channel| channel.flush_for(&losses(), peer));
-        let check = |channel: &mut Machine| match channel.poll_flush_for(&mut losses(), flush) {
-            Poll::Ready(outcome) => Ok(outcome),
-            Poll::Pending => Err(Interest::Flushed(peer)),
-        };
-        self.shared.machine.wait_unconstrained(check).await
+        self.flusher.flush(peer).await
     }
 
     /// Waits for the next message that the channel has given up. `None` once it is closed and has no more.
@@ -395,9 +378,9 @@ impl Channel {
     /// Accepted messages are still delivered, or reported. Waiting senders and receivers are woken.
     /// Peers that send are told that their messages are no longer accepted.
     ///
-    /// If the channel is opened again, its messages for a peer wait for those of this one. Its
-    /// [`flush`](Self::flush) and [`returned`](Self::returned) cover only its own. Each opening costs a few round trips,
-    /// so keep the handle if you send often.
+    /// If the channel is opened again, its messages for a peer wait for those of this one, and its
+    /// [`flush`](Self::flush) covers both. [`returned`](Self::returned) has only its own. Each opening costs a few round
+    /// trips, so keep the handle if you send often.
     pub fn close(&self) {
         self.shared.machine.close();
     }

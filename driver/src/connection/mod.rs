@@ -16,6 +16,7 @@ mod schedule;
 mod services;
 mod shared;
 mod stream;
+mod stream_io;
 mod task;
 mod try_lock;
 mod wire;

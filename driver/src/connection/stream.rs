@@ -4,20 +4,23 @@ use std::{
     convert::Infallible,
     fmt,
     future::poll_fn,
-    io, mem,
-    pin::Pin,
-    sync::{Arc, OnceLock, Weak},
+    mem,
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     task::{Context, Poll},
 };
 
 use bytes::Bytes;
-use futures_io::{AsyncRead, AsyncWrite};
+#[cfg(doc)]
+use futures_io::AsyncWrite;
 use septa_core::{
     ProtocolId,
     connection::{self as core, Priority, ReadError, StreamId, WriteError},
 };
 
-use super::{handle::Handle, inner::Inner, shared::Shared, writing::LARGE_WRITE};
+use super::{handle::Handle, inner::Inner, shared::Shared};
 use crate::{budget::Budget, error::OpenStreamError};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
@@ -45,15 +48,17 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// finish, then read until the end.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
-    shared: Arc<Shared>,
-    id: StreamId,
-    priority: Priority,
+    pub(super) shared: Arc<Shared>,
+    pub(super) id: StreamId,
+    pub(super) priority: Priority,
     /// Whether the connection has taken the stream back. Another handle may have it by now.
     is_deferred: bool,
     keeps_open: Handle,
     /// Receives the stream when this handle is dropped during a [`Loan`].
     lender: Weak<OnceLock<Stream>>,
     budget: Budget,
+    /// Set if a shutdown waits for the stream: the address of the task that has last used it.
+    user: Option<AtomicUsize>,
 }
 
 impl Stream {
@@ -66,7 +71,13 @@ impl Stream {
             keeps_open: handle,
             lender: Weak::new(),
             budget: Budget::default(),
+            user: None,
         }
+    }
+
+    /// Makes a shutdown wait for the task that uses the stream.
+    pub(crate) fn count_as_work(&mut self) {
+        self.user = Some(AtomicUsize::new(0));
     }
 
     /// Keeps the stream open after this handle is dropped, as long as the result lives.
@@ -347,7 +358,15 @@ impl Stream {
 
     /// Runs a call of the application. The node's own tasks limit their turns themselves.
     #[inline]
-    fn budgeted<T>(&self, cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+    pub(super) fn budgeted<T>(&self, cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+        // During a loan, the lender watches the handler.
+        if let Some(user) = self.user.as_ref().filter(|_| self.lender.strong_count() == 0) {
+            let task = cx.waker().data().addr();
+            if user.load(Relaxed) != task {
+                user.store(task, Relaxed);
+                self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(cx.waker().clone()));
+            }
+        }
         self.budget.poll(self.shared.runtime(), cx, poll)
     }
 
@@ -393,47 +412,6 @@ impl Stream {
                 f(core.stream(self.id));
             }
         });
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut [u8]) -> Poll<io::Result<usize>> {
-        if out.is_empty() {
-            return Poll::Ready(Ok(0));
-        }
-        self.budgeted(cx, |cx| self.poll_read_slice(cx, out)).map_err(read_error)
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        if data.is_empty() {
-            return Poll::Ready(Ok(0));
-        }
-
-        self.budgeted(cx, |cx| {
-            let written = match self.priority {
-                _ if data.len() < LARGE_WRITE => return self.poll_write_slice(cx, data).map_err(write_error),
-                Priority::Normal => self.shared.poll_send_in_turn(self.id, cx, data),
-                // Turns are of equal length, so other shares need the scheduler of the core.
-                Priority::Low | Priority::High => self.shared.poll_send(self.id, cx, data),
-            };
-            written.map_err(|error| write_error(*error))
-        })
-    }
-
-    /// Sends the connection's pending output on the caller's thread, as far as the socket accepts it. The rest is sent
-    /// later; this does not wait for it.
-    fn poll_flush(self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.shared.flush();
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_close(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.finish() {
-            Ok(()) | Err(WriteError::Finished) => Poll::Ready(Ok(())),
-            Err(error) => Poll::Ready(Err(write_error(error))),
-        }
     }
 }
 
@@ -492,25 +470,4 @@ impl Drop for Loan {
             stream.cut_off(core::codes::stream::HANDLER_FAILED);
         }
     }
-}
-
-fn read_error(error: ReadError) -> io::Error {
-    let kind = match &error {
-        ReadError::Reset(_) | ReadError::ResourceLimit => io::ErrorKind::ConnectionReset,
-        ReadError::Refused(_) => io::ErrorKind::ConnectionRefused,
-        ReadError::ConnectionLost(_) => io::ErrorKind::ConnectionAborted,
-        _ => io::ErrorKind::NotConnected,
-    };
-    io::Error::new(kind, error)
-}
-
-fn write_error(error: WriteError) -> io::Error {
-    let kind = match &error {
-        WriteError::Reset(_) | WriteError::ResourceLimit => io::ErrorKind::ConnectionReset,
-        WriteError::Refused(_) => io::ErrorKind::ConnectionRefused,
-        WriteError::ConnectionLost(_) => io::ErrorKind::ConnectionAborted,
-        WriteError::Finished => io::ErrorKind::BrokenPipe,
-        _ => io::ErrorKind::NotConnected,
-    };
-    io::Error::new(kind, error)
 }

@@ -93,8 +93,6 @@ impl World {
         let addr = bob.listen(&any_addr()).await.unwrap();
         alice.connect_to(&addr).await.unwrap();
         alice.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();
-        // A shutdown during the handshake looks like a break, after which a backlog waits until its deadline.
-        ends.eventually(|| bob.connection(&alice.peer_id()).is_some()).await;
         Self { alice, bob, near, far }
     }
 

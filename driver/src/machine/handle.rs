@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     future::poll_fn,
     ops::{ControlFlow, Deref},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::{Context, Poll},
 };
 
@@ -61,6 +61,12 @@ pub(crate) struct Owner<M: Handled> {
 pub(crate) struct Handle<M: Handled> {
     shared: Arc<Shared<M>>,
     futures: Futures<M>,
+}
+
+/// A [`Handle`] that does not keep an ended machine in memory.
+pub(crate) struct WeakHandle<M: Handled> {
+    shared: Weak<Shared<M>>,
+    callers: Weak<Callers<M>>,
 }
 
 struct Futures<M: Handled>(Arc<Callers<M>>);
@@ -133,7 +139,21 @@ impl<M: Handled> Clone for Handle<M> {
     }
 }
 
+impl<M: Handled> WeakHandle<M> {
+    pub(crate) fn is_alive(&self) -> bool {
+        self.shared.strong_count() > 0
+    }
+
+    pub(crate) fn upgrade(&self) -> Option<Handle<M>> {
+        Some(Handle { shared: self.shared.upgrade()?, futures: Futures(self.callers.upgrade()?) })
+    }
+}
+
 impl<M: Handled> Handle<M> {
+    pub(crate) fn downgrade(&self) -> WeakHandle<M> {
+        WeakHandle { shared: Arc::downgrade(&self.shared), callers: Arc::downgrade(&self.futures.0) }
+    }
+
     pub(crate) fn runtime(&self) -> &dyn Runtime {
         &*self.shared.runtime
     }

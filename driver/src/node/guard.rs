@@ -40,7 +40,7 @@ impl Deref for NodeGuard {
 impl Drop for Ending {
     fn drop(&mut self) {
         let node = self.0.clone();
-        node.begin_shutdown(DEADLINE);
+        node.begin_shutdown(DEADLINE, None);
         let runtime = node.runtime().clone();
         runtime.spawn("shutdown", Box::pin(async move { node.shutdown(DEADLINE).await }));
     }

@@ -11,7 +11,7 @@ use std::{
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError};
 
 use super::{NodeLimits, shared::NodeShared};
-use crate::connection::Stream;
+use crate::{budget::Budget, connection::Stream};
 
 /// Maximum number of protocols that are remembered after their service has ended. Stops an application that serves ever
 /// new names from filling memory.
@@ -35,12 +35,13 @@ pub struct InboundStream {
 pub struct IncomingStreams {
     node: Arc<NodeShared>,
     protocol: ProtocolId,
+    budget: Budget,
 }
 
 impl IncomingStreams {
     pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
         node.incoming.add(&protocol, is_work)?;
-        let streams = Self { node: node.clone(), protocol };
+        let streams = Self { node: node.clone(), protocol, budget: Budget::default() };
         streams.node.serve_incoming();
         Ok(streams)
     }
@@ -54,7 +55,7 @@ impl IncomingStreams {
     ///
     /// The node already knows the stream's connection, so its peer is connected unless that is closing.
     pub async fn next(&mut self) -> Option<InboundStream> {
-        poll_fn(|cx| {
+        let next = poll_fn(|cx| {
             let Backlogs { of, held, closed, .. } = &mut *self.node.incoming.lock();
             let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
             let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
@@ -66,8 +67,8 @@ impl IncomingStreams {
                     Poll::Pending
                 }
             }
-        })
-        .await
+        });
+        self.budget.run(&*self.node.endpoint.runtime, next).await
     }
 }
 
@@ -183,6 +184,9 @@ impl Incoming {
             return stream.defer_or_reset();
         }
 
+        if backlog.is_work {
+            stream.count_as_work();
+        }
         backlog.waiting.push_back(InboundStream { peer, connection, stream });
         let waker = backlog.waker.take_if(|_| !is_held);
         drop(backlogs);

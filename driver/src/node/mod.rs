@@ -8,6 +8,7 @@
 mod attempt;
 mod binding;
 mod builder;
+mod busy_streams;
 mod circuits;
 mod component;
 mod connecting;
@@ -264,8 +265,10 @@ impl Node {
 
     /// Serves a protocol on every connection, and returns the streams that peers open for it.
     ///
-    /// Peers that support identify push are notified. A [shutdown](Self::shutdown) refuses new streams. It waits only
-    /// for the handlers of [`serve`](Self::serve), so end your own tasks first.
+    /// Peers that support identify push are notified.
+    ///
+    /// A [shutdown](Self::shutdown) refuses new streams. It waits until other tasks have finished or dropped the streams
+    /// that they have begun to read or write, except those on which they have awaited input for 2 s.
     ///
     /// # Errors
     /// The protocol is already served, or the node was shut down.

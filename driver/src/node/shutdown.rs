@@ -17,6 +17,7 @@ use septa_core::{
 
 use super::{
     Closing, Node, ShutDown, ShutdownError,
+    busy_streams::BusyStreams,
     shared::{NodeShared, State},
 };
 use crate::{
@@ -32,6 +33,8 @@ pub(super) struct Shutdown {
     stages: Stages,
     /// The number of [`Work`] guards.
     work: usize,
+    /// Changed only while the stages are locked.
+    pub(super) streams: Option<BusyStreams>,
     /// The futures of [`Node::shutting_down`].
     pub(super) watchers: Waiters,
     /// One entry for each task of a machine.
@@ -45,7 +48,8 @@ pub(super) struct Shutdown {
 
 impl Shutdown {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.stages.poll_timeout()
+        let check_at = self.streams.as_ref().map(|streams| streams.check_at);
+        self.stages.poll_timeout().into_iter().chain(check_at).min()
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -69,7 +73,10 @@ impl State {
     fn is_stage_over(&mut self, now: Instant) -> bool {
         let left = match self.shutdown.stages.stage() {
             _ if self.is_cut => 0,
-            Stage::Draining => self.shutdown.work,
+            Stage::Draining => {
+                let has_streams = self.shutdown.streams.as_ref().is_some_and(|streams| streams.is_any_busy);
+                self.shutdown.work + usize::from(has_streams)
+            }
             Stage::Delivering => self.shutdown.delivering.len(),
             _ => usize::from(!self.core.is_idle()),
         };
@@ -94,8 +101,8 @@ impl Node {
     /// Lets running work finish, delivers what was sent, closes every connection, and stores the address book.
     ///
     /// New requests and streams are refused, and their callers try again after the restart. Requests that the
-    /// application has taken and handlers of [`serve`](Self::serve) go on, and can use the whole node. Then it delivers
-    /// what channels, topics, responses, machines and finished streams have accepted.
+    /// application has taken, handlers of [`serve`](Self::serve) and streams of [`accept`](Self::accept) go on, and can
+    /// use the whole node. Then it delivers what channels, topics, responses, machines and finished streams have accepted.
     ///
     /// It returns as soon as all is done. At `deadline`, a duration from now, the rest is cut off and
     /// [reported](super::Event::Undelivered); [`shutdown_checked`](Self::shutdown_checked) returns it as an error.
@@ -109,7 +116,8 @@ impl Node {
     /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
     /// shutdown. Listening stops at once, and every other method fails once the running work has ended.
     pub async fn shutdown(&self, deadline: Duration) {
-        self.begin_shutdown(deadline);
+        let caller = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        self.begin_shutdown(deadline, Some(caller));
         let cut = || {
             self.shared.update_and_wake(|state, _| state.is_cut = true);
             self.shared.advance_shutdown();
@@ -163,14 +171,17 @@ impl Node {
         .await;
     }
 
-    /// Stops listening and taking work, and enters the further stages that are due.
-    pub(super) fn begin_shutdown(&self, deadline: Duration) {
+    /// Stops listening and taking work, and enters the further stages that are due. `caller` awaits the end.
+    pub(super) fn begin_shutdown(&self, deadline: Duration, caller: Option<Waker>) {
         let advancing = self.shared.lock_stages();
         let mut woken = Woken::default();
         let (is_first, listeners) = self.shared.update(|state, now| {
             let is_first = !state.shutdown.has_begun();
             if !state.broken {
                 state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
+            }
+            if let (Stage::Draining, Some(caller)) = (state.shutdown.stages.stage(), caller) {
+                state.shutdown.streams = Some(BusyStreams::new(caller));
             }
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());
@@ -225,10 +236,12 @@ impl NodeShared {
 
     fn enter_due_stages(&self, advancing: MutexGuard<'_, ()>) {
         let mut woken = Woken::default();
+        self.check_busy_streams();
         while let Some(ended) =
             self.update(|state, now| state.is_stage_over(now).then(|| state.shutdown.stages.stage()))
         {
             if ended == Stage::Draining {
+                self.report_busy_streams();
                 self.announce_closing(Closing::Node);
             }
             self.update_and_wake(|state, now| state.enter_next_stage(now, &mut woken));

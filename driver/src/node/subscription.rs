@@ -14,7 +14,7 @@ use septa_core::{
 };
 
 use super::shared::NodeShared;
-use crate::waiters::Woken;
+use crate::{budget::Budget, waiters::Woken};
 
 /// Maximum number of events queued in one [`Subscription`], besides the latest state of each peer.
 ///
@@ -88,6 +88,7 @@ impl EventFilter {
 pub struct Subscription {
     node: Arc<NodeShared>,
     key: u64,
+    budget: Budget,
 }
 
 impl Subscription {
@@ -96,21 +97,21 @@ impl Subscription {
             let shown = state.core.tracked().filter(|(_, state)| *state != PeerState::Disconnected);
             state.subscribers.add(filter, shown.map(|(peer, _)| peer).collect())
         });
-        Self { node: node.clone(), key }
+        Self { node: node.clone(), key, budget: Budget::default() }
     }
 
     /// Waits for the next event.
     ///
     /// Returns `None` once the node has shut down and the queue is empty. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Option<Event> {
-        poll_fn(|cx| {
+        let next = poll_fn(|cx| {
             self.node.with_lock(|state| match state.subscribers.take(self.key) {
                 Some(event) => Poll::Ready(Some(event)),
                 None if state.subscribers.wait(self.key, cx.waker()) => Poll::Pending,
                 None => Poll::Ready(None),
             })
-        })
-        .await
+        });
+        self.budget.run(&*self.node.endpoint.runtime, next).await
     }
 
     /// Returns the next event if one is queued.
