@@ -49,12 +49,12 @@ jobs:
         with:
           # Several stages build earlier commits, or install from this clone.
           fetch-depth: 0
-      - if: contains(fromJSON('["delays", "firmware", "interop"]'), matrix.stage)
+      - if: contains(fromJSON('["delays", "firmware", "interop", "punching"]'), matrix.stage)
         uses: actions/setup-go@v6
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/*.sum
-      - if: contains(fromJSON('["all-released-faults", "api", "delays", "interop", "semver", "web", "web-lint"]'), matrix.stage)
+      - if: contains(fromJSON('["all-released-faults", "api", "delays", "interop", "punching", "semver", "web", "web-lint"]'), matrix.stage)
         uses: actions/setup-node@v6
         with:
           node-version: 22

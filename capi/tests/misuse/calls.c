@@ -44,6 +44,7 @@ enum function {
     PEER_INFO,
     RELAY_ADDRESSES,
     OPEN,
+    CONNECT_AND_OPEN,
     SET_USER,
     READ,
     WRITE,
@@ -104,6 +105,9 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [PING] = {.name = "septa_ping", .texts = {PEER}},
     [PEER_INFO] = {.name = "septa_peer_info", .handle = SOCKET, .buffer = TEXT_OUT},
     [OPEN] = {.name = "septa_open", .texts = {PEER, PROTOCOL_NAME}, .out_size = sizeof(uint64_t)},
+    [CONNECT_AND_OPEN] = {.name = "septa_connect_and_open",
+                          .texts = {PEER, PROTOCOL_NAME},
+                          .out_size = sizeof(uint64_t)},
     [SET_USER] = {.name = "septa_set_user", .handle = STREAM, .other_handle = MAILBOX},
     [READ] = {.name = "septa_read", .handle = STREAM, .buffer = BYTES_OUT, .min_len = 1},
     [WRITE] = {.name = "septa_write", .handle = STREAM, .buffer = PATTERN_IN},
@@ -177,6 +181,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case UNBAN: return septa_unban(a->host, a->now, a->texts[0]);
     case PING: return septa_ping(a->host, a->now, a->texts[0]);
     case PEER_INFO: return septa_peer_info(a->host, a->number, (int)choose(world, 8) - 1, a->value, a->buffer, a->len);
+    case CONNECT_AND_OPEN: return septa_connect_and_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
     case OPEN: return septa_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
     case SET_MAILBOX_USER:
     case SET_USER: return septa_set_user(a->host, a->number, a->user);
@@ -326,6 +331,7 @@ static void record_success(struct world *world, struct side *side, enum function
     case RECEIVE: record_message(world, side, a); break;
     case ACCEPTED_AT:
     case ACCEPTED: add_handle(side, SOCKET, *(uint64_t *)a->out); break;
+    case CONNECT_AND_OPEN:
     case OPEN: {
         struct handle *stream = add_handle(side, STREAM, *(uint64_t *)a->out);
         stream->user = a->user;

@@ -111,7 +111,9 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     if (event->error || event->kind == SEPTA_CLOSED) CHECK(event->text[0]);
     if (event->kind >= SEPTA_OPENED && event->kind <= SEPTA_ACCEPTED) CHECK(!event->user);
     if (event->kind < SEPTA_ACCEPTED || event->kind >= SEPTA_RESERVED) CHECK(!event->stream);
-    if (event->kind >= SEPTA_ACCEPTED && event->kind <= SEPTA_NEGOTIATED)
+    /* A call of septa_connect_and_open can end without a socket. */
+    if (event->kind >= SEPTA_ACCEPTED && event->kind <= SEPTA_NEGOTIATED &&
+        (event->socket || event->kind != SEPTA_STREAM_REFUSED))
         CHECK(find_handle(side, SOCKET, event->socket));
 
     struct handle *handle;
