@@ -33,6 +33,7 @@ cases! {
     an_upload_that_the_peer_drops_is_reported_only_if_it_is_unread
     a_reset_of_a_held_stream_is_reported_unless_a_read_has_returned_it
     a_response_is_reported_only_if_the_close_of_its_peer_overtakes_it
+    a_reset_that_crosses_the_close_of_the_peer_is_no_loss
     the_flush_of_a_reopened_channel_covers_the_closed_one
 }
 
@@ -238,6 +239,22 @@ async fn a_response_is_reported_only_if_the_close_of_its_peer_overtakes_it(cx: C
 
         assert_eq!(losses(&cx, &mut events).await.len(), usize::from(is_overtaken), "finished: {is_finished}");
     }
+    Ok(())
+}
+
+async fn a_reset_that_crosses_the_close_of_the_peer_is_no_loss(cx: Context, server: Node) -> Result<()> {
+    let mut events = server.events();
+    let (_waiting, mut cancelled) = stream(&cx, &server).await?;
+    let (mut near, mut far) = stream(&cx, &server).await?;
+    cx.sleep(40 * SECOND).await;
+    far.send(b"done").await?;
+    far.finish()?;
+    drop(far);
+    near.read_all(4).await?;
+
+    cx.node().disconnect(server.peer_id())?;
+    cancelled.reset(0);
+    assert_eq!(losses(&cx, &mut events).await, []);
     Ok(())
 }
 

@@ -10,9 +10,9 @@ pub mod stream {
     pub const NO_ERROR: u32 = 0;
     /// multistream-select found no protocol in common, failed or timed out.
     pub const NEGOTIATION_FAILED: u32 = 0x1001;
-    /// A limit was reached.
+    /// A limit was reached. It tells the peer that a request was not handled, so send it only before acting.
     pub const RESOURCE_LIMIT: u32 = 0x1002;
-    /// Too many requests in too short a time.
+    /// Too many requests in too short a time. This, too, tells the peer that a request was not handled.
     pub const RATE_LIMITED: u32 = 0x1003;
     /// The peer broke the protocol that the stream carries.
     pub const PROTOCOL_VIOLATION: u32 = 0x1004;

@@ -168,7 +168,7 @@ impl Stream<'_> {
         self.connection.streams().is_some_and(|streams| streams.is_unhandled(self.id))
     }
 
-    /// Makes the stream [best-effort](Self::set_best_effort), unless the peer may still lack earlier output.
+    /// Makes the stream [best-effort](Self::set_best_effort), unless earlier output is still queued.
     #[doc(hidden)]
     pub fn excuse_output(&mut self) {
         if let Phase::Open(streams) = &mut self.connection.phase {
@@ -370,6 +370,7 @@ impl Stream<'_> {
                 streams.answered(self.id);
             }
             Err(yamux::WriteError::Blocked) => entry.writable.arm(),
+            Err(yamux::WriteError::Reset(_)) => entry.knows_reset = true,
             _ => {}
         }
         outcome.map_err(write_error)

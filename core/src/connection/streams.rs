@@ -25,6 +25,7 @@ use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
 pub(super) use outstanding::purpose_of;
+use receipts::LastReleased;
 pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 
 use super::{
@@ -81,6 +82,7 @@ pub(super) struct Streams {
     lost: bool,
     /// Traffic of the streams that have ended.
     ended: ProtocolCounters,
+    last_released: LastReleased,
 }
 
 /// How the peer ended the session.
@@ -136,6 +138,7 @@ impl Streams {
             blocks_writes: false,
             lost: false,
             ended: ProtocolCounters::default(),
+            last_released: LastReleased::default(),
         }
     }
 
@@ -262,7 +265,9 @@ impl Streams {
         if is_early && !(takes_early_end && entry.is_writable_state()) {
             entry.finish_when_agreed = true;
         } else {
-            session.finish(id)?;
+            let finished = session.finish(id);
+            entry.knows_reset |= finished.is_err();
+            finished?;
             entry.finished = true;
             if !entry.delays_close {
                 entry.track(id, session);
@@ -302,8 +307,14 @@ impl Streams {
         }
         let Some((_, entry)) = self.held(id) else { return };
         let finished = entry.finished || entry.finish_when_agreed;
-        if finished && !lost && matches!(entry.state, EntryState::Negotiating(_)) {
-            entry.released = true;
+        let is_negotiating = matches!(entry.state, EntryState::Negotiating(_));
+        let awaits_answer = finished && !lost && is_negotiating;
+        entry.released = awaits_answer;
+        if let Some(whole) = entry.whole_receipt(id).filter(|_| finished) {
+            self.last_released.push(whole);
+        }
+
+        if awaits_answer {
             events.remove_stream(id);
         } else {
             if !lost {

@@ -9,7 +9,7 @@ use crate::yamux::{Outstanding, Purpose, StreamId};
 
 impl Stream {
     pub(super) fn has_tracked_queue(&self) -> bool {
-        self.purpose != Purpose::Untracked && self.queued() > 0
+        self.purpose.tracks_queue() && self.queued() > 0
     }
 
     pub(super) fn is_in_flight(&self) -> bool {
@@ -38,7 +38,7 @@ impl Session {
 
     pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
         match self.streams.get(&id).filter(|_| purpose != Purpose::Untracked) {
-            Some(stream) if stream.queued() > 0 => Outstanding::Unsent,
+            Some(stream) if purpose.tracks_queue() && stream.queued() > 0 => Outstanding::Unsent,
             Some(stream) if stream.is_in_flight() => purpose.unconfirmed(stream.input == Input::Open),
             _ => Outstanding::Nothing,
         }

@@ -233,7 +233,7 @@ impl Session {
         if self.failed.is_some() || self.own_go_away != OwnGoAway::None {
             return Err(OpenError::Closing);
         }
-        if self.remote_go_away.is_some() {
+        if self.remote_go_away().is_some() {
             return Err(OpenError::GoneAway);
         }
         let id = self.next_id.ok_or(OpenError::IdsExhausted)?;

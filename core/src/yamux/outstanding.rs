@@ -18,6 +18,8 @@ pub(crate) enum Purpose {
     Expected,
     /// The remote may not know of it.
     Unsolicited,
+    /// It was expected, and all that matters has left the queue. Only refusals follow.
+    Answered,
 }
 
 /// The state of tracked output, in rising order of doubt.
@@ -37,6 +39,11 @@ pub(crate) enum Outstanding {
 }
 
 impl Purpose {
+    /// Whether output matters that is still queued.
+    pub(crate) fn tracks_queue(self) -> bool {
+        !matches!(self, Self::Untracked | Self::Answered)
+    }
+
     /// Whether the remote's reset of a released stream shows that it has not taken the output.
     ///
     /// Code 0 shows nothing, because peers also drop a stream that they have read to its end.
@@ -50,14 +57,14 @@ impl Purpose {
             Self::Untracked => Outstanding::Nothing,
             Self::Gossip => Outstanding::Gossip,
             Self::Unsolicited if is_receiving => Outstanding::Unanswered,
-            Self::Expected | Self::Unsolicited => Outstanding::Unconfirmed,
+            Self::Expected | Self::Unsolicited | Self::Answered => Outstanding::Unconfirmed,
         }
     }
 }
 
 impl Stream {
     pub(super) fn has_tracked_queue(&self) -> bool {
-        self.purpose != Purpose::Untracked && !self.send.is_empty()
+        self.purpose.tracks_queue() && !self.send.is_empty()
     }
 }
 
@@ -72,7 +79,7 @@ impl Session {
     /// The state of a stream's output, if it has this purpose.
     pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
         match self.streams.get(&id).filter(|stream| purpose != Purpose::Untracked && !stream.is_reset()) {
-            Some(stream) if !stream.send.is_empty() => Outstanding::Unsent,
+            Some(stream) if purpose.tracks_queue() && !stream.send.is_empty() => Outstanding::Unsent,
             Some(stream) if !self.pinger.is_answered(stream.confirming_ping) => {
                 purpose.unconfirmed(stream.recv_half == RecvHalf::Open)
             }

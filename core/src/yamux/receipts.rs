@@ -2,6 +2,8 @@
 //!
 //! They are pings with neither SYN nor ACK, which older releases ignore.
 
+use alloc::vec::Vec;
+
 use super::{
     HEADER_LEN, Session,
     header::{Flags, Header},
@@ -11,12 +13,22 @@ use super::{
 pub const MAX_RECEIPTS: usize = 32;
 
 /// How much of an unfinished stream had arrived when its receiver closed the connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Receipt {
     /// The stream, numbered as in Yamux.
     pub stream: u32,
     /// The number of bytes, modulo 2^32.
     pub len: u32,
+}
+
+/// What the remote has told about its close.
+#[derive(Default, Debug)]
+pub(crate) struct RemoteClose {
+    pub(crate) receipts: Vec<Receipt>,
+    /// The code of the GoAway, which follows the receipts.
+    pub(super) code: Option<u32>,
+    /// Whether the GoAway had the [promise](super::go_away_frame) that unanswered streams were not handled.
+    pub(crate) has_answered_all: bool,
 }
 
 impl Receipt {
@@ -29,10 +41,11 @@ impl Receipt {
 
 impl Session {
     pub(super) fn handle_receipt_frame(&mut self, header: Header) {
-        if header.flags == Flags::FIN && self.receipts.len() < MAX_RECEIPTS {
-            self.receipts.push(Receipt { stream: header.length, len: 0 });
+        let receipts = &mut self.remote_close.get_or_insert_default().receipts;
+        if header.flags == Flags::FIN && receipts.len() < MAX_RECEIPTS {
+            receipts.push(Receipt { stream: header.length, len: 0 });
         } else if header.flags == Flags::RST
-            && let Some(receipt) = self.receipts.last_mut()
+            && let Some(receipt) = receipts.last_mut()
         {
             receipt.len = header.length;
         }

@@ -222,12 +222,13 @@ impl Session {
     }
 
     fn handle_go_away(&mut self, header: Header) -> Result<(), Violation> {
-        if self.remote_go_away.is_some() {
+        if self.remote_go_away().is_some() {
             return self.flood.empty_frame(&self.config);
         }
 
-        self.remote_go_away = Some(header.length);
-        self.has_remote_answered_all = header.flags.has(Flags::FIN);
+        let close = self.remote_close.get_or_insert_default();
+        close.code = Some(header.length);
+        close.has_answered_all = header.flags.has(Flags::FIN);
         self.pending.go_away = Some(header.length);
         self.unblock_open();
         Ok(())

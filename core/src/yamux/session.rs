@@ -1,16 +1,17 @@
 //! The session: its state, getters, timers and events.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::{
-    Config, KeepAliveTimeout, Receipt, StreamId, StreamStats, Violation,
+    Config, KeepAliveTimeout, StreamId, StreamStats, Violation,
     backlog::BacklogLimit,
     flood::FloodGuard,
     keep_alive::{PingId, Pinger},
     lingering::Lingering,
     memory::Account,
     owed::Owed,
+    receipts::RemoteClose,
     receive::Parser,
     scheduler::{Popped, Ready, Ring, Streams},
     stream::{RecvHalf, RingName, SendHalf},
@@ -72,11 +73,8 @@ pub struct Session {
     /// Code with which inbound streams are refused, if they are.
     pub(super) refusing: Option<u32>,
     pub(super) own_go_away: OwnGoAway,
-    pub(super) remote_go_away: Option<u32>,
-    /// Whether that GoAway had the [promise](super::go_away_frame) that unanswered streams were not handled.
-    pub(crate) has_remote_answered_all: bool,
-    /// Those that came before the GoAway.
-    pub(crate) receipts: Vec<Receipt>,
+    /// Boxed, because it exists only at the end.
+    pub(crate) remote_close: Option<Box<RemoteClose>>,
     pub(super) failed: Option<Violation>,
     pub(super) open_armed: bool,
     pub(super) incoming_armed: bool,
@@ -200,9 +198,7 @@ impl Session {
             closed_stream_credit: 0,
             refusing: None,
             own_go_away: OwnGoAway::None,
-            remote_go_away: None,
-            has_remote_answered_all: false,
-            receipts: Vec::new(),
+            remote_close: None,
             failed: None,
             open_armed: false,
             incoming_armed: true,
@@ -302,7 +298,7 @@ impl Session {
 
     /// The code of the remote's GoAway, if it sent one.
     pub fn remote_go_away(&self) -> Option<u32> {
-        self.remote_go_away
+        self.remote_close.as_ref()?.code
     }
 
     /// The rule that the remote broke, if it did.

@@ -66,6 +66,9 @@ impl Entry {
         if self.traffic.sent == 0 || (self.tracked_len() == 0 && self.purpose != Purpose::Gossip) {
             return Purpose::Untracked;
         }
+        if self.purpose == Purpose::Unsolicited && self.best_effort_from.is_some() {
+            return Purpose::Gossip;
+        }
         if self.purpose != Purpose::Unsolicited || !self.has_response {
             return self.purpose;
         }
@@ -112,18 +115,16 @@ impl Streams {
 
     /// Notes the losses of a stream that the application releases, or tells the peer of its own.
     pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
-        if is_finished {
-            if self.has_unseen_rejection(id) {
-                *self.session.loss() = Some(UndeliveredCause::Broken);
-            }
-        } else if self.would_reset_lose_data(id) {
+        if self.has_unseen_rejection(id) {
+            *self.session.loss() = Some(UndeliveredCause::Broken);
+        } else if !is_finished && self.would_reset_lose_data(id) {
             *self.session.loss() = Some(UndeliveredCause::Unfinished);
-        } else if self.takes_early_end && self.is_unread_upload(id) {
+        } else if !is_finished && self.takes_early_end && self.is_unread_upload(id) {
             self.session.reset(id, codes::stream::UNREAD);
         }
     }
 
-    /// Whether the peer has rejected the output, and no read has returned that.
+    /// Whether the peer has rejected the output, and no call has returned that.
     fn has_unseen_rejection(&mut self, id: StreamId) -> bool {
         let Some(entry) = self.entries.get(&id).filter(|entry| !entry.knows_reset && !entry.has_response) else {
             return false;

@@ -13,7 +13,24 @@ use crate::{
     yamux::{MAX_RECEIPTS, Outstanding, Purpose, ReadError, Receipt, StreamId},
 };
 
+/// The receipts that would confirm the latest released streams. If a close overtakes any data, it overtakes the latest.
+#[derive(Default)]
+pub(super) struct LastReleased([Receipt; 4]);
+
+impl LastReleased {
+    pub(super) fn push(&mut self, whole: Receipt) {
+        let [_, second, third, fourth] = self.0;
+        self.0 = [second, third, fourth, whole];
+    }
+}
+
 impl Entry {
+    /// The receipt that would confirm all tracked output. `None` if there is no such output.
+    pub(super) fn whole_receipt(&self, id: StreamId) -> Option<Receipt> {
+        let len = wrapped(self.tracked_len()).wrapping_add(self.negotiation_len);
+        (self.purpose != Purpose::Untracked && self.tracked_len() > 0).then_some(Receipt { stream: id.get(), len })
+    }
+
     /// Whether the application would miss further input. It does not if it has stopped reading after a response.
     fn expects_input(&self) -> bool {
         let is_satisfied = self.finished && self.has_response && self.readable == Wake::Idle;
@@ -68,19 +85,23 @@ impl Streams {
     /// Whether the peer's receipts show that it lacks data of the application.
     pub(in crate::connection) fn has_overtaken_data(&self) -> bool {
         let receipts = match &self.session {
-            Mux::Yamux(session) => &session.receipts,
+            Mux::Yamux(session) => session.remote_close.as_ref().map_or(&[][..], |close| &close.receipts),
             Mux::Quic(session) => session.quic.receipts_of_close(),
         };
-        receipts.iter().any(|receipt| self.is_short(*receipt))
+        receipts.iter().any(|receipt| self.is_short(*receipt, receipts.len() < MAX_RECEIPTS))
     }
 
-    fn is_short(&self, receipt: Receipt) -> bool {
+    /// `has_all` tells whether the peer had room for all its receipts.
+    fn is_short(&self, receipt: Receipt, has_all: bool) -> bool {
         let Some(id) = StreamId::new(receipt.stream) else { return false };
         if let Some(entry) = self.entries.get(&id) {
             return entry.is_loss(wrapped(entry.written_len()).wrapping_sub(receipt.len));
         }
-        let is_whole = self.session.stream_stats(id).is_some_and(|stats| wrapped(stats.bytes_sent) == receipt.len);
-        !is_whole && self.session.outstanding_of_released() >= Outstanding::Unconfirmed
+        if let Some(whole) = self.last_released.0.iter().find(|whole| whole.stream == receipt.stream) {
+            return (1..u32::MAX / 2).contains(&whole.len.wrapping_sub(receipt.len));
+        }
+        // The receipts of the latest streams may be among those that are left out.
+        !has_all && self.session.outstanding_of_released() >= Outstanding::Unconfirmed
     }
 
     /// Returns the code for the reset of a stream whose reader gives it up.

@@ -11,7 +11,7 @@ use crate::{
         event::Wake,
         mux::Mux,
     },
-    yamux::{Outstanding, StreamId, WriteError},
+    yamux::{Outstanding, Purpose, StreamId, WriteError},
 };
 
 /// How long a peer can send nothing before its stream counts as idle. Stops idle peers from delaying a shutdown.
@@ -62,17 +62,24 @@ impl Streams {
         match (&entry.state, &self.session) {
             (EntryState::Refused(RefuseReason::Reset(NOT_HANDLED | SHUTDOWN)), _) => true,
             (EntryState::Refused(RefuseReason::Reset(RESOURCE_LIMIT)), Mux::Yamux(_)) => true,
-            (EntryState::Negotiating(_), Mux::Yamux(session)) => session.has_remote_answered_all,
+            (EntryState::Negotiating(_), Mux::Yamux(session)) => {
+                session.remote_close.as_ref().is_some_and(|close| close.has_answered_all)
+            }
             (_, Mux::Yamux(_)) => false,
             (_, Mux::Quic(session)) => session.quic.last_stream_of_close().is_some_and(|last| id.get() > last),
         }
     }
 
-    /// Stops tracking the output of a stream, unless earlier output is still outstanding.
+    /// Stops tracking the further output of a stream, unless earlier output is still queued.
     pub(in crate::connection) fn excuse_output(&mut self, id: StreamId) {
         let Some((session, entry)) = self.held(id) else { return };
-        if session.outstanding(id, entry.current_purpose(id, session)) == Outstanding::Nothing {
-            entry.best_effort_from = Some(0);
+        match session.outstanding(id, entry.current_purpose(id, session)) {
+            Outstanding::Nothing => entry.best_effort_from = Some(0),
+            Outstanding::Unconfirmed => {
+                entry.best_effort_from = Some(entry.tracked_len());
+                entry.purpose = Purpose::Answered;
+            }
+            Outstanding::Gossip | Outstanding::Unanswered | Outstanding::Unsent => {}
         }
     }
 }

@@ -51,7 +51,7 @@ pub(super) struct Conversation {
     /// Whether a message has arrived in the current turn.
     pub(super) has_received: bool,
     /// Whether a message has arrived in any turn. The first was admitted with the stream.
-    has_request: bool,
+    pub(super) has_request: bool,
     /// Whether the machine has only waited since the last message of the peer that began the dialogue.
     pub(super) owes_response: bool,
     /// A further request on the stream, which waits at the inbound limits.

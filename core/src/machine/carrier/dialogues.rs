@@ -184,7 +184,11 @@ impl Dialogues {
         };
         match room {
             Room::Free => {}
-            Room::HeldBy(oldest) => self.abort(cx, machine, oldest, RESOURCE_LIMIT, Err(Failure::Reset)),
+            Room::HeldBy(oldest) => {
+                // The code of a limit would tell the peer that its request was not handled.
+                let is_taken = self.running.get(&oldest).is_some_and(|evicted| evicted.has_request);
+                self.abort(cx, machine, oldest, if is_taken { NO_ERROR } else { RESOURCE_LIMIT }, Err(Failure::Reset));
+            }
             Room::Full => return cx.transport.release(stream, Some(RESOURCE_LIMIT)),
         }
 
@@ -304,7 +308,10 @@ impl Dialogues {
             let is_late = outcome == Err(Failure::TimedOut);
             let cause = if is_late { UndeliveredCause::NotTaken } else { cx.shared.cause_of_loss() };
             report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cause);
-        } else if ended.owes_response && cx.shared.closed_at.is_some() && outcome == Err(Failure::Disconnected) {
+        } else if ended.owes_response
+            && cx.shared.closed_at.is_some()
+            && matches!(outcome, Err(Failure::Disconnected | Failure::TimedOut))
+        {
             report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cx.shared.cause_of_loss());
         }
         if let Some(stream) = ended.stream() {

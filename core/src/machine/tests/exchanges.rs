@@ -5,6 +5,7 @@ use alloc::vec;
 use super::world::{SECOND, World, message, probes};
 use crate::{
     ProtocolSet,
+    connection::ReadError,
     machine::{Failure, Limits, Question, Wish},
     testing::{
         hosts::{LATENCY, addr, peer},
@@ -106,6 +107,17 @@ fn a_greedy_peer_is_limited_and_gives_way_to_another() {
     for host in [1, 2] {
         assert_eq!(world.next_events(host), [failed(Failure::Reset), response("?"), response("?")]);
     }
+}
+
+#[test]
+fn a_taken_request_that_gives_way_is_not_refused_as_unhandled() {
+    let world = &mut star(3, Limits { max_inbound: 2, ..Limits::default() });
+    let evicted = world.inject(1, b"\x01?");
+    for host in [1, 2] {
+        ask(world, host, 0, "?");
+        world.run(SECOND);
+    }
+    assert_eq!(world.net.hosts[1].stream(evicted).unwrap().read_chunk(1), Err(ReadError::Reset(0)));
 }
 
 #[test]

@@ -414,6 +414,6 @@ fn receipts_are_kept_up_to_their_limit_and_get_no_answer() {
     for _ in 0..=MAX_RECEIPTS {
         recv(&mut session, &[receipt.frames().concat()]).unwrap();
     }
-    assert_eq!(session.receipts, [receipt; MAX_RECEIPTS]);
+    assert_eq!(session.remote_close.as_ref().unwrap().receipts, [receipt; MAX_RECEIPTS]);
     assert_eq!(sent(&mut session), []);
 }
