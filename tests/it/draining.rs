@@ -203,6 +203,31 @@ fn an_accepted_stream_that_misses_the_deadline_is_reported() {
 }
 
 #[test]
+fn a_stream_that_its_task_has_not_read_yet_is_awaited_or_reported() {
+    async fn check(cx: Context, server: Node, delay: Duration, is_awaited: bool) -> septa::Result<()> {
+        let mut incoming = server.accept(ProtocolId::from_static("/job/1"))?;
+        let mut near = cx.node().open(server.peer_id(), "/job/1").await?;
+        near.finish()?;
+
+        let mut far = incoming.next().await.unwrap().stream;
+        let clock = cx.clone();
+        cx.spawn(async move {
+            clock.sleep(delay).await;
+            let _ = far.read_all(0).await;
+            clock.sleep(10 * SECOND).await;
+            let _ = far.finish();
+            Ok(())
+        });
+
+        assert_eq!(server.shutdown_checked(60 * SECOND).await.is_ok(), is_awaited);
+        assert_eq!(near.read_all(0).await.is_ok(), is_awaited);
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, 2 * SECOND, true));
+    with_server(|cx, server| check(cx, server, 4 * SECOND, false));
+}
+
+#[test]
 fn a_shutdown_waits_neither_for_an_idle_stream_nor_for_that_of_its_own_task() {
     with_server(|cx, server| async move {
         accept_job(&cx, &server)?;

@@ -16,6 +16,7 @@ use super::{
     bulk_writers::{BulkWriters, Progress},
     schedule::{Demand, Schedule},
     services::Served,
+    work::User,
 };
 use crate::waiters::{Waiters, Woken, set_waker};
 
@@ -93,8 +94,8 @@ pub(crate) struct StreamState {
     /// Waits for the start of a graceful close.
     pub(super) closer: Option<Waker>,
     pub(super) refused: Option<RefuseReason>,
-    /// The task that has last read or written the stream, if it is work of the application.
-    pub(super) user: Option<Waker>,
+    /// Set if the stream is work of the application.
+    pub(super) user: Option<User>,
 }
 
 impl Inner {
@@ -207,16 +208,6 @@ impl Inner {
 
     pub(crate) fn stream_state(&mut self, id: StreamId) -> &mut StreamState {
         self.streams.entry(id).or_default()
-    }
-
-    /// Whether a shutdown that the task `caller` awaits has to wait for a stream.
-    pub(crate) fn has_busy_stream(&mut self, now: Instant, caller: &Waker) -> bool {
-        let is_work = |state: &StreamState| {
-            // A stream that the caller merely holds cannot end before the shutdown does.
-            let is_awaited = state.reader.is_some();
-            state.user.as_ref().is_some_and(|user| is_awaited || user.data() != caller.data())
-        };
-        !self.broken && self.core.busy_until(now, &|id, _| self.streams.get(&id).is_some_and(is_work)) > now
     }
 
     pub(crate) fn forget_stream(&mut self, id: StreamId) {

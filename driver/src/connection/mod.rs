@@ -20,6 +20,7 @@ mod stream_io;
 mod task;
 mod try_lock;
 mod wire;
+mod work;
 mod worker;
 mod writing;
 

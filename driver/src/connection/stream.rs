@@ -9,7 +9,7 @@ use std::{
         Arc, OnceLock, Weak,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
 };
 
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use septa_core::{
     connection::{self as core, Priority, ReadError, StreamId, WriteError},
 };
 
-use super::{handle::Handle, inner::Inner, shared::Shared};
+use super::{handle::Handle, inner::Inner, shared::Shared, work::User};
 use crate::{budget::Budget, error::OpenStreamError};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
@@ -45,7 +45,7 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// loss is reported, too. A dropped download is reset after 64 KiB more, if its request had at most 4 KiB.
 ///
 /// To cancel at once and without a report, call [`reset`](Self::reset). To be sure that the peer has read everything,
-/// finish, then read until the end.
+/// finish, then read its response. A peer can finish its own half without reading.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
     pub(super) shared: Arc<Shared>,
@@ -76,12 +76,20 @@ impl Stream {
     }
 
     /// Makes a shutdown wait for the task that uses the stream.
-    pub(crate) fn count_as_work(&mut self) {
+    pub(crate) fn count_as_work(&mut self, acceptor: Waker) {
+        self.set_user(User { task: acceptor, unused_since: Some(self.shared.runtime().now()) });
         self.user = Some(AtomicUsize::new(0));
     }
 
+    fn set_user(&self, user: User) {
+        self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(user));
+    }
+
     /// Keeps the stream open after this handle is dropped, as long as the result lives.
-    pub(crate) fn lend(&mut self) -> Loan {
+    pub(crate) fn lend(&mut self, borrower: &Waker) -> Loan {
+        // The lender watches that task, so only another one has to be noted.
+        self.user = Some(AtomicUsize::new(borrower.data().addr()));
+
         let returned = Arc::default();
         self.lender = Arc::downgrade(&returned);
         Loan { shared: self.shared.clone(), id: self.id, returned }
@@ -359,12 +367,11 @@ impl Stream {
     /// Runs a call of the application. The node's own tasks limit their turns themselves.
     #[inline]
     pub(super) fn budgeted<T>(&self, cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-        // During a loan, the lender watches the handler.
-        if let Some(user) = self.user.as_ref().filter(|_| self.lender.strong_count() == 0) {
+        if let Some(user) = &self.user {
             let task = cx.waker().data().addr();
             if user.load(Relaxed) != task {
                 user.store(task, Relaxed);
-                self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(cx.waker().clone()));
+                self.set_user(User { task: cx.waker().clone(), unused_since: None });
             }
         }
         self.budget.poll(self.shared.runtime(), cx, poll)

@@ -36,12 +36,14 @@ pub struct IncomingStreams {
     node: Arc<NodeShared>,
     protocol: ProtocolId,
     budget: Budget,
+    /// Whether the application takes the streams itself, without a machine or a handler that the node watches.
+    pub(super) is_direct: bool,
 }
 
 impl IncomingStreams {
     pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
         node.incoming.add(&protocol, is_work)?;
-        let streams = Self { node: node.clone(), protocol, budget: Budget::default() };
+        let streams = Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false };
         streams.node.serve_incoming();
         Ok(streams)
     }
@@ -68,7 +70,12 @@ impl IncomingStreams {
                 }
             }
         });
-        self.budget.run(&*self.node.endpoint.runtime, next).await
+        let mut inbound = self.budget.run(&*self.node.endpoint.runtime, next).await?;
+        if self.is_direct {
+            let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+            inbound.stream.count_as_work(task);
+        }
+        Some(inbound)
     }
 }
 
@@ -184,9 +191,6 @@ impl Incoming {
             return stream.defer_or_reset();
         }
 
-        if backlog.is_work {
-            stream.count_as_work();
-        }
         backlog.waiting.push_back(InboundStream { peer, connection, stream });
         let waker = backlog.waker.take_if(|_| !is_held);
         drop(backlogs);

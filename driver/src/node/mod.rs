@@ -267,14 +267,18 @@ impl Node {
     ///
     /// Peers that support identify push are notified.
     ///
-    /// A [shutdown](Self::shutdown) refuses new streams. It waits until other tasks have finished or dropped the streams
-    /// that they have begun to read or write, except those on which they have awaited input for 2 s.
+    /// A [shutdown](Self::shutdown) refuses new streams. It waits until other tasks have finished or dropped their streams,
+    /// except those on which they have awaited input for 2 s. A stream belongs to the task that has last accepted, read
+    /// or written it. If the task that shuts down has accepted it, another has 3 s from then to begin using it;
+    /// otherwise it is cut off and reported.
     ///
     /// # Errors
     /// The protocol is already served, or the node was shut down.
     #[doc(alias("SetStreamHandler", "accept_bi"))]
     pub fn accept(&self, protocol: ProtocolId) -> Result<IncomingStreams, AcceptError> {
-        self.accept_streams(protocol, true)
+        let mut streams = self.accept_streams(protocol, true)?;
+        streams.is_direct = true;
+        Ok(streams)
     }
 
     /// Works like [`accept`](Self::accept). A shutdown refuses the streams only if they are work for the application.

@@ -74,7 +74,7 @@ impl Node {
         F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
         let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
-        let mut incoming = self.accept(protocol.clone())?;
+        let mut incoming = self.accept_streams(protocol.clone(), true)?;
         let server = Arc::new(Server { node: self.clone(), protocol, handler });
         let running = Arc::default();
 
@@ -102,12 +102,12 @@ struct Server<H> {
 impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
     async fn handle(self: Arc<Self>, permit: Permit, work: Work, mut stream: Stream) {
         let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-        let Ok(shutdown) = self.node.join_shutdown(waker) else {
+        let Ok(shutdown) = self.node.join_shutdown(waker.clone()) else {
             stream.reset(codes::stream::NOT_HANDLED);
             return;
         };
 
-        let loan = stream.lend();
+        let loan = stream.lend(&waker);
         let outcome = self.until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown, work).await;
         match &outcome {
             Some(Ok(())) => {}

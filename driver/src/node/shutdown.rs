@@ -181,7 +181,7 @@ impl Node {
                 state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
             if let (Stage::Draining, Some(caller)) = (state.shutdown.stages.stage(), caller) {
-                state.shutdown.streams = Some(BusyStreams::new(caller));
+                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller));
             }
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());

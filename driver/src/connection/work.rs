@@ -1,0 +1,47 @@
+//! Tells the accepted streams that can end during a shutdown from those that its caller merely holds.
+
+use std::{task::Waker, time::Duration};
+
+use septa_core::Instant;
+
+use super::inner::{Inner, StreamState};
+
+/// How long a stream can be on its way from the task that has accepted it to the one that handles it.
+const HANDOVER_TIME: Duration = Duration::from_secs(3);
+
+/// The task that has last accepted, read or written a stream.
+pub(super) struct User {
+    pub(super) task: Waker,
+    /// When the stream was accepted, until its first read or write.
+    pub(super) unused_since: Option<Instant>,
+}
+
+impl StreamState {
+    /// Whether the stream can end while the tasks `callers` await a shutdown.
+    fn can_end(&self, now: Instant, callers: &[Waker]) -> bool {
+        let Some(user) = &self.user else { return false };
+        let is_awaited = self.reader.is_some() || self.writer.is_some();
+        let is_new = user.unused_since.is_some_and(|since| now < since.saturating_add(HANDOVER_TIME));
+        is_awaited || is_new || callers.iter().all(|caller| caller.data() != user.task.data())
+    }
+
+    fn is_unused(&self) -> bool {
+        self.user.as_ref().is_some_and(|user| user.unused_since.is_some())
+    }
+}
+
+impl Inner {
+    /// Whether a shutdown that the tasks `callers` await has to wait for a stream.
+    pub(crate) fn delays_shutdown(&mut self, now: Instant, callers: &[Waker]) -> bool {
+        self.has_busy_stream(now, |stream| stream.can_end(now, callers))
+    }
+
+    /// Whether that shutdown cuts off work if it waits no longer.
+    pub(crate) fn has_work(&mut self, now: Instant, callers: &[Waker]) -> bool {
+        self.has_busy_stream(now, |stream| stream.can_end(now, callers) || stream.is_unused())
+    }
+
+    fn has_busy_stream(&mut self, now: Instant, counts: impl Fn(&StreamState) -> bool) -> bool {
+        !self.broken && self.core.busy_until(now, &|id, _| self.streams.get(&id).is_some_and(&counts)) > now
+    }
+}
