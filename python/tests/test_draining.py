@@ -67,3 +67,14 @@ async def test_a_request_to_a_kept_peer_names_a_wrong_key_at_once() -> None:
         node.keep(old_address)
         with pytest.raises(septa.DialError, match="another peer answered"):
             await node.requests("work").request(old_address, b"", timeout=None)
+
+
+async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None:
+    async def leave(stream: septa.Stream) -> None:
+        await stream.read()
+        await server.aclose(grace=3600)
+
+    async with septa.Node(serve={"/quit/1": leave}) as server, septa.Node() as node:
+        stream = await node.open(server.addresses[0], "/quit/1")
+        stream.finish()
+        await asyncio.wait_for(server.serve_forever(), 20)

@@ -433,7 +433,8 @@ class Node:
     def _has_work(self) -> bool:
         self._mailboxes.command_even_if_closed()
         try:
-            return self._host._drain()
+            # A handler that closes the node must not wait for itself.
+            return self._host._drain() and self._handler_tasks() != [asyncio.current_task()]
         except RuntimeError:
             # The host is disabled, and its sockets must be closed all the same.
             return False
