@@ -94,8 +94,8 @@ pub(crate) struct StreamState {
     /// Waits for the start of a graceful close.
     pub(super) closer: Option<Waker>,
     pub(super) refused: Option<RefuseReason>,
-    /// Set if the stream is work of the application.
-    pub(super) user: Option<User>,
+    /// Set if the stream is work of the application. Boxed, because a leaf of the tree has room for eleven.
+    pub(super) user: Option<Box<User>>,
 }
 
 impl Inner {

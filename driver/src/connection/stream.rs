@@ -82,7 +82,7 @@ impl Stream {
     }
 
     fn set_user(&self, user: User) {
-        self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(user));
+        self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(Box::new(user)));
     }
 
     /// Keeps the stream open after this handle is dropped, as long as the result lives.

@@ -5,7 +5,7 @@ use std::{
     fmt,
     future::poll_fn,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Poll, Waker},
+    task::{Context, Poll, Waker},
 };
 
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError};
@@ -57,25 +57,30 @@ impl IncomingStreams {
     ///
     /// The node already knows the stream's connection, so its peer is connected unless that is closing.
     pub async fn next(&mut self) -> Option<InboundStream> {
-        let next = poll_fn(|cx| {
-            let Backlogs { of, held, closed, .. } = &mut *self.node.incoming.lock();
-            let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
-            let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
-            match first.and_then(|index| backlog.waiting.remove(index)) {
-                Some(inbound) => Poll::Ready(Some(inbound)),
-                None if *closed => Poll::Ready(None),
-                None => {
-                    backlog.waker = Some(cx.waker().clone());
-                    Poll::Pending
-                }
+        poll_fn(|cx| {
+            let mut next = self.budget.poll(&*self.node.endpoint.runtime, cx, |cx| self.poll_backlog(cx));
+            if self.is_direct
+                && let Poll::Ready(Some(inbound)) = &mut next
+            {
+                inbound.stream.count_as_work(cx.waker().clone());
             }
-        });
-        let mut inbound = self.budget.run(&*self.node.endpoint.runtime, next).await?;
-        if self.is_direct {
-            let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-            inbound.stream.count_as_work(task);
+            next
+        })
+        .await
+    }
+
+    fn poll_backlog(&self, cx: &Context<'_>) -> Poll<Option<InboundStream>> {
+        let Backlogs { of, held, closed, .. } = &mut *self.node.incoming.lock();
+        let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
+        let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
+        match first.and_then(|index| backlog.waiting.remove(index)) {
+            Some(inbound) => Poll::Ready(Some(inbound)),
+            None if *closed => Poll::Ready(None),
+            None => {
+                backlog.waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
         }
-        Some(inbound)
     }
 }
 
