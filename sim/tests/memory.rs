@@ -17,7 +17,8 @@ use septa_sim::{
 const NODE: isize = 16 * 1024 + 512;
 /// What a connection between two nodes may hold, both of its ends and the network between them. Each end also has a
 /// pointer to the framing of a WebSocket, and state for noticing a silent path.
-const CONNECTION: isize = 6 * 1024 + 2 * 96;
+/// The last term is for the state that compares receipts.
+const CONNECTION: isize = 6 * 1024 + 2 * 96 + 128;
 /// What all share: buffers in which they read and seal. A world of a thousand nodes must do without it.
 const SHARED: isize = 512 * 1024;
 
