@@ -4,7 +4,6 @@ use futures::AsyncReadExt as _;
 use libp2p::StreamProtocol;
 use septa_core::{
     Identity, PeerId, ProtocolId, Seed,
-    connection::{Config, MAX_DRAIN_TIMEOUT},
 };
 use septa_driver::{
     Connection, Node as Septa, Stream,
@@ -45,10 +44,6 @@ async fn main() -> Result<(), Failure> {
     };
     if let Some(file) = std::env::var_os("INTEROP_CERTIFICATE") {
         builder = builder.websocket_certificate(&file, &file);
-    }
-    if std::env::var_os("INTEROP_TRANSPORT").is_some_and(|form| form.as_encoded_bytes().ends_with(b"/ws")) {
-        // These cases close right after 16 MiB, and a reader on a busy machine can need more than the default second.
-        builder = builder.connection_config(Config { drain_timeout: MAX_DRAIN_TIMEOUT, ..Config::default() });
     }
     let node = septa_tokio::build_node(network::configure(builder)?)?;
     let addr = listen_addr(ip, port).parse()?;
