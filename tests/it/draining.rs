@@ -292,3 +292,22 @@ fn a_shutdown_at_any_moment_of_the_handshake_leaves_no_call_in_doubt() {
         }
     }
 }
+
+#[test]
+fn the_backoff_of_a_kept_peer_does_not_delay_the_report_of_its_denial() {
+    Test::new()
+        .faults([])
+        .setup(|sim| sim.set_link(LinkOptions { latency: Duration::from_millis(1), ..LinkOptions::default() }))
+        .host("server", |cx| async move { Ok(cx.node().ban(cx.peer_id("client"), None)?) })
+        .client("client", |cx| async move {
+            cx.sleep(SECOND).await;
+            let peer = cx.node().keep(cx.address("server"))?;
+            let news = cx.node().channel("news")?;
+            news.send(peer, "hello").await?;
+
+            let report = cx.timeout(SECOND, news.flush(peer)).await?.unwrap_err();
+            assert_eq!(report.cause, UndeliveredCause::Denied);
+            Ok(())
+        })
+        .check(0..4);
+}

@@ -81,6 +81,10 @@ impl Redial {
             Status::Connecting | Status::Established { .. } => return true,
         }
         if self.next.is_none() && io.transport.redial(io.now, peer) {
+            // The node's backoff would delay the report of a denial by seconds.
+            if self.denials > 0 && self.failure.is_none() {
+                let _ = io.transport.dial_for_call(io.now, peer, false);
+            }
             self.begin_pause(io.now, BACKLOG_PAUSE);
         }
         self.next.is_some()
