@@ -40,7 +40,7 @@ pub use gate::Ticket;
 pub use inbox::{Inbox, InboxStats, Message, RecvError};
 pub use machine::{
     Channel, ChannelError, ChannelOptions, Codec, Encoded, Event, Flush, LossCursor, Malformed, Place, Received,
-    Returned, SendError, TrySendError,
+    Returned, SendError, TrySendError, UntoldLosses,
 };
 #[cfg(feature = "zstd")]
 pub use machine::{CompressionLevel, InvalidCompressionLevel};

@@ -1,89 +1,128 @@
-//! Flushes one handle of a channel, together with the closed channels of its name that were still delivering.
+//! Flushes one handle of a channel, together with the closed channels of its name.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::Poll,
 };
 
 use septa_core::{
     PeerId, ProtocolId,
-    channel::{Channel as Machine, LossCursor},
+    channel::{Channel as Machine, LossCursor, UntoldLosses},
     node::Undelivered,
 };
 
 use super::Interest;
-use crate::{
-    Node,
-    machine::{Handle, WeakHandle},
-};
+use crate::{Node, machine::Handle};
 
-/// The channels of a node that have a handle or a task, oldest first.
+/// The channels of a node. It is locked before a machine, and an older machine before a newer one.
 #[derive(Default)]
-struct Channels(Mutex<Vec<(ProtocolId, WeakHandle<Machine>)>>);
-
-/// The machines whose messages the flush of one handle covers.
-pub(super) struct Flusher {
-    earlier: Vec<Watched>,
-    own: Watched,
+struct Registry {
+    /// Those with a handle or a task, numbered in the order of their opening.
+    machines: BTreeMap<(ProtocolId, u64), Handle<Machine>>,
+    last_number: u64,
+    /// What remains of all others.
+    losses: UntoldLosses,
 }
 
-struct Watched {
+/// The entry of a channel in the [`Registry`]. Its handles and its task share it.
+struct Registration {
+    registry: Arc<Mutex<Registry>>,
+    protocol: ProtocolId,
+    number: u64,
     machine: Handle<Machine>,
+    /// If not, a flush need not lock the registry.
+    has_predecessors: bool,
+}
+
+/// The state that one handle needs for its flushes.
+pub(super) struct Flusher {
+    channel: Arc<Registration>,
     /// Locked only while the machine is.
     losses: Mutex<LossCursor>,
+}
+
+impl Registry {
+    fn opened_before(&self, protocol: &ProtocolId, number: u64) -> impl Iterator<Item = &Handle<Machine>> {
+        self.machines.range((protocol.clone(), 0)..(protocol.clone(), number)).map(|(_, machine)| machine)
+    }
+}
+
+impl Registration {
+    fn new(node: &Node, protocol: &ProtocolId, machine: &Handle<Machine>) -> Self {
+        let registry = node.extension::<Mutex<Registry>>();
+        let mut channels = lock(&registry);
+        channels.last_number += 1;
+        let number = channels.last_number;
+        let has_predecessors =
+            channels.opened_before(protocol, number).next().is_some() || channels.losses.contains(protocol);
+        channels.machines.insert((protocol.clone(), number), machine.clone());
+        drop(channels);
+
+        Self { registry, protocol: protocol.clone(), number, machine: machine.clone(), has_predecessors }
+    }
+
+    /// Waits for the closed channels of this name, and takes over their losses.
+    async fn flush_predecessors(&self, peer: PeerId) -> Result<(), Undelivered> {
+        let predecessors: Vec<_> = lock(&self.registry).opened_before(&self.protocol, self.number).cloned().collect();
+        for predecessor in predecessors {
+            let flush = predecessor.with(|closed| closed.flush(peer));
+            let poll = |closed: &mut Machine| self.machine.without_waking(|own| own.poll_predecessor(closed, flush));
+            predecessor.wait(|closed| once_flushed(poll(closed), peer)).await?;
+        }
+
+        let mut registry = lock(&self.registry);
+        self.machine.without_waking(|own| registry.losses.pass_to(own, peer));
+        Ok(())
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut registry = lock(&self.registry);
+        registry.machines.remove(&(self.protocol.clone(), self.number));
+        self.machine.without_waking(|ended| registry.losses.take_from(ended));
+    }
 }
 
 impl Flusher {
     /// Creates the flusher for the first handle of a channel.
     pub(super) fn new(node: &Node, protocol: &ProtocolId, machine: &Handle<Machine>) -> Self {
-        let channels = node.extension::<Channels>();
-        let mut channels = channels.0.lock().unwrap_or_else(PoisonError::into_inner);
-        channels.retain(|(_, other)| other.is_alive());
-        let namesakes = channels.iter().filter(|(other, _)| other == protocol);
-        let earlier: Vec<_> = namesakes.filter_map(|(_, other)| other.upgrade()).collect();
-        channels.push((protocol.clone(), machine.downgrade()));
-        drop(channels);
-
-        Self::watching(earlier.iter(), machine)
+        let channel = Arc::new(Registration::new(node, protocol, machine));
+        machine.keep_while_running(channel.clone());
+        Self::of(channel)
     }
 
-    fn watching<'a>(earlier: impl Iterator<Item = &'a Handle<Machine>>, own: &Handle<Machine>) -> Self {
-        let delivering = earlier.filter(|machine| !machine.without_events(|channel| channel.is_settled()));
-        Self { earlier: delivering.map(Watched::new).collect(), own: Watched::new(own) }
+    fn of(channel: Arc<Registration>) -> Self {
+        let losses = channel.machine.without_waking(|channel| channel.loss_cursor());
+        Self { channel, losses: Mutex::new(losses) }
     }
 
     pub(super) async fn flush(&self, peer: PeerId) -> Result<(), Undelivered> {
-        // Begun first, so that it does not cover the messages that are sent while the others wait.
-        let own = self.own.flush(peer);
-        for closed in &self.earlier {
-            closed.flush(peer).await?;
+        let machine = &self.channel.machine;
+        // Begun first, so that it does not cover the messages that are sent while it waits for the closed channels.
+        let flush = machine.with(|channel| channel.flush_for(&lock(&self.losses), peer));
+        if self.channel.has_predecessors {
+            self.channel.flush_predecessors(peer).await?;
         }
-        own.await
+        machine.wait(|channel| once_flushed(channel.poll_flush_for(&mut lock(&self.losses), flush), peer)).await
     }
 }
 
 /// A clone learns only of later losses.
 impl Clone for Flusher {
     fn clone(&self) -> Self {
-        Self::watching(self.earlier.iter().map(|closed| &closed.machine), &self.own.machine)
+        Self::of(self.channel.clone())
     }
 }
 
-impl Watched {
-    fn new(machine: &Handle<Machine>) -> Self {
-        let losses = machine.without_events(|channel| channel.loss_cursor());
-        Self { machine: machine.clone(), losses: Mutex::new(losses) }
+fn once_flushed<T>(poll: Poll<T>, peer: PeerId) -> Result<T, Interest> {
+    match poll {
+        Poll::Ready(outcome) => Ok(outcome),
+        Poll::Pending => Err(Interest::Flushed(peer)),
     }
+}
 
-    fn flush(&self, peer: PeerId) -> impl Future<Output = Result<(), Undelivered>> {
-        let flush = self.machine.with(|channel| channel.flush_for(&self.losses(), peer));
-        self.machine.wait(move |channel| match channel.poll_flush_for(&mut self.losses(), flush) {
-            Poll::Ready(outcome) => Ok(outcome),
-            Poll::Pending => Err(Interest::Flushed(peer)),
-        })
-    }
-
-    fn losses(&self) -> MutexGuard<'_, LossCursor> {
-        self.losses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

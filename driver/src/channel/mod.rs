@@ -274,7 +274,8 @@ impl Channel {
     /// limit. Messages that [`WhenFull`] has dropped do not count. Dropping the future loses nothing.
     ///
     /// A loss fails the next flush of each clone that existed at that time, whichever of them sent the messages. So give
-    /// each task that flushes a clone of its own.
+    /// each task that flushes a clone of its own. A flush also covers the closed channels of this name, and their
+    /// losses that no flush has returned.
     ///
     /// # Errors
     /// Messages were given up since the last flush, the peer refuses them, or its protocol has no acknowledgements.

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     future::poll_fn,
     ops::{ControlFlow, Deref},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll},
 };
 
@@ -61,12 +61,6 @@ pub(crate) struct Owner<M: Handled> {
 pub(crate) struct Handle<M: Handled> {
     shared: Arc<Shared<M>>,
     futures: Futures<M>,
-}
-
-/// A [`Handle`] that does not keep an ended machine in memory.
-pub(crate) struct WeakHandle<M: Handled> {
-    shared: Weak<Shared<M>>,
-    callers: Weak<Callers<M>>,
 }
 
 struct Futures<M: Handled>(Arc<Callers<M>>);
@@ -139,19 +133,13 @@ impl<M: Handled> Clone for Handle<M> {
     }
 }
 
-impl<M: Handled> WeakHandle<M> {
-    pub(crate) fn is_alive(&self) -> bool {
-        self.shared.strong_count() > 0
-    }
-
-    pub(crate) fn upgrade(&self) -> Option<Handle<M>> {
-        Some(Handle { shared: self.shared.upgrade()?, futures: Futures(self.callers.upgrade()?) })
-    }
-}
-
 impl<M: Handled> Handle<M> {
-    pub(crate) fn downgrade(&self) -> WeakHandle<M> {
-        WeakHandle { shared: Arc::downgrade(&self.shared), callers: Arc::downgrade(&self.futures.0) }
+    /// Keeps `guard` until the machine's task ends. No lock is held when it is dropped.
+    pub(crate) fn keep_while_running(&self, guard: Arc<dyn Send + Sync>) {
+        let mut state = self.shared.lock();
+        if state.transport.is_some() {
+            state.guard = Some(guard);
+        }
     }
 
     pub(crate) fn runtime(&self) -> &dyn Runtime {
@@ -177,6 +165,11 @@ impl<M: Handled> Handle<M> {
             self.settle(state, Some(Instant::EPOCH));
         }
         result
+    }
+
+    /// Runs a command that gives the task nothing to do. No waker runs, so the caller can hold other locks.
+    pub(crate) fn without_waking<T>(&self, command: impl FnOnce(&mut M) -> T) -> T {
+        command(self.shared.lock().carrier.machine_mut())
     }
 
     /// Gives the machine a command and then a round, which saves waking its task.

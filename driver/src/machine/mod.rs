@@ -22,7 +22,7 @@ use crate::{
     connection::Stream,
     node::{AcceptError, Node},
 };
-pub(crate) use handle::{Effect, Handle, Handled, Owner as HandleOwner, WeakHandle};
+pub(crate) use handle::{Effect, Handle, Handled, Owner as HandleOwner};
 pub(crate) use observer::Observer;
 use task::{Shared, State, Task};
 use wakeups::Source;

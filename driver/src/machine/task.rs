@@ -52,6 +52,8 @@ pub(super) struct State<M: Protocol> {
     pub(super) closing_hook: Option<Arc<ClosingHook>>,
     /// Set while a shutdown waits for the requests that the application has taken.
     pub(super) work: Option<Work>,
+    /// A value of the handles that must not be dropped before the task ends.
+    pub(super) guard: Option<Arc<dyn Send + Sync>>,
 }
 
 impl<M: Protocol> Shared<M> {
@@ -118,6 +120,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             wakes_at: Instant::EPOCH,
             closing_hook: None,
             work: None,
+            guard: None,
         });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
         node.extension::<Sources>().add(&shared);
@@ -268,11 +271,13 @@ impl<M: Protocol> Drop for Task<M> {
 
         let mut state = self.shared.lock();
         let transport = state.transport.take();
+        let guard = state.guard.take();
         state.closing_hook = None;
         state.work = None;
         state.waiters.wake_into(&mut woken);
         drop(state);
         drop(transport);
+        drop(guard);
         woken.wake();
     }
 }

@@ -92,4 +92,17 @@ impl Channel {
         }
         outcome
     }
+
+    /// Polls the flush of a closed channel with the same name. Its losses fail the flush of this channel instead.
+    pub fn poll_predecessor(&mut self, closed: &mut Self, flush: Flush) -> Poll<Result<(), Undelivered>> {
+        // Another handle may have taken a loss over meanwhile.
+        let told_until = closed.reports.told_until(&flush.peer);
+        match closed.poll_flush(Flush { told_until, ..flush }) {
+            Poll::Ready(Err(loss)) if !loss.is_queued => {
+                self.reports.remember(flush.peer, loss);
+                Poll::Ready(Ok(()))
+            }
+            outcome => outcome,
+        }
+    }
 }

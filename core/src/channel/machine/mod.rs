@@ -10,6 +10,7 @@ mod event;
 mod frames;
 mod metrics;
 mod options;
+mod reopening;
 mod reports;
 mod rounds;
 mod sender;
@@ -32,6 +33,7 @@ pub use delivery::Flush;
 pub use error::{ChannelError, SendError, TrySendError};
 pub use event::{Event, Place, Received};
 pub use options::ChannelOptions;
+pub use reopening::UntoldLosses;
 pub use reports::{LossCursor, Returned};
 
 use self::{

@@ -124,6 +124,14 @@ impl Reports {
         Some(Undelivered { is_in_doubt: loss.last_in_doubt > serial, ..loss.report.clone() })
     }
 
+    /// Forgets all losses, and returns those that no flush has returned.
+    pub(super) fn take_untold(&mut self) -> Vec<Undelivered> {
+        let untold = self.losses.values().filter(|loss| !loss.is_told()).map(|loss| loss.report.clone()).collect();
+        self.losses = OrdMap::new();
+        self.loss_order = OrdMap::new();
+        untold
+    }
+
     pub(super) fn cursor(&self) -> LossCursor {
         LossCursor { since: self.last_serial, told: OrdMap::new() }
     }
