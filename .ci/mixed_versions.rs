@@ -7,16 +7,17 @@
 
 use std::{env, error::Error, time::Duration};
 
-use septa_core::ProtocolId;
+use septa_core::{ProtocolId, connection::ReadError};
 use septa_driver::{
     Node,
     channel::{ChannelOptions, CompressionLevel, Received},
     cluster::{CacheOptions, Cluster, ClusterOptions, Key},
-    node::Event,
+    node::{Event, IncomingStreams},
     requests::{RequestError, RequestOptions, Requests},
 };
 
 const LONG: Duration = Duration::from_secs(60);
+const DROP: ProtocolId = ProtocolId::from_static("/test/drop/1");
 const LENS: [usize; 6] = [0, 1, 128, 20_000, 300_000, 5];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -46,6 +47,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
         node.exchanges(ProtocolId::new("/test/length/1")?, RequestOptions::default())?,
     ];
     requests.iter().for_each(|requests| drop(tokio::spawn(answer(requests.clone()))));
+    tokio::spawn(drop_streams(node.accept(DROP)?));
     let mut events = node.events();
     let addr = node.listen(&env::var("LISTEN")?.parse()?).await?;
     let options = ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed.clone());
@@ -79,6 +81,14 @@ async fn converse() -> Result<(), Box<dyn Error>> {
         assert!(matches!(refused, Err(RequestError::Refused { .. })), "{refused:?}");
     }
 
+    for len in [1, 100_000] {
+        let mut stream = node.open_stream(&peer, &[DROP]).await?;
+        stream.negotiated().await?;
+        // The reset can come before the last write.
+        let _ = stream.send(&vec![0; len]).await;
+        assert_eq!(stream.read_chunk().await, Err(ReadError::Reset(0)));
+    }
+
     let (state, cache) = (cluster.state(), cluster.cache("prices", CacheOptions::default())?);
     let (own, other) = (node.peer_id().to_string(), peer.to_string());
     cache.put(&own, &vec![7_u64, 8]).await?;
@@ -101,6 +111,12 @@ async fn answer(requests: Requests) {
     while let Some(request) = requests.next().await {
         let len = request.body().len().to_string();
         let _ = if request.body() == "refuse" { request.refuse("no") } else { request.respond(len.as_bytes()) };
+    }
+}
+
+async fn drop_streams(mut incoming: IncomingStreams) {
+    while let Some(mut inbound) = incoming.next().await {
+        let _ = inbound.stream.read_chunk().await;
     }
 }
 

@@ -35,6 +35,10 @@ cases! {
     a_response_is_reported_only_if_the_close_of_its_peer_overtakes_it
     a_reset_that_crosses_the_close_of_the_peer_is_no_loss
     the_flush_of_a_reopened_channel_covers_the_closed_one
+    a_loss_that_no_flush_has_returned_fails_that_of_the_next_channel
+    an_upload_that_crosses_the_drop_of_the_peer_is_reported
+    a_drop_that_arrives_with_the_agreement_on_the_protocol_is_reported
+    a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it
 }
 
 fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
@@ -276,5 +280,93 @@ async fn the_flush_of_a_reopened_channel_covers_the_closed_one(cx: Context, serv
     cx.sleep(30 * SECOND).await;
     assert_eq!(third.flush(peer).await.map_err(|loss| loss.messages), Err(1));
     assert_eq!(third.flush(peer).await, Ok(()));
+    Ok(())
+}
+
+async fn a_loss_that_no_flush_has_returned_fails_that_of_the_next_channel(cx: Context, server: Node) -> Result<()> {
+    let peer = server.peer_id();
+    for (is_held, is_flushed) in [(false, false), (false, true), (true, false), (true, true)] {
+        let first = cx.node().channel("unserved")?;
+        first.send(peer, "lost").await?;
+        first.close();
+        cx.sleep(30 * SECOND).await;
+        if is_flushed {
+            first.flush(peer).await.unwrap_err();
+        }
+        let _first = is_held.then_some(first);
+        assert_eq!(cx.node().channel("other")?.flush(peer).await, Ok(()));
+        drop(cx.node().channel("unserved")?);
+
+        let next = cx.node().channel("unserved")?;
+        let expected = if is_flushed { Ok(()) } else { Err(1) };
+        for clone in [next.clone(), next] {
+            assert_eq!(clone.flush(peer).await.map_err(|loss| loss.messages), expected);
+            assert_eq!(clone.flush(peer).await, Ok(()));
+        }
+    }
+    Ok(())
+}
+
+async fn an_upload_that_crosses_the_drop_of_the_peer_is_reported(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for is_greeted in [false, true] {
+        for rest in [0, 10, 1 << 16] {
+            let (mut near, mut far) = stream(&cx, &server).await?;
+            if is_greeted {
+                far.send(b"go on").await?;
+                near.read_chunk().await?;
+                cx.sleep(SECOND).await;
+            }
+
+            drop(far);
+            near.send(&vec![7; rest]).await?;
+            near.finish()?;
+            drop(near);
+            let reports = losses(&cx, &mut events).await;
+            assert_eq!(reports.is_empty(), rest == 0, "{rest} bytes, greeted: {is_greeted}");
+        }
+    }
+    Ok(())
+}
+
+async fn a_drop_that_arrives_with_the_agreement_on_the_protocol_is_reported(cx: Context, server: Node) -> Result<()> {
+    let protocol = septa::ProtocolId::from_static(PROTOCOL);
+    let mut incoming = server.accept(protocol.clone())?;
+    let mut events = cx.node().events();
+    cx.sleep(SECOND).await;
+
+    for (is_read, expected) in [(false, &[Cause::Broken][..]), (true, &[])] {
+        let mut near = cx.node().open_stream(&server.peer_id(), std::slice::from_ref(&protocol)).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        drop(near);
+
+        let mut far = incoming.next().await.unwrap().stream;
+        if is_read {
+            far.read_all(6).await?;
+        }
+        drop(far);
+        assert_eq!(losses(&cx, &mut events).await, expected, "read: {is_read}");
+    }
+    Ok(())
+}
+
+async fn a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for call in ["read", "send", "negotiated", "none"] {
+        let mut near = cx.node().open_stream(&server.peer_id(), &[septa::ProtocolId::from_static(PROTOCOL)]).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        cx.sleep(SECOND).await;
+
+        match call {
+            "read" => assert!(near.read_chunk().await.is_err()),
+            "send" => assert!(near.send(b"more").await.is_err()),
+            "negotiated" => assert!(near.negotiated().await.is_err()),
+            _ => {}
+        }
+        drop(near);
+        assert_eq!(losses(&cx, &mut events).await.len(), usize::from(call == "none"), "{call}");
+    }
     Ok(())
 }

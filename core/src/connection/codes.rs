@@ -38,12 +38,14 @@ pub mod stream {
     pub const NOT_HANDLED: u32 = 0x5e04;
     /// Septa's own: the application has dropped the stream without reading its data.
     pub(crate) const UNREAD: u32 = 0x5e05;
-    /// Septa's own: a machine reads no further. The low 16 bits are those of the number of bytes that have arrived.
+    /// Septa's own: the stream is read no further. The low 16 bits count the bytes that have arrived.
     pub(crate) const RECEIPT: u32 = 0x5e5e_0000;
+    /// Where that count wraps around. It is prime, since a power of two would hide the loss of whole chunks.
+    const RECEIPT_MODULUS: u64 = 65_521;
 
     /// Returns the code of a [`RECEIPT`] for `len` bytes.
     pub(crate) fn receipt(len: u64) -> u32 {
-        RECEIPT | (len & 0xffff) as u32
+        RECEIPT | (len % RECEIPT_MODULUS) as u32
     }
 
     pub(crate) fn is_receipt(code: u32) -> bool {
@@ -52,7 +54,8 @@ pub mod stream {
 
     /// If `code` is a [`RECEIPT`], returns at least how many of `len` bytes had not arrived.
     pub(crate) fn missing(code: u32, len: u64) -> Option<u32> {
-        is_receipt(code).then(|| receipt(len).wrapping_sub(code) & 0xffff)
+        let arrived = u64::from(code & 0xffff);
+        is_receipt(code).then(|| (len.saturating_sub(arrived) % RECEIPT_MODULUS) as u32)
     }
 
     /// Returns the code that the application sees. To it, every drop is a reset with code 0.

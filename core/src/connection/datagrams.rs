@@ -192,7 +192,14 @@ impl Connection {
     }
 
     fn quic_secured(&mut self, event: quic::Event) {
-        let quic::Event::Secured { public_key, has_own_certificate, channel_binding, suite, takes_early_end } = event
+        let quic::Event::Secured {
+            public_key,
+            has_own_certificate,
+            channel_binding,
+            suite,
+            takes_early_end,
+            takes_receipts,
+        } = event
         else {
             return;
         };
@@ -206,6 +213,7 @@ impl Connection {
             channel_binding,
             security: Security::Quic(suite),
             takes_early_end,
+            takes_receipts,
             window: crate::yamux::INITIAL_WINDOW,
             is_twin: peer == self.credentials.peer_id() && !has_own_certificate,
         };

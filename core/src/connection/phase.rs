@@ -63,7 +63,7 @@ impl Phase {
             },
             Self::Negotiating(_) | Self::Handshaking(_) => return None,
         };
-        Some(Box::new(Streams::new(Mux::Quic(session), now, false)))
+        Some(Box::new(Streams::new(Mux::Quic(session), now, None)))
     }
 }
 

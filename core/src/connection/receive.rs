@@ -316,7 +316,6 @@ impl Connection {
 
         let pending = mem::take(&mut upgrade.pending);
         let ended = upgrade.ended;
-        let takes_early_end = self.secured.as_ref().is_some_and(|secured| secured.takes_early_end);
         let session = match mem::replace(&mut upgrade.muxer, Muxer::Agreed) {
             Muxer::Quic(session) => Mux::Quic(session),
             _ => {
@@ -326,7 +325,7 @@ impl Connection {
             }
         };
 
-        self.phase = Phase::Open(Box::new(Streams::new(session, self.now, takes_early_end)));
+        self.phase = Phase::Open(Box::new(Streams::new(session, self.now, self.secured.as_deref())));
         self.timers.stop(super::Timer::Upgrade);
         self.events.push(Event::Open);
         self.begin_handshake();

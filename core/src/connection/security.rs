@@ -21,10 +21,12 @@ use crate::{
 /// Yamux, between ends that can handle a stream that ends before its protocol is agreed. Noise has an extension for
 /// this. Other implementations skip the name.
 const ALPN_EARLY_END: &[u8] = b"/yamux/1.0.0+early-end";
+/// Like [`ALPN_EARLY_END`], between ends that also understand receipts.
+const ALPN_RECEIPTS: &[u8] = b"/yamux/1.0.0+receipts";
 /// Yamux at once (libp2p, inlined muxer negotiation).
 const ALPN_YAMUX: &[u8] = b"/yamux/1.0.0";
 /// `libp2p` leaves the muxer to multistream-select. It is all that rust-libp2p offers.
-const ALPN: [&[u8]; 3] = [ALPN_EARLY_END, ALPN_YAMUX, b"libp2p"];
+const ALPN: [&[u8]; 4] = [ALPN_RECEIPTS, ALPN_EARLY_END, ALPN_YAMUX, b"libp2p"];
 
 /// How a connection is encrypted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,6 +72,8 @@ pub(super) struct Secured {
     pub(super) security: Security,
     /// Whether the peer can handle a stream that ends before its protocol is agreed.
     pub(super) takes_early_end: bool,
+    /// Whether the peer understands receipts. Older releases would show their codes to the application.
+    pub(super) takes_receipts: bool,
     /// Whether the peer is another node with this end's identity.
     pub(super) is_twin: bool,
     /// The credit with which a Yamux stream starts, and the most plaintext in a record to the peer, in bytes.
@@ -208,6 +212,7 @@ impl Established {
             handshake_hash,
             muxer,
             takes_early_end,
+            takes_receipts,
             sealer,
             opener,
             is_twin,
@@ -224,6 +229,7 @@ impl Established {
                 channel_binding,
                 security: Security::Noise,
                 takes_early_end,
+                takes_receipts,
                 is_twin,
                 window,
             },
@@ -237,7 +243,8 @@ impl Established {
             finished;
         let peer = public_key.peer_id();
         let provider = local.credentials.provider();
-        let takes_early_end = alpn.as_deref() == Some(ALPN_EARLY_END);
+        let takes_receipts = alpn.as_deref() == Some(ALPN_RECEIPTS);
+        let takes_early_end = takes_receipts || alpn.as_deref() == Some(ALPN_EARLY_END);
 
         Self {
             secured: Secured {
@@ -246,6 +253,7 @@ impl Established {
                 channel_binding,
                 security: Security::Tls(suite),
                 takes_early_end,
+                takes_receipts,
                 window: INITIAL_WINDOW,
                 is_twin: peer == local.credentials.peer_id() && !has_own_certificate,
             },

@@ -216,7 +216,8 @@ impl Stream<'_> {
             return Err(WriteError::ConnectionLost(reason));
         }
         let streams = streams.ok_or(WriteError::Unknown)?;
-        if let Some((_, Entry { state: EntryState::Refused(reason), .. })) = streams.held(self.id) {
+        if let Some((_, Entry { state: EntryState::Refused(reason), knows_reset, .. })) = streams.held(self.id) {
+            *knows_reset = true;
             return Err(WriteError::Refused(reason.clone()));
         }
         streams.finish(self.id).map_err(write_error)
@@ -261,6 +262,14 @@ impl Stream<'_> {
     /// stream, too.
     pub fn release(self) {
         self.connection.release_stream(self.id);
+    }
+
+    /// Notes that the application has learned of the peer's refusal, so that the release reports no loss.
+    #[doc(hidden)]
+    pub fn note_refusal_seen(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.knows_reset = true;
+        }
     }
 
     /// Prepares the release by a machine, which reports for itself: resets the stream with `code`, or if it is unfinished.
@@ -312,7 +321,10 @@ impl Stream<'_> {
             EntryState::Agreed(_) => read(session, self.id),
             EntryState::Negotiating(_) if entry.is_stopped() => Err(yamux::ReadError::Unknown),
             EntryState::Negotiating(_) => Err(yamux::ReadError::Blocked),
-            EntryState::Refused(reason) => return Err(ReadError::Refused(reason.clone())),
+            EntryState::Refused(reason) => {
+                entry.knows_reset = true;
+                return Err(ReadError::Refused(reason.clone()));
+            }
         };
         match outcome {
             Ok(read) => {
@@ -353,6 +365,7 @@ impl Stream<'_> {
         let streams = self.connection.any_streams().ok_or(WriteError::Unknown)?;
         let (session, entry) = streams.held(self.id).ok_or(WriteError::Unknown)?;
         if let EntryState::Refused(reason) = &entry.state {
+            entry.knows_reset = true;
             return Err(WriteError::Refused(reason.clone()));
         }
         if entry.is_finishing() {

@@ -33,6 +33,7 @@ use super::{
     event::{Events, Wake},
     mux::Mux,
     negotiation::Negotiation,
+    security::Secured,
     stats::{Counters, ProtocolCounters, ProtocolStats},
 };
 use crate::{
@@ -57,6 +58,8 @@ pub(super) struct Streams {
     entries: OrdMap<StreamId, Box<Entry>>,
     /// Whether the peer can handle a stream that ends before its protocol is agreed.
     takes_early_end: bool,
+    /// Whether the peer understands receipts.
+    takes_receipts: bool,
     /// Inbound streams whose protocol is agreed and that the application has not accepted yet.
     /// Bounded by the session's stream limit.
     incoming: VecDeque<StreamId>,
@@ -118,7 +121,8 @@ impl Context<'_> {
 }
 
 impl Streams {
-    pub(super) fn new(mut session: Mux, since: Instant, takes_early_end: bool) -> Self {
+    pub(super) fn new(mut session: Mux, since: Instant, secured: Option<&Secured>) -> Self {
+        let takes_early_end = secured.is_some_and(|secured| secured.takes_early_end);
         if let Some(session) = session.yamux_mut() {
             session.takes_signs_of_life = takes_early_end;
         }
@@ -126,6 +130,7 @@ impl Streams {
             session,
             entries: OrdMap::new(),
             takes_early_end,
+            takes_receipts: secured.is_some_and(|secured| secured.takes_receipts),
             incoming: VecDeque::new(),
             deferred: None,
             accepting: Wake::Armed,
@@ -250,6 +255,7 @@ impl Streams {
     #[cfg(test)]
     pub(super) fn forget_early_end(&mut self) {
         self.takes_early_end = false;
+        self.takes_receipts = false;
     }
 
     /// Finishes the application's half of the stream, now or as soon as the protocol is agreed. Not earlier, even if

@@ -136,9 +136,12 @@ impl Host {
         let connection = entry.id;
         let id = match &event {
             connection::Event::Negotiated { id }
-            | connection::Event::Refused { id, .. }
             | connection::Event::Readable { id }
             | connection::Event::Writable { id } => *id,
+            connection::Event::Refused { id, .. } => {
+                entry.connection.stream(*id).note_refusal_seen();
+                *id
+            }
             connection::Event::Incoming => {
                 entry.may_accept = true;
                 return None;

@@ -68,6 +68,8 @@ pub struct Finished {
     pub opener: Opener,
     /// Whether the peer has this end's identity but another static key, and is therefore another node.
     pub(crate) is_twin: bool,
+    /// Whether the peer understands receipts.
+    pub(crate) takes_receipts: bool,
     /// The short records and windows that the peer has asked for, in bytes.
     pub(crate) window: Option<u64>,
 }
@@ -89,6 +91,7 @@ struct Verified {
     public_key: PublicKey,
     muxer: Option<ProtocolId>,
     takes_early_end: bool,
+    takes_receipts: bool,
     is_twin: bool,
     window: Option<u64>,
 }
@@ -359,7 +362,15 @@ impl Handshake {
         let muxer = choose(&payload.muxers, &self.muxers)?;
         let is_twin = peer == self.credentials.peer_id() && remote.static_key != *self.credentials.key_pair().public();
         let window = payload.muxers.window;
-        Ok(Verified { peer, public_key, muxer, takes_early_end: payload.muxers.takes_early_end(), is_twin, window })
+        Ok(Verified {
+            peer,
+            public_key,
+            muxer,
+            takes_early_end: payload.muxers.takes_early_end(),
+            takes_receipts: payload.muxers.takes_receipts,
+            is_twin,
+            window,
+        })
     }
 
     fn fail(&mut self, error: Error) {
@@ -372,9 +383,19 @@ impl Handshake {
 
 impl Verified {
     fn finished(self, handshake_hash: [u8; 32], sealer: Sealer, opener: Opener) -> State {
-        let Self { peer, public_key, muxer, takes_early_end, is_twin, window } = self;
-        let finished =
-            Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin, window };
+        let Self { peer, public_key, muxer, takes_early_end, takes_receipts, is_twin, window } = self;
+        let finished = Finished {
+            peer,
+            public_key,
+            handshake_hash,
+            muxer,
+            takes_early_end,
+            takes_receipts,
+            sealer,
+            opener,
+            is_twin,
+            window,
+        };
         State::Finished(Box::new(finished))
     }
 }

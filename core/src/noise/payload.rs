@@ -37,6 +37,8 @@ pub(super) struct MuxerList<'a> {
     too_long: bool,
     /// See [`EARLY_END`].
     takes_early_end: bool,
+    /// See [`WITH_RECEIPTS`].
+    pub(super) takes_receipts: bool,
     /// See [`WINDOW`].
     pub(super) window: Option<u64>,
 }
@@ -78,7 +80,10 @@ impl<'a> MuxerList<'a> {
                         self.too_long = true;
                     }
                 }
-                (EARLY_END, _) => self.takes_early_end = true,
+                (EARLY_END, value) => {
+                    self.takes_early_end = true;
+                    self.takes_receipts = matches!(value, Value::Varint(WITH_RECEIPTS..));
+                }
                 (WINDOW, Value::Varint(window)) => self.window = Some(window),
                 _ => {}
             }
@@ -134,7 +139,7 @@ pub(super) fn encode<'m>(
         Writer::new(&mut extensions).string(STREAM_MUXERS, muxer.as_str());
     }
     if takes_early_end {
-        Writer::new(&mut extensions).uint64(EARLY_END, 1);
+        Writer::new(&mut extensions).uint64(EARLY_END, WITH_RECEIPTS);
     }
     let fields = [identity_key.len(), signature.len(), extensions.len()];
     let mut out = Vec::with_capacity(fields.into_iter().fold(FIELD_HEADERS_LEN, usize::saturating_add));
@@ -167,6 +172,8 @@ const STREAM_MUXERS: u32 = 2;
 /// in that case, so without this flag a dialer waits for the answer, which costs a round trip per short request. Field
 /// numbers above 1024 are free for such use (noise-libp2p, noise extensions).
 const EARLY_END: u32 = 1057;
+/// From this value of [`EARLY_END`] on, the sender also understands receipts. Older releases send 1 and ignore the value.
+const WITH_RECEIPTS: u64 = 2;
 /// A Septa extension: the sender has little memory. It asks for no more than this many bytes of plaintext in a record,
 /// and that each Yamux stream to it starts with this much credit. It still accepts a peer that ignores this.
 const WINDOW: u32 = 1058;

@@ -179,6 +179,8 @@ pub enum Event {
         suite: CipherSuite,
         /// Whether the peer can handle a stream that ends before its protocol is agreed.
         takes_early_end: bool,
+        /// Whether the peer understands receipts.
+        takes_receipts: bool,
     },
     /// [`Connection::accept`] has streams.
     Incoming,

@@ -123,7 +123,12 @@ impl Stream {
                 let reason = inner.reason();
                 let state = inner.stream_state(self.id);
                 match (state.refused(), reason) {
-                    (Some(refused), _) => Poll::Ready(Err(OpenStreamError::Refused(refused))),
+                    (Some(refused), _) => {
+                        if let Ok(core) = inner.core() {
+                            core.stream(self.id).note_refusal_seen();
+                        }
+                        Poll::Ready(Err(OpenStreamError::Refused(refused)))
+                    }
                     (None, Some(reason)) => Poll::Ready(Err(OpenStreamError::ConnectionLost(reason))),
                     (None, None) => {
                         state.wait_for_protocol(cx.waker());

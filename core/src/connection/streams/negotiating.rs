@@ -109,6 +109,8 @@ impl Streams {
             self.session.stop(id, code);
         }
         if entry.released {
+            // A reset can have come with the answer.
+            self.check_release(id, true);
             return self.forget(id, cx.events);
         }
 
@@ -124,7 +126,10 @@ impl Streams {
     pub(super) fn refuse(&mut self, id: StreamId, reason: RefuseReason, cx: &mut Context<'_>) {
         cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        if entry.released && entry.current_purpose(id, &self.session) != Purpose::Untracked {
+        // Over QUIC, the reset of a peer that has read everything can replace its answer.
+        if entry.has_whole_receipt(id, &mut self.session) {
+            entry.knows_reset = true;
+        } else if entry.released && entry.current_purpose(id, &self.session) != Purpose::Untracked {
             *self.session.loss() = Some(UndeliveredCause::Broken);
         }
         if entry.unaccepted && reason == RefuseReason::Unsupported {

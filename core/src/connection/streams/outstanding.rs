@@ -1,9 +1,9 @@
 //! Decides which streams carry data of the application, and whether the peer has it.
 
-use super::{Entry, Streams};
+use super::{Entry, EntryState, Streams};
 use crate::{
     ProtocolId,
-    connection::{codes, mux::Mux},
+    connection::mux::Mux,
     node::UndeliveredCause,
     yamux::{MAX_DISCARDED, Outstanding, Purpose, ReadError, StreamId},
 };
@@ -119,8 +119,10 @@ impl Streams {
             *self.session.loss() = Some(UndeliveredCause::Broken);
         } else if !is_finished && self.would_reset_lose_data(id) {
             *self.session.loss() = Some(UndeliveredCause::Unfinished);
-        } else if !is_finished && self.takes_early_end && self.is_unread_upload(id) {
-            self.session.reset(id, codes::stream::UNREAD);
+        }
+
+        if !is_finished && let Some(code) = self.code_of_drop(id) {
+            self.session.reset(id, code);
         }
     }
 
@@ -130,20 +132,12 @@ impl Streams {
             return false;
         };
         let purpose = entry.current_purpose(id, &self.session);
-        purpose == Purpose::Unsolicited
-            && matches!(self.session.peek(id), Err(ReadError::Reset(code)) if purpose.is_rejected_by(code, entry.written_len()))
-    }
-
-    /// Whether the application has neither answered an inbound stream nor read all that has arrived on it.
-    fn is_unread_upload(&mut self, id: StreamId) -> bool {
-        let Some(entry) = self.entries.get(&id) else { return false };
-        if entry.purpose != Purpose::Expected || entry.traffic.sent > 0 {
+        if purpose != Purpose::Unsolicited {
             return false;
         }
         match self.session.peek(id) {
-            Ok(unread) => !unread.is_empty(),
-            Err(ReadError::Blocked) => entry.traffic.received == 0,
-            Err(_) => false,
+            Err(ReadError::Reset(code)) => purpose.is_rejected_by(code, entry.written_len()),
+            _ => matches!(entry.state, EntryState::Refused(_)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Finds the data that the peer's graceful close has overtaken.
 //!
 //! Peers usually close right after the last data that they expect, before anything could confirm it. So the end that
-//! closes tells how much it has received of each stream that it still reads. A machine that gives up its inbound
+//! closes tells how much it has received of each stream that it still reads. A reader that gives up its inbound
 //! stream before that tells it in the code of the reset.
 
 use alloc::vec::Vec;
@@ -48,6 +48,12 @@ impl Entry {
         is_tracked && self.traffic.sent.saturating_sub(missing.into()) < self.tracked_len()
     }
 
+    /// Whether the peer has reset the stream after it had received all output.
+    pub(super) fn has_whole_receipt(&self, id: StreamId, session: &mut Mux) -> bool {
+        let Err(ReadError::Reset(code)) = session.peek(id) else { return false };
+        codes::stream::missing(code, self.written_len()) == Some(0)
+    }
+
     /// Notes a loss if the first input of a one-way stream is a reset whose receipt falls short.
     #[inline]
     pub(super) fn check_receipt(&mut self, id: StreamId, session: &mut Mux) {
@@ -68,7 +74,7 @@ impl Streams {
     /// Returns the receipts for a close that is sent now. The oldest streams come first.
     pub(in crate::connection) fn receipts(&mut self) -> Vec<Receipt> {
         let mut receipts = Vec::new();
-        for (id, _) in self.entries.iter().filter(|(_, entry)| self.takes_early_end && entry.expects_input()) {
+        for (id, _) in self.entries.iter().filter(|(_, entry)| self.takes_receipts && entry.expects_input()) {
             if let Mux::Quic(session) = &mut self.session {
                 session.fill(*id, usize::MAX);
             }
@@ -104,9 +110,19 @@ impl Streams {
         !has_all && self.session.outstanding_of_released() >= Outstanding::Unconfirmed
     }
 
+    /// Returns the code for an inbound stream that the application drops unfinished.
+    pub(super) fn code_of_drop(&mut self, id: StreamId) -> Option<u32> {
+        self.entries.get(&id).filter(|entry| self.takes_receipts && entry.purpose == Purpose::Expected)?;
+        match self.session.peek(id) {
+            Ok([_, ..]) => Some(codes::stream::UNREAD),
+            Ok([]) | Err(ReadError::Blocked) => Some(self.receipt_code(id)),
+            Err(_) => None,
+        }
+    }
+
     /// Returns the code for the reset of a stream whose reader gives it up.
     pub(in crate::connection) fn receipt_code(&self, id: StreamId) -> u32 {
-        let stats = self.session.stream_stats(id).filter(|_| self.takes_early_end);
+        let stats = self.session.stream_stats(id).filter(|_| self.takes_receipts);
         stats.map_or(codes::stream::NO_ERROR, |stats| codes::stream::receipt(stats.bytes_received))
     }
 }
