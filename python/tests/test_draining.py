@@ -78,3 +78,32 @@ async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None
         stream = await node.open(server.addresses[0], "/quit/1")
         stream.finish()
         await asyncio.wait_for(server.serve_forever(), 20)
+
+
+async def test_calls_go_to_the_next_process_while_the_old_one_drains() -> None:
+    began = asyncio.Event()
+    is_replaced = asyncio.Event()
+
+    async def slow(_: septa.Message) -> bytes:
+        began.set()
+        await is_replaced.wait()
+        return b"old"
+
+    async def quick(_: septa.Message) -> bytes:
+        return b"new"
+
+    async with septa.Node() as old, septa.Node() as client:
+        old.requests("work").serve(slow)
+        address = old.addresses[0]
+        work = client.requests("work")
+        first = asyncio.create_task(work.request(address, b"", timeout=60))
+        await began.wait()
+        closing = asyncio.create_task(old.aclose(grace=60))
+        await old.shutting_down()
+
+        async with septa.Node(key=old.key, listen=address.split("/p2p/")[0]) as new:
+            new.requests("work").serve(quick)
+            assert await work.request(address, b"") == b"new"
+            is_replaced.set()
+            assert await first == b"old"
+            await closing

@@ -39,6 +39,7 @@ cases! {
     an_upload_that_crosses_the_drop_of_the_peer_is_reported
     a_drop_that_arrives_with_the_agreement_on_the_protocol_is_reported
     a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it
+    neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload
 }
 
 fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
@@ -367,6 +368,27 @@ async fn a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it(cx:
         }
         drop(near);
         assert_eq!(losses(&cx, &mut events).await.len(), usize::from(call == "none"), "{call}");
+    }
+    Ok(())
+}
+
+async fn neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    for is_closed in [false, true] {
+        let (mut near, mut far) = stream(&cx, &server).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        far.send(b"progress").await?;
+        cx.sleep(SECOND).await;
+        drop(far);
+        cx.sleep(SECOND).await;
+
+        if is_closed {
+            cx.node().disconnect(server.peer_id())?;
+        } else {
+            drop(near);
+        }
+        assert_eq!(losses(&cx, &mut events).await, [Cause::Broken], "closed: {is_closed}");
     }
     Ok(())
 }

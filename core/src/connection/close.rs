@@ -343,7 +343,7 @@ impl Connection {
             }
             _ => outstanding != Outstanding::Nothing,
         };
-        if is_lost {
+        if is_lost || streams.has_unseen_rejection() {
             let deadline = streams.drain.as_ref().and_then(|drain| drain.deadline);
             *streams.session.loss() = Some(match reason {
                 _ if deadline.is_some_and(|deadline| deadline <= self.now) => UndeliveredCause::Stopped,

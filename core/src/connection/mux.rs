@@ -46,6 +46,7 @@ impl Mux {
         peek(self: &mut Self, id: StreamId) -> Result<&[u8], ReadError>;
         consume(self: &mut Self, id: StreamId, len: usize);
         is_receiving(self: &Self, id: StreamId) -> bool;
+        reset_code(self: &Self, id: StreamId) -> Option<u32>;
         is_sending(self: &Self, id: StreamId) -> bool;
         write(self: &mut Self, id: StreamId, data: &[u8]) -> Result<usize, WriteError>;
         write_whole(self: &mut Self, id: StreamId, data: &[u8]) -> Result<usize, WriteError>;

@@ -135,6 +135,15 @@ impl Session {
         self.streams.get(&id).is_some_and(|stream| stream.input == Input::Open)
     }
 
+    pub(crate) fn reset_code(&self, id: StreamId) -> Option<u32> {
+        let stream = self.streams.get(&id)?;
+        match stream.input {
+            // A stop ends the input with this end's own code.
+            Input::Reset(code) if stream.stopped.is_none_or(|(own, _)| own != code) => Some(code),
+            _ => None,
+        }
+    }
+
     /// Whether an unread stream can wait for its reader: the peer has opened it, and has not reset it.
     ///
     /// In a deadlock, it cannot if its data holds credit of the connection.

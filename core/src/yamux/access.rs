@@ -107,6 +107,11 @@ impl Session {
         Ok(())
     }
 
+    /// The code with which the remote has reset its unfinished half, even if input is still unread.
+    pub(crate) fn reset_code(&self, id: StreamId) -> Option<u32> {
+        if let RecvHalf::Reset(code) = self.streams.get(&id)?.recv_half { Some(code) } else { None }
+    }
+
     /// Whether the remote can still send on a stream: it has neither finished its half nor reset the stream.
     pub fn is_receiving(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|stream| stream.recv_half == RecvHalf::Open)

@@ -72,7 +72,7 @@ impl Registration {
         }
 
         let mut registry = lock(&self.registry);
-        self.machine.without_waking(|own| registry.losses.pass_to(own, peer));
+        self.machine.without_waking(|own| registry.losses.pass_to(own, self.number, peer));
         Ok(())
     }
 }
@@ -81,7 +81,7 @@ impl Drop for Registration {
     fn drop(&mut self) {
         let mut registry = lock(&self.registry);
         registry.machines.remove(&(self.protocol.clone(), self.number));
-        self.machine.without_waking(|ended| registry.losses.take_from(ended));
+        self.machine.without_waking(|ended| registry.losses.take_from(ended, self.number));
     }
 }
 

@@ -2,9 +2,7 @@
 
 use futures::AsyncReadExt as _;
 use libp2p::StreamProtocol;
-use septa_core::{
-    Identity, PeerId, ProtocolId, Seed,
-};
+use septa_core::{Identity, PeerId, ProtocolId, Seed};
 use septa_driver::{
     Connection, Node as Septa, Stream,
     node::{EventFilter, EventKind, IncomingStreams},

@@ -127,7 +127,7 @@ impl Streams {
         cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
         let Some(entry) = self.entries.get_mut(&id) else { return };
         // Over QUIC, the reset of a peer that has read everything can replace its answer.
-        if entry.has_whole_receipt(id, &mut self.session) {
+        if entry.has_whole_receipt(id, &self.session) {
             entry.knows_reset = true;
         } else if entry.released && entry.current_purpose(id, &self.session) != Purpose::Untracked {
             *self.session.loss() = Some(UndeliveredCause::Broken);

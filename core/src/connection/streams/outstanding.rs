@@ -5,7 +5,7 @@ use crate::{
     ProtocolId,
     connection::mux::Mux,
     node::UndeliveredCause,
-    yamux::{MAX_DISCARDED, Outstanding, Purpose, ReadError, StreamId},
+    yamux::{MAX_DISCARDED, Outstanding, Purpose, StreamId},
 };
 
 /// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
@@ -90,6 +90,18 @@ impl Entry {
         if is_request && (self.has_response || self.awaits_response) { MAX_DISCARDED_DOWNLOAD } else { MAX_DISCARDED }
     }
 
+    /// Whether the peer has rejected the output, and no call has returned that.
+    fn has_unseen_rejection(&self, id: StreamId, session: &Mux) -> bool {
+        let purpose = self.current_purpose(id, session);
+        if self.knows_reset || purpose != Purpose::Unsolicited {
+            return false;
+        }
+        match session.reset_code(id) {
+            Some(code) => purpose.is_rejected_by(code, self.written_len()),
+            None => matches!(self.state, EntryState::Refused(_)),
+        }
+    }
+
     /// Lets the session report the loss of a finished stream's output.
     pub(super) fn track(&self, id: StreamId, session: &mut Mux) {
         if self.finished {
@@ -115,7 +127,7 @@ impl Streams {
 
     /// Notes the losses of a stream that the application releases, or tells the peer of its own.
     pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
-        if self.has_unseen_rejection(id) {
+        if self.entries.get(&id).is_some_and(|entry| entry.has_unseen_rejection(id, &self.session)) {
             *self.session.loss() = Some(UndeliveredCause::Broken);
         } else if !is_finished && self.would_reset_lose_data(id) {
             *self.session.loss() = Some(UndeliveredCause::Unfinished);
@@ -126,19 +138,10 @@ impl Streams {
         }
     }
 
-    /// Whether the peer has rejected the output, and no call has returned that.
-    fn has_unseen_rejection(&mut self, id: StreamId) -> bool {
-        let Some(entry) = self.entries.get(&id).filter(|entry| !entry.knows_reset && !entry.has_response) else {
-            return false;
-        };
-        let purpose = entry.current_purpose(id, &self.session);
-        if purpose != Purpose::Unsolicited {
-            return false;
-        }
-        match self.session.peek(id) {
-            Err(ReadError::Reset(code)) => purpose.is_rejected_by(code, entry.written_len()),
-            _ => matches!(entry.state, EntryState::Refused(_)),
-        }
+    /// Whether the peer has rejected a stream that the application holds and is not reading. Looks at every stream.
+    pub(in crate::connection) fn has_unseen_rejection(&self) -> bool {
+        let mut unwatched = self.entries.iter().filter(|(_, entry)| !entry.awaits_response && !entry.delays_close);
+        unwatched.any(|(id, entry)| entry.has_unseen_rejection(*id, &self.session))
     }
 
     /// Whether a reset of an unfinished stream can keep written data from the peer's application.

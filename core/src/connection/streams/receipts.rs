@@ -49,9 +49,8 @@ impl Entry {
     }
 
     /// Whether the peer has reset the stream after it had received all output.
-    pub(super) fn has_whole_receipt(&self, id: StreamId, session: &mut Mux) -> bool {
-        let Err(ReadError::Reset(code)) = session.peek(id) else { return false };
-        codes::stream::missing(code, self.written_len()) == Some(0)
+    pub(super) fn has_whole_receipt(&self, id: StreamId, session: &Mux) -> bool {
+        session.reset_code(id).and_then(|code| codes::stream::missing(code, self.written_len())) == Some(0)
     }
 
     /// Notes a loss if the first input of a one-way stream is a reset whose receipt falls short.

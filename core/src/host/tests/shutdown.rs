@@ -210,3 +210,18 @@ fn queued_refusals_after_an_unconfirmed_response_are_no_loss() {
         assert_eq!(is_reported, !is_excused);
     }
 }
+
+#[test]
+fn data_that_crosses_the_release_of_its_stream_is_reported() {
+    for rest in ["", "rest"] {
+        let (mut net, receiver, sender) = with_upload();
+        net.hosts[0].stream(receiver).unwrap().release();
+
+        net.hosts[1].write(sender, rest).unwrap();
+        net.hosts[1].stream(sender).unwrap().finish().unwrap();
+        net.hosts[1].stream(sender).unwrap().release();
+        net.wait(SECOND);
+        let is_reported = net.events[1].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
+        assert_eq!(is_reported, !rest.is_empty());
+    }
+}
