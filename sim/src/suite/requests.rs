@@ -193,7 +193,8 @@ impl Endpoint {
             let (high_messages, high_bytes) = (config.watermarks.high_messages, config.watermarks.high_bytes);
             self.within(&[
                 ("pending", asks.pending, config.max_pending),
-                ("waiting", asks.waiting, config.max_waiting),
+                // A pending request that loses its stream unhandled waits again, even if the queue is full.
+                ("pending or waiting", asks.pending + asks.waiting, streams * config.max_pending + config.max_waiting),
                 // Cancellations and answers to accepted requests bypass the watermarks.
                 ("queued messages", asks.queued_messages, high_messages + config.max_pending),
                 ("queued bytes", asks.queued_bytes, high_bytes + LONGEST * config.max_pending),
