@@ -44,7 +44,6 @@ enum function {
     PEER_INFO,
     RELAY_ADDRESSES,
     OPEN,
-    CONNECT_AND_OPEN,
     SET_USER,
     READ,
     WRITE,
@@ -72,6 +71,7 @@ enum function {
     TAKE_RETURNED,
     SET_AT_LEAST_ONCE,
     INTERFACES,
+    CONNECT_AND_OPEN,
     FUNCTIONS
 };
 
@@ -459,6 +459,7 @@ static void step(struct world *world) {
         if (function == SHUTDOWN && choose(world, 16) != 0) return;
         call(world, side, function);
         if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
+        if (function == OPEN) call_in_passing(world, side, CONNECT_AND_OPEN);
         if (function == MDNS) call_in_passing(world, side, INTERFACES);
         if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {
