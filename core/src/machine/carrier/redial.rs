@@ -53,11 +53,19 @@ impl Redial {
     pub(crate) fn handle_event(&mut self, event: &Event) {
         match event {
             Event::DialFailed { attempts, retry_at, .. } => {
+                // A peer that denies goes on listening. One that has crashed does not.
+                if !attempts.iter().any(|attempt| matches!(attempt.why, DialFailure::Closed(_))) {
+                    self.denials = 0;
+                }
                 self.fail(Unreached::Failed { attempts: attempts.clone(), retry_at: *retry_at });
             }
             Event::Opened { .. } => self.failure = None,
             Event::Closed { was_open: true, reason, .. } => {
                 self.denials = if reason.is_denial() { self.denials.saturating_add(1) } else { 0 };
+                // After a pause, a peer that crashes again and again would be back each time.
+                if self.denials == 1 {
+                    self.next = None;
+                }
                 if self.denials >= MAX_DENIALS || FINAL_CODES.contains(&reason.code()) {
                     self.fail(Unreached::Final(DialFailure::Closed(reason.clone())));
                 }
