@@ -1,9 +1,9 @@
 //! Handlers during a shutdown, and calls under load.
 
-use std::{future::pending, time::Duration};
+use std::{future::pending, iter::from_fn, time::Duration};
 
 use septa::{
-    Format, Node, ProtocolId, RequestOptions, UndeliveredCause,
+    Event, Format, Node, ProtocolId, RequestOptions, Stream, UndeliveredCause,
     sim::{Context, LinkOptions, Test, Transport},
 };
 
@@ -198,6 +198,7 @@ fn an_accepted_stream_that_misses_the_deadline_is_reported() {
 
         let error = server.shutdown_checked(5 * SECOND).await.unwrap_err();
         assert_eq!(error.undelivered[0].peer, Some(cx.node().peer_id()));
+        assert_eq!(error.undelivered[0].cause, UndeliveredCause::InUse);
         Ok(())
     });
 }
@@ -219,7 +220,10 @@ fn a_stream_that_its_task_has_not_read_yet_is_awaited_or_reported() {
             Ok(())
         });
 
-        assert_eq!(server.shutdown_checked(60 * SECOND).await.is_ok(), is_awaited);
+        let mut events = server.events();
+        server.shutdown(60 * SECOND).await;
+        let is_reported = from_fn(|| events.try_next()).any(|event| matches!(event, Event::Undelivered(_)));
+        assert_eq!(is_reported, !is_awaited);
         assert_eq!(near.read_all(0).await.is_ok(), is_awaited);
         Ok(())
     }
@@ -228,21 +232,70 @@ fn a_stream_that_its_task_has_not_read_yet_is_awaited_or_reported() {
 }
 
 #[test]
-fn a_shutdown_waits_neither_for_an_idle_stream_nor_for_that_of_its_own_task() {
+fn a_shutdown_does_not_wait_for_an_accepted_stream_that_is_idle() {
     with_server(|cx, server| async move {
         accept_job(&cx, &server)?;
         let _idle = cx.node().open(server.peer_id(), "/job/1").await?;
         cx.sleep(3 * SECOND).await;
 
-        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
-        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
-        near.finish()?;
-        let mut far = incoming.next().await.unwrap().stream;
-        far.read_all(0).await?;
-
         cx.timeout(SECOND, server.shutdown_checked(60 * SECOND)).await??;
         Ok(())
     });
+}
+
+/// Returns the client's and the server's end of an upload that this task has read to its end.
+async fn read_upload(cx: &Context, server: &Node) -> septa::Result<(Stream, Stream)> {
+    let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
+    let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
+    near.send(b"job").await?;
+    near.finish()?;
+
+    let mut far = incoming.next().await.unwrap().stream;
+    far.read_all(3).await?;
+    Ok((near, far))
+}
+
+#[test]
+fn an_unchecked_shutdown_does_not_wait_for_a_stream_that_its_own_task_holds() {
+    with_server(|cx, server| async move {
+        let _ends = read_upload(&cx, &server).await?;
+        cx.timeout(SECOND, server.shutdown(60 * SECOND)).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
+    async fn check(cx: Context, server: Node, work: Duration, deadline: Duration, ends: bool) -> septa::Result<()> {
+        let (mut near, mut far) = read_upload(&cx, &server).await?;
+        let job = async {
+            cx.sleep(work).await;
+            far.send(b"done").await.and_then(|()| far.finish())
+        };
+
+        let (job, shutdown, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
+        assert_eq!([job.is_ok(), shutdown.is_ok(), response.is_ok()], [ends; 3]);
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, 10 * SECOND, 5 * SECOND, false));
+    with_server(|cx, server| check(cx, server, 29 * SECOND, Duration::MAX, true));
+    with_server(|cx, server| check(cx, server, 33 * SECOND, Duration::MAX, false));
+}
+
+#[test]
+fn a_held_stream_that_its_sender_has_left_does_not_fail_a_checked_shutdown() {
+    async fn check(cx: Context, server: Node, disconnects: bool, limit: Duration) -> septa::Result<()> {
+        let (near, _held) = read_upload(&cx, &server).await?;
+        drop(near);
+        if disconnects {
+            cx.node().disconnect(server.peer_id())?;
+        }
+
+        cx.timeout(limit, server.shutdown_checked(60 * SECOND)).await??;
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, true, 3 * SECOND));
+    with_server(|cx, server| check(cx, server, false, 30 * SECOND));
 }
 
 #[test]

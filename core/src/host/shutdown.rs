@@ -186,7 +186,7 @@ impl Host {
         for id in self.slots.connections() {
             if self.busy_until(id).is_some() {
                 let peer = self.connection_ref(id).and_then(|connection| connection.peer());
-                let report = Undelivered::new(peer, None, 0, UndeliveredCause::Stopped);
+                let report = Undelivered::new(peer, None, 0, UndeliveredCause::InUse);
                 self.push(Output::Event(Event::Node(node::Event::Undelivered(report))));
             }
         }

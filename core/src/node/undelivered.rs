@@ -77,6 +77,9 @@ pub enum UndeliveredCause {
     /// The application has dropped or released a stream without finishing it, which resets it.
     #[error("the stream was dropped before it was finished; {}", self.advice())]
     Unfinished,
+    /// A shutdown has closed the connection of an accepted stream that the application had neither finished nor dropped.
+    #[error("the shutdown has cut off an accepted stream; {}", self.advice())]
+    InUse,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -87,6 +90,7 @@ crate::error_hints!(UndeliveredCause {
     Self::WrongPeer => "check whether the peer has a new key",
     Self::Incompatible => "dial it to learn the cause",
     Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
+    Self::InUse => "finish or drop it first, or give its handler a task of its own and the shutdown more time",
 });
 
 impl Undelivered {

@@ -17,7 +17,7 @@ use septa_core::{
 
 use super::{
     Closing, Node, ShutDown, ShutdownError,
-    busy_streams::BusyStreams,
+    busy_streams::{BusyStreams, Caller},
     shared::{NodeShared, State},
 };
 use crate::{
@@ -116,7 +116,10 @@ impl Node {
     /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
     /// shutdown. Listening stops at once, and every other method fails once the running work has ended.
     pub async fn shutdown(&self, deadline: Duration) {
-        let caller = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        self.shutdown_for(Caller { task: current_task().await, is_checked: false }, deadline).await;
+    }
+
+    async fn shutdown_for(&self, caller: Caller, deadline: Duration) {
         self.begin_shutdown(deadline, Some(caller));
         let cut = || {
             self.shared.update_and_wake(|state, _| state.is_cut = true);
@@ -141,11 +144,15 @@ impl Node {
     ///
     /// Losses before the shutdown began are only [events](super::Event::Undelivered).
     ///
+    /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. One that the calling task still
+    /// holds counts as work: this waits up to 30 s for it or its peer to end, and reports it otherwise.
+    ///
     /// # Errors
     /// See [`ShutdownError`]. The node has shut down anyway.
     pub async fn shutdown_checked(&self, deadline: Duration) -> Result<(), ShutdownError> {
-        let storage = self.try_shutdown(deadline).await.err();
+        self.shutdown_for(Caller { task: current_task().await, is_checked: true }, deadline).await;
         self.shared.with_lock(|state| {
+            let storage = state.storage.outcome(state.core.revision()).err();
             let Shutdown { undelivered, omitted, .. } = &state.shutdown;
             if undelivered.is_empty() && storage.is_none() {
                 return Ok(());
@@ -172,7 +179,7 @@ impl Node {
     }
 
     /// Stops listening and taking work, and enters the further stages that are due. `caller` awaits the end.
-    pub(super) fn begin_shutdown(&self, deadline: Duration, caller: Option<Waker>) {
+    pub(super) fn begin_shutdown(&self, deadline: Duration, caller: Option<Caller>) {
         let advancing = self.shared.lock_stages();
         let mut woken = Woken::default();
         let (is_first, listeners) = self.shared.update(|state, now| {
@@ -181,7 +188,7 @@ impl Node {
                 state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
             if let (Stage::Draining, Some(caller)) = (state.shutdown.stages.stage(), caller) {
-                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller));
+                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller, now));
             }
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());
@@ -257,6 +264,10 @@ impl NodeShared {
     fn lock_stages(&self) -> MutexGuard<'_, ()> {
         self.advancing.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn current_task() -> Waker {
+    poll_fn(|cx| Poll::Ready(cx.waker().clone())).await
 }
 
 /// Work of the application that a shutdown waits for.

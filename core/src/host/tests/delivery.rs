@@ -375,6 +375,22 @@ fn a_message_that_is_too_long_for_the_peer_is_handed_back_and_not_repeated() {
 }
 
 #[test]
+fn a_stopped_channel_keeps_its_losses_when_its_name_is_opened_again() {
+    let mut pair = Pair::new();
+    pair.send(0..2, 4);
+    pair.net.wait(SECOND);
+    let mut stopped = pair.net.hosts[0].stop(pair.net.now, pair.sender);
+    pair.sender = open(&mut pair.net, 0, ChannelOptions::default());
+    pair.net.wait(SECOND);
+    assert_eq!(reports(&mut pair.net), [(2, Cause::Stopped, false)]);
+
+    let old = stopped.machine_mut();
+    let flush = old.flush(peer(1));
+    assert_eq!(old.poll_flush(flush).map_err(|loss| loss.messages), Poll::Ready(Err(2)));
+    assert_eq!(from_fn(|| old.take_returned()).count(), 2);
+}
+
+#[test]
 fn a_busy_receiver_keeps_the_messages_of_many_short_lived_senders() {
     let mut pair = Pair::new();
     for number in 0..30 {
