@@ -40,6 +40,11 @@ cases! {
     a_drop_that_arrives_with_the_agreement_on_the_protocol_is_reported
     a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it
     neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload
+    a_shutdown_under_uploads_that_were_read_is_no_loss
+    a_shutdown_under_an_unread_upload_is_reported
+    many_uploads_that_were_read_do_not_hide_an_unread_one
+    an_upload_that_is_never_accepted_is_reported_to_its_sender
+    the_receiver_reports_an_unaccepted_upload_whose_sender_has_left
 }
 
 fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
@@ -389,6 +394,89 @@ async fn neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload(cx: C
             drop(near);
         }
         assert_eq!(losses(&cx, &mut events).await, [Cause::Broken], "closed: {is_closed}");
+    }
+    Ok(())
+}
+
+/// Shuts the server down while it holds finished uploads, and returns the client's reports.
+async fn shut_down_under_uploads(cx: &Context, server: &Node, are_read: &[bool]) -> Result<Vec<Cause>> {
+    let mut events = cx.node().events();
+    let mut held = Vec::new();
+    for (number, is_read) in are_read.iter().enumerate() {
+        let (mut near, mut far) = stream(cx, server).await?;
+        near.send(b"upload").await?;
+        near.finish()?;
+        if *is_read {
+            far.read_all(6).await?;
+        }
+        held.push(far);
+        // The client drops every other stream.
+        if number % 2 == 1 {
+            held.push(near);
+        }
+    }
+
+    cx.sleep(SECOND / 10).await;
+    server.shutdown(5 * SECOND).await;
+    Ok(losses(cx, &mut events).await)
+}
+
+async fn a_shutdown_under_uploads_that_were_read_is_no_loss(cx: Context, server: Node) -> Result<()> {
+    assert_eq!(shut_down_under_uploads(&cx, &server, &[true; 31]).await?, []);
+    Ok(())
+}
+
+async fn a_shutdown_under_an_unread_upload_is_reported(cx: Context, server: Node) -> Result<()> {
+    assert_eq!(shut_down_under_uploads(&cx, &server, &[true, false]).await?, [Cause::Broken]);
+    Ok(())
+}
+
+async fn many_uploads_that_were_read_do_not_hide_an_unread_one(cx: Context, server: Node) -> Result<()> {
+    let mut are_read = [true; 50];
+    are_read[34] = false;
+    assert_eq!(shut_down_under_uploads(&cx, &server, &are_read).await?, [Cause::Broken]);
+    Ok(())
+}
+
+async fn upload(cx: &Context, server: &Node) -> Result<()> {
+    let mut stream = cx.node().open(server.peer_id(), PROTOCOL).await?;
+    stream.send(b"upload").await?;
+    Ok(stream.finish()?)
+}
+
+fn count_unread(events: &mut Subscription) -> usize {
+    std::iter::from_fn(|| events.try_next()).filter(|event| matches!(event, Event::Unread { .. })).count()
+}
+
+async fn an_upload_that_is_never_accepted_is_reported_to_its_sender(cx: Context, server: Node) -> Result<()> {
+    let mut events = cx.node().events();
+    let mut server_events = server.events();
+    let _incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
+    upload(&cx, &server).await?;
+    cx.sleep(SECOND).await;
+
+    server.shutdown(5 * SECOND).await;
+    assert_eq!(losses(&cx, &mut events).await, [Cause::Broken]);
+    assert_eq!(count_unread(&mut server_events), 0);
+    Ok(())
+}
+
+async fn the_receiver_reports_an_unaccepted_upload_whose_sender_has_left(cx: Context, server: Node) -> Result<()> {
+    let mut events = server.events();
+    for (disconnects, shuts_down) in [(false, false), (true, false), (true, true)] {
+        let incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
+        upload(&cx, &server).await?;
+        if disconnects {
+            cx.node().disconnect(server.peer_id())?;
+        }
+        // Long enough for the sender to forget the stream.
+        cx.sleep(60 * SECOND).await;
+
+        if shuts_down {
+            server.shutdown(5 * SECOND).await;
+        }
+        drop(incoming);
+        assert_eq!(count_unread(&mut events), 1, "disconnects: {disconnects}, shuts down: {shuts_down}");
     }
     Ok(())
 }

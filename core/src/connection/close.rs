@@ -335,6 +335,7 @@ impl Connection {
     /// Notes for the node whether an open connection that ends now may lose data of the application.
     fn record_loss(&mut self, reason: &CloseReason) {
         let Phase::Open(streams) = &mut self.phase else { return };
+        streams.confirm_read_uploads();
         let outstanding = streams.outstanding();
         let is_lost = match reason {
             // Peers usually close right after the last data that they expect, before a ping could confirm it.

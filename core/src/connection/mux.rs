@@ -61,6 +61,8 @@ impl Mux {
         reset(self: &mut Self, id: StreamId, code: u32);
         release_with_limit(self: &mut Self, id: StreamId, max_discarded: u64);
         track(self: &mut Self, id: StreamId, purpose: Purpose);
+        untrack(self: &mut Self, id: StreamId);
+        purpose(self: &Self, id: StreamId) -> Purpose;
         outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
         outstanding_of_released(self: &Self) -> Outstanding;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;

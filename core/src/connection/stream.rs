@@ -264,6 +264,15 @@ impl Stream<'_> {
         self.connection.release_stream(self.id);
     }
 
+    /// Whether input is unread, and its sender could no longer be told of a drop.
+    #[doc(hidden)]
+    pub fn has_orphaned_input(&mut self) -> bool {
+        let (Some(streams), lost) = self.connection.streams_mut() else { return false };
+        let Some((session, _)) = streams.held(self.id) else { return false };
+        let has_sender_left = lost.is_some() || session.lost(self.id) != yamux::WriteError::Blocked;
+        has_sender_left && matches!(session.peek(self.id), Ok([_, ..]))
+    }
+
     /// Notes that the application has learned of the peer's refusal, so that the release reports no loss.
     #[doc(hidden)]
     pub fn note_refusal_seen(&mut self) {

@@ -224,10 +224,12 @@ pub enum Event {
     },
     /// Messages for a [`Machine`](crate::machine::Machine) were dropped before it took them, because their sender has
     /// left or replaced its stream. Not reported for a [best-effort](crate::machine::Protocol::is_best_effort) machine.
+    ///
+    /// The async node also reports a stream that was never accepted, if its sender has left data in it and is gone.
     Unread {
         /// The sender.
         peer: PeerId,
-        /// The machine's preferred protocol.
+        /// The machine's preferred protocol, or that of the stream.
         protocol: ProtocolId,
     },
 }

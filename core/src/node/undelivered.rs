@@ -120,6 +120,7 @@ impl Undelivered {
 impl fmt::Display for Undelivered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.messages {
+            0 if self.cause == UndeliveredCause::InUse => f.write_str("the end of a stream")?,
             0 => f.write_str("written data")?,
             1 => f.write_str("1 message")?,
             count => write!(f, "{count} messages")?,

@@ -24,6 +24,16 @@ impl Session {
         }
     }
 
+    pub(crate) fn untrack(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.purpose = Purpose::Untracked;
+        }
+    }
+
+    pub(crate) fn purpose(&self, id: StreamId) -> Purpose {
+        self.streams.get(&id).map_or(Purpose::Untracked, |stream| stream.purpose)
+    }
+
     /// Whether a reset can destroy data that the library has taken from an unfinished stream.
     ///
     /// A reset ends retransmission, and the peer's library drops what it holds (RFC 9000, section 19.4).

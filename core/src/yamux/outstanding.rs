@@ -76,6 +76,17 @@ impl Session {
         }
     }
 
+    /// Undoes [`track`](Self::track), also for a released stream.
+    pub(crate) fn untrack(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.purpose = Purpose::Untracked;
+        }
+    }
+
+    pub(crate) fn purpose(&self, id: StreamId) -> Purpose {
+        self.streams.get(&id).map_or(Purpose::Untracked, |stream| stream.purpose)
+    }
+
     /// The state of a stream's output, if it has this purpose.
     pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
         match self.streams.get(&id).filter(|stream| purpose != Purpose::Untracked && !stream.is_reset()) {

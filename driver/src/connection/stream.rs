@@ -240,6 +240,13 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_unhandled()))
     }
 
+    /// Returns a check for unread input whose sender has left. It locks the connection, so release other locks first.
+    pub(crate) fn orphan_check(&self) -> impl FnOnce() -> bool + use<> {
+        let shared = self.shared.clone();
+        let id = self.id;
+        move || shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(id).has_orphaned_input()))
+    }
+
     /// Keeps the loss of further output from being reported.
     pub(crate) fn excuse_output(&self) {
         self.shared.with_lock(|inner| {

@@ -8,7 +8,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError};
+use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError, node::Event};
 
 use super::{NodeLimits, shared::NodeShared};
 use crate::{budget::Budget, connection::Stream};
@@ -86,6 +86,7 @@ impl IncomingStreams {
 
 impl Drop for IncomingStreams {
     fn drop(&mut self) {
+        self.node.report_unaccepted(Some(&self.protocol));
         self.node.incoming.remove(&self.protocol);
         self.node.serve_incoming();
     }
@@ -256,6 +257,30 @@ impl NodeShared {
 
         if has_former {
             self.serve_incoming();
+        }
+    }
+
+    /// Reports the waiting streams whose senders have left data behind, of one protocol or of all.
+    pub(super) fn report_unaccepted(&self, only: Option<&ProtocolId>) {
+        let backlogs = self.incoming.lock();
+        // The shutdown has already reported them.
+        if backlogs.closed {
+            return;
+        }
+        let mut waiting = Vec::new();
+        for (protocol, backlog) in &backlogs.of {
+            if backlog.is_work && only.is_none_or(|only| only == protocol) {
+                waiting.extend(backlog.waiting.iter().map(|it| (it.peer, protocol.clone(), it.stream.orphan_check())));
+            }
+        }
+        drop(backlogs);
+
+        for (peer, protocol, has_orphaned_input) in waiting {
+            if has_orphaned_input() {
+                // No warning, because any peer can cause this.
+                septa_core::log!(DEBUG, "unread stream dropped", peer = peer, protocol = protocol);
+                self.announce(&Event::Unread { peer, protocol });
+            }
         }
     }
 

@@ -251,6 +251,9 @@ impl NodeShared {
                 self.report_busy_streams();
                 self.announce_closing(Closing::Node);
             }
+            if ended == Stage::Delivering {
+                self.report_unaccepted(None);
+            }
             self.update_and_wake(|state, now| state.enter_next_stage(now, &mut woken));
             if ended == Stage::Delivering {
                 self.incoming.close();

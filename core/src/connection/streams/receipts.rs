@@ -3,6 +3,8 @@
 //! Peers usually close right after the last data that they expect, before anything could confirm it. So the end that
 //! closes tells how much it has received of each stream that it still reads. A reader that gives up its inbound
 //! stream before that tells it in the code of the reset.
+//!
+//! An upload that has arrived whole and has no response yet gets a receipt, too. It tells whether the upload was read.
 
 use alloc::vec::Vec;
 
@@ -12,6 +14,11 @@ use crate::{
     node::UndeliveredCause,
     yamux::{MAX_RECEIPTS, Outstanding, Purpose, ReadError, Receipt, StreamId},
 };
+
+/// The length in the receipt of an upload that a shutdown leaves unread. A true length includes the negotiation.
+const UNREAD_LEN: u32 = 0;
+/// Maximum number of such receipts. One is enough for a report, so they leave room for the others.
+const MAX_UNREAD: usize = 8;
 
 /// The receipts that would confirm the latest released streams. If a close overtakes any data, it overtakes the latest.
 #[derive(Default)]
@@ -35,6 +42,11 @@ impl Entry {
     fn expects_input(&self) -> bool {
         let is_satisfied = self.finished && self.has_response && self.readable == Wake::Idle;
         self.purpose != Purpose::Untracked && !self.released && !is_satisfied
+    }
+
+    /// Whether the peer has opened the stream for the application, and still waits for the end of this half.
+    fn is_unanswered(&self) -> bool {
+        self.purpose == Purpose::Expected && !self.finished
     }
 
     pub(super) fn written_len(&self) -> u64 {
@@ -70,10 +82,51 @@ impl Entry {
 }
 
 impl Streams {
-    /// Returns the receipts for a close that is sent now. The oldest streams come first.
+    /// Returns the receipts for a close that is sent now. Those that can show a loss come first.
     pub(in crate::connection) fn receipts(&mut self) -> Vec<Receipt> {
+        if !self.takes_receipts {
+            return Vec::new();
+        }
+        // This takes QUIC's last input, which can complete an upload.
+        let unfinished = self.receipts_of_unfinished();
+        let (mut receipts, read): (Vec<_>, Vec<_>) =
+            self.receipts_of_uploads().into_iter().partition(|receipt| receipt.len == UNREAD_LEN);
+
+        receipts.truncate(MAX_UNREAD);
+        receipts.extend(unfinished);
+        receipts.truncate(MAX_RECEIPTS);
+
+        // A full list tells the peer that signs of a loss may be missing.
+        let room = (MAX_RECEIPTS - 1).saturating_sub(receipts.len());
+        receipts.extend(read.into_iter().take(room));
+        receipts
+    }
+
+    /// Returns the receipts of the streams that only the peer has finished. The latest streams come first.
+    fn receipts_of_uploads(&mut self) -> Vec<Receipt> {
+        let is_shutdown = self.draining == Some(codes::connection::SHUTDOWN);
         let mut receipts = Vec::new();
-        for (id, _) in self.entries.iter().filter(|(_, entry)| self.takes_receipts && entry.expects_input()) {
+        for (id, entry) in self.entries.iter() {
+            if !entry.is_unanswered() || self.session.is_receiving(*id) {
+                continue;
+            }
+            let Some(stats) = self.session.stream_stats(*id) else { continue };
+            let len = match self.session.peek(*id) {
+                Ok([]) => with_end(stats.bytes_received),
+                // After any other close, the application is still there to read the rest.
+                Ok(_) if is_shutdown => UNREAD_LEN,
+                _ => continue,
+            };
+            receipts.push(Receipt { stream: id.get(), len });
+        }
+        receipts.reverse();
+        receipts
+    }
+
+    /// Returns the receipts of the streams on which the peer can still send. The oldest streams come first.
+    fn receipts_of_unfinished(&mut self) -> Vec<Receipt> {
+        let mut receipts = Vec::new();
+        for (id, _) in self.entries.iter().filter(|(_, entry)| entry.expects_input()) {
             if let Mux::Quic(session) = &mut self.session {
                 session.fill(*id, usize::MAX);
             }
@@ -87,12 +140,32 @@ impl Streams {
         receipts
     }
 
-    /// Whether the peer's receipts show that it lacks data of the application.
-    pub(in crate::connection) fn has_overtaken_data(&self) -> bool {
-        let receipts = match &self.session {
+    fn receipts_of_peer(&self) -> &[Receipt] {
+        match &self.session {
             Mux::Yamux(session) => session.remote_close.as_ref().map_or(&[][..], |close| &close.receipts),
             Mux::Quic(session) => session.quic.receipts_of_close(),
+        }
+    }
+
+    /// Stops tracking the uploads that the peer's close has confirmed as read.
+    pub(in crate::connection) fn confirm_read_uploads(&mut self) {
+        let is_read = |receipt: &Receipt| {
+            let id = StreamId::new(receipt.stream)?;
+            (with_end(self.session.stream_stats(id)?.bytes_sent) == receipt.len).then_some(id)
         };
+        let read: Vec<StreamId> = self.receipts_of_peer().iter().filter_map(is_read).collect();
+
+        for id in read {
+            self.session.untrack(id);
+            if let Some(entry) = self.entries.get_mut(&id) {
+                entry.purpose = Purpose::Untracked;
+            }
+        }
+    }
+
+    /// Whether the peer's receipts show that it lacks data of the application.
+    pub(in crate::connection) fn has_overtaken_data(&self) -> bool {
+        let receipts = self.receipts_of_peer();
         receipts.iter().any(|receipt| self.is_short(*receipt, receipts.len() < MAX_RECEIPTS))
     }
 
@@ -101,6 +174,9 @@ impl Streams {
         let Some(id) = StreamId::new(receipt.stream) else { return false };
         if let Some(entry) = self.entries.get(&id) {
             return entry.is_loss(wrapped(entry.written_len()).wrapping_sub(receipt.len));
+        }
+        if receipt.len == UNREAD_LEN && self.session.purpose(id) == Purpose::Unsolicited {
+            return true;
         }
         if let Some(whole) = self.last_released.0.iter().find(|whole| whole.stream == receipt.stream) {
             return (1..u32::MAX / 2).contains(&whole.len.wrapping_sub(receipt.len));
@@ -124,6 +200,11 @@ impl Streams {
         let stats = self.session.stream_stats(id).filter(|_| self.takes_receipts);
         stats.map_or(codes::stream::NO_ERROR, |stats| codes::stream::receipt(stats.bytes_received))
     }
+}
+
+/// The length in the receipt of an upload that was read. As in TCP, its end counts as one byte.
+fn with_end(len: u64) -> u32 {
+    wrapped(len).wrapping_add(1)
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "windows keep the difference of two counts far below 2^32")]
