@@ -43,7 +43,7 @@ cases! {
     a_shutdown_under_uploads_that_were_read_is_no_loss
     a_shutdown_under_an_unread_upload_is_reported
     many_uploads_that_were_read_do_not_hide_an_unread_one
-    an_upload_that_is_never_accepted_is_reported_to_its_sender
+    an_upload_that_is_never_accepted_is_reported_at_both_ends
     the_receiver_reports_an_unaccepted_upload_whose_sender_has_left
 }
 
@@ -448,7 +448,7 @@ fn count_unread(events: &mut Subscription) -> usize {
     std::iter::from_fn(|| events.try_next()).filter(|event| matches!(event, Event::Unread { .. })).count()
 }
 
-async fn an_upload_that_is_never_accepted_is_reported_to_its_sender(cx: Context, server: Node) -> Result<()> {
+async fn an_upload_that_is_never_accepted_is_reported_at_both_ends(cx: Context, server: Node) -> Result<()> {
     let mut events = cx.node().events();
     let mut server_events = server.events();
     let _incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
@@ -457,7 +457,7 @@ async fn an_upload_that_is_never_accepted_is_reported_to_its_sender(cx: Context,
 
     server.shutdown(5 * SECOND).await;
     assert_eq!(losses(&cx, &mut events).await, [Cause::Broken]);
-    assert_eq!(count_unread(&mut server_events), 0);
+    assert_eq!(count_unread(&mut server_events), 1);
     Ok(())
 }
 

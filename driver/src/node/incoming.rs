@@ -128,6 +128,8 @@ struct Backlog {
     waker: Option<Waker>,
     /// Whether each stream is new work for the application.
     is_work: bool,
+    /// Keeps a drop after the shutdown from reporting the same streams again.
+    is_reported: bool,
 }
 
 impl Incoming {
@@ -262,14 +264,11 @@ impl NodeShared {
 
     /// Reports the waiting streams whose senders have left data behind, of one protocol or of all.
     pub(super) fn report_unaccepted(&self, only: Option<&ProtocolId>) {
-        let backlogs = self.incoming.lock();
-        // The shutdown has already reported them.
-        if backlogs.closed {
-            return;
-        }
+        let mut backlogs = self.incoming.lock();
         let mut waiting = Vec::new();
-        for (protocol, backlog) in &backlogs.of {
-            if backlog.is_work && only.is_none_or(|only| only == protocol) {
+        for (protocol, backlog) in &mut backlogs.of {
+            if backlog.is_work && !backlog.is_reported && only.is_none_or(|only| only == protocol) {
+                backlog.is_reported = true;
                 waiting.extend(backlog.waiting.iter().map(|it| (it.peer, protocol.clone(), it.stream.orphan_check())));
             }
         }

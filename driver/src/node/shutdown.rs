@@ -251,7 +251,8 @@ impl NodeShared {
                 self.report_busy_streams();
                 self.announce_closing(Closing::Node);
             }
-            if ended == Stage::Delivering {
+            if ended == Stage::Closing {
+                // Not earlier, because a sender that closes at the same time misses the receipts.
                 self.report_unaccepted(None);
             }
             self.update_and_wake(|state, now| state.enter_next_stage(now, &mut woken));
