@@ -225,7 +225,8 @@ pub enum Event {
     /// Messages for a [`Machine`](crate::machine::Machine) were dropped before it took them, because their sender has
     /// left or replaced its stream. Not reported for a [best-effort](crate::machine::Protocol::is_best_effort) machine.
     ///
-    /// The async node also reports a stream that was never accepted, if its sender has left data in it and is gone.
+    /// The async node also reports a stream with data that was never accepted: at the end of a shutdown, or when the
+    /// application stops accepting and the sender has left.
     Unread {
         /// The sender.
         peer: PeerId,
