@@ -208,3 +208,32 @@ async def test_giving_up_a_kept_peer_ends_a_wait_for_room(give_up: Callable[[sep
         with pytest.raises(septa.DialError):
             await flooding
         await sensor.aclose(0)
+
+
+@pytest.mark.parametrize("reads", [False, True])
+@pytest.mark.parametrize("sender_leaves", [False, True])
+async def test_an_unread_upload_is_reported_by_the_node_that_stays(reads: bool, sender_leaves: bool) -> None:
+    seen: list[events.PeerEvent] = []
+    may_end = asyncio.Event()
+    has_ended = asyncio.Event()
+
+    async def receive(stream: septa.Stream) -> None:
+        if reads:
+            await stream.read_all()
+        await may_end.wait()
+        has_ended.set()
+
+    async with (
+        septa.Node(serve={PROTOCOL: receive}, on_event=seen.append if sender_leaves else None) as server,
+        septa.Node(listen=None, on_event=None if sender_leaves else seen.append) as client,
+    ):
+        async with await client.open(server.addresses[0], PROTOCOL) as stream:
+            await stream.write(b"upload")
+        await settle(client, server.peer_id)
+
+        await (client if sender_leaves else server).aclose()
+        await until(lambda: any(isinstance(event, events.Closed) for event in seen))
+        if sender_leaves:
+            may_end.set()
+            await has_ended.wait()
+    assert dropped(seen) == ([] if reads else [(0, False)])

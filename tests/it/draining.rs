@@ -273,13 +273,33 @@ fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
             far.send(b"done").await.and_then(|()| far.finish())
         };
 
-        let (job, shutdown, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
-        assert_eq!([job.is_ok(), shutdown.is_ok(), response.is_ok()], [ends; 3]);
+        let mut events = server.events();
+        let (job, _, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
+        let is_reported = from_fn(|| events.try_next()).any(|event| matches!(event, Event::Undelivered(_)));
+        assert_eq!([job.is_ok(), !is_reported, response.is_ok()], [ends; 3]);
         Ok(())
     }
     with_server(|cx, server| check(cx, server, 10 * SECOND, 5 * SECOND, false));
     with_server(|cx, server| check(cx, server, 29 * SECOND, Duration::MAX, true));
     with_server(|cx, server| check(cx, server, 33 * SECOND, Duration::MAX, false));
+}
+
+#[test]
+fn a_stream_that_its_own_task_holds_fails_a_checked_shutdown_only_if_data_is_left() {
+    async fn check(cx: Context, server: Node, rest: &'static [u8]) -> septa::Result<()> {
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
+        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
+        near.send(b"job").await?;
+        let mut far = incoming.next().await.unwrap().stream;
+        far.read_chunk().await?;
+        near.send(rest).await?;
+        near.finish()?;
+
+        assert_eq!(server.shutdown_checked(5 * SECOND).await.is_ok(), rest.is_empty());
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, b""));
+    with_server(|cx, server| check(cx, server, b"rest"));
 }
 
 #[test]

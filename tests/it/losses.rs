@@ -45,6 +45,8 @@ cases! {
     many_uploads_that_were_read_do_not_hide_an_unread_one
     an_upload_that_is_never_accepted_is_reported_at_both_ends
     the_receiver_reports_an_unaccepted_upload_whose_sender_has_left
+    an_upload_that_is_dropped_after_its_sender_has_left_is_reported_only_if_it_is_unread
+    a_handler_that_succeeds_without_reading_or_responding_is_reported
 }
 
 fn with_server<F>(transports: &'static [Transport], case: fn(Context, Node) -> F)
@@ -455,7 +457,7 @@ async fn an_upload_that_is_never_accepted_is_reported_at_both_ends(cx: Context, 
     upload(&cx, &server).await?;
     cx.sleep(SECOND).await;
 
-    server.shutdown(5 * SECOND).await;
+    assert_eq!(server.shutdown_checked(5 * SECOND).await.unwrap_err().unread, 1);
     assert_eq!(losses(&cx, &mut events).await, [Cause::Broken]);
     assert_eq!(count_unread(&mut server_events), 1);
     Ok(())
@@ -477,6 +479,62 @@ async fn the_receiver_reports_an_unaccepted_upload_whose_sender_has_left(cx: Con
         }
         drop(incoming);
         assert_eq!(count_unread(&mut events), 1, "disconnects: {disconnects}, shuts down: {shuts_down}");
+    }
+    Ok(())
+}
+
+async fn an_upload_that_is_dropped_after_its_sender_has_left_is_reported_only_if_it_is_unread(
+    cx: Context,
+    server: Node,
+) -> Result<()> {
+    let mut events = server.events();
+    let mut incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
+    for disconnects in [false, true] {
+        for call in ["none", "read", "reset", "stop"] {
+            upload(&cx, &server).await?;
+            let mut far = incoming.next().await.unwrap().stream;
+            if disconnects {
+                cx.node().disconnect(server.peer_id())?;
+            }
+            cx.sleep(60 * SECOND).await;
+
+            match call {
+                "read" => assert_eq!(far.read_chunk().await?.unwrap(), "upload"),
+                "reset" => far.reset(0),
+                "stop" => far.stop(0),
+                _ => {}
+            }
+            drop(far);
+            assert_eq!(count_unread(&mut events), usize::from(call == "none"), "{call}, disconnects: {disconnects}");
+        }
+    }
+    Ok(())
+}
+
+async fn a_handler_that_succeeds_without_reading_or_responding_is_reported(cx: Context, server: Node) -> Result<()> {
+    let mut events = server.events();
+    for (protocol, upload, expected) in
+        [("/at-once", "x", 1), ("/later", "x", 1), ("/empty", "", 0), ("/reads", "x", 0), ("/responds", "x", 0)]
+    {
+        let clock = cx.clone();
+        server.serve(protocol, move |_, mut far| {
+            let clock = clock.clone();
+            async move {
+                match protocol {
+                    "/later" => clock.sleep(SECOND).await,
+                    "/reads" => assert!(far.read_chunk().await?.is_some()),
+                    "/responds" => far.send(b"no").await?,
+                    _ => {}
+                }
+                Ok(())
+            }
+        })?;
+
+        let mut near = cx.node().open(server.peer_id(), protocol).await?;
+        near.send(upload.as_bytes()).await?;
+        near.finish()?;
+        cx.sleep(2 * SECOND).await;
+        assert_eq!(count_unread(&mut events), expected, "{protocol}");
     }
     Ok(())
 }

@@ -143,6 +143,10 @@ impl Running {
         let name = |part: Component| (has_bootstrap || part != Component::Bootstrap).then(|| part.to_string());
         let output = match event {
             node::Event::Undelivered(report) => self.translate_report(&report),
+            node::Event::Unread { peer, protocol } => {
+                let error = ErrorKind::Lost.because(format_args!("data from {peer} on {protocol} was dropped unread"));
+                Output::Dropped { handle: 0, user: 0, peer: Some(peer), error }
+            }
             node::Event::Failing { component, cause } => Output::Failing { part: name(component)?, cause },
             node::Event::Recovered { component } => Output::Recovered { part: name(component)? },
             #[cfg(target_os = "unknown")]

@@ -1,11 +1,12 @@
 //! The multiplexer of an open connection: Yamux over a byte stream, or the streams of QUIC.
 
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use bytes::Bytes;
 
 use crate::{
-    Instant, Role,
+    Instant, ProtocolId, Role,
     node::UndeliveredCause,
     quic,
     yamux::{
@@ -60,6 +61,7 @@ impl Mux {
         stop(self: &mut Self, id: StreamId, code: u32);
         reset(self: &mut Self, id: StreamId, code: u32);
         release_with_limit(self: &mut Self, id: StreamId, max_discarded: u64);
+        watch_input(self: &mut Self, id: StreamId, protocol: &ProtocolId);
         track(self: &mut Self, id: StreamId, purpose: Purpose);
         untrack(self: &mut Self, id: StreamId);
         purpose(self: &Self, id: StreamId) -> Purpose;
@@ -107,6 +109,15 @@ impl Mux {
         match self {
             Self::Yamux(session) => &mut session.loss,
             Self::Quic(session) => &mut session.loss,
+        }
+    }
+
+    /// The protocol of the last input that was dropped unread and is not yet reported.
+    #[inline]
+    pub(super) fn unread(&mut self) -> &mut Option<Box<ProtocolId>> {
+        match self {
+            Self::Yamux(session) => &mut session.unread,
+            Self::Quic(session) => &mut session.unread,
         }
     }
 

@@ -7,7 +7,7 @@ use super::{Connection, Timer, codes::connection::SHUTDOWN, phase::Phase, watchd
 use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
-    node::UndeliveredCause,
+    node::{Event, UndeliveredCause},
 };
 
 const ABANDONED: &str = "the path fell silent, and a new connection has replaced it";
@@ -170,6 +170,26 @@ impl Connection {
                     || self.streams().is_some_and(|streams| streams.session.has_loss())
             }
         }
+    }
+
+    /// Whether [`take_unread`](Self::take_unread) may have an event.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_unread(&mut self) -> bool {
+        self.any_streams().is_some_and(|streams| streams.session.unread().is_some())
+    }
+
+    /// Returns the event for input that was dropped unread since the last call.
+    ///
+    /// It is no message for the node, because a stream can be released after the last of those.
+    #[doc(hidden)]
+    #[cold]
+    pub fn take_unread(&mut self) -> Option<Event> {
+        let protocol = *self.any_streams()?.session.unread().take()?;
+        let peer = self.peer().filter(|_| self.reporting.is_some())?;
+        // No warning, because any peer can cause this.
+        crate::log!(DEBUG, "unread stream dropped", peer = peer, protocol = protocol);
+        Some(Event::Unread { peer, protocol })
     }
 
     /// Moves a new loss into the next report. Returns false if there is none.

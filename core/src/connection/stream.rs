@@ -228,6 +228,7 @@ impl Stream<'_> {
     /// Unsent data is lost. The stream no longer exists: later calls return `Unknown`, and it emits no more events.
     /// Does nothing once the connection has ended.
     pub fn reset(&mut self, code: u32) {
+        self.excuse_input();
         self.connection.reset_stream(self.id, code);
     }
 
@@ -236,6 +237,7 @@ impl Stream<'_> {
     /// The stream can still be written to. Once this end has finished, before or after this call, the peer receives a
     /// reset with `code`. Does nothing once the connection has ended.
     pub fn stop(&mut self, code: u32) {
+        self.excuse_input();
         if let (Some(streams), None) = self.connection.streams_mut() {
             streams.stop(self.id, code);
         }
@@ -264,13 +266,25 @@ impl Stream<'_> {
         self.connection.release_stream(self.id);
     }
 
+    /// Whether data has arrived that is not read yet.
+    #[doc(hidden)]
+    pub fn has_unread_input(&mut self) -> bool {
+        let held = self.connection.any_streams().and_then(|streams| streams.held(self.id));
+        held.is_some_and(|(session, _)| matches!(session.peek(self.id), Ok([_, ..])))
+    }
+
     /// Whether input is unread, and its sender could no longer be told of a drop.
     #[doc(hidden)]
     pub fn has_orphaned_input(&mut self) -> bool {
-        let (Some(streams), lost) = self.connection.streams_mut() else { return false };
-        let Some((session, _)) = streams.held(self.id) else { return false };
-        let has_sender_left = lost.is_some() || session.lost(self.id) != yamux::WriteError::Blocked;
-        has_sender_left && matches!(session.peek(self.id), Ok([_, ..]))
+        self.connection.any_streams().is_some_and(|streams| streams.has_sender_left(self.id)) && self.has_unread_input()
+    }
+
+    /// Keeps the release from reporting unread input.
+    #[doc(hidden)]
+    pub fn excuse_input(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.is_input_excused = true;
+        }
     }
 
     /// Notes that the application has learned of the peer's refusal, so that the release reports no loss.
@@ -288,6 +302,7 @@ impl Stream<'_> {
         let code = if code == Some(codes::stream::RECEIPT) { Some(streams.receipt_code(self.id)) } else { code };
         let Some((_, entry)) = streams.held(self.id) else { return };
         entry.knows_reset = true;
+        entry.is_input_excused = true;
         if code.is_some() || !(entry.finished || entry.is_finishing()) {
             self.reset(code.unwrap_or(codes::stream::NO_ERROR));
         }

@@ -14,6 +14,7 @@ mod outstanding;
 mod receipts;
 mod retiring;
 mod unfinished;
+mod unread;
 mod work;
 
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
@@ -323,6 +324,7 @@ impl Streams {
         if awaits_answer {
             events.remove_stream(id);
         } else {
+            self.check_unread(id);
             if !lost {
                 self.check_release(id, finished);
             }

@@ -113,6 +113,14 @@ impl Host {
     #[inline(always)]
     fn end_turn(&mut self, index: u32) {
         let Some(entry) = self.slots.at(index) else { return };
+        if entry.connection.has_unread() {
+            // The turn goes on after the event.
+            if let Some(event) = entry.connection.take_unread() {
+                self.push(Output::Event(Event::Node(event)));
+            }
+            return;
+        }
+
         self.queue.pop_front();
         entry.is_queued = false;
         if entry.connection.is_closed() {

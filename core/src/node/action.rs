@@ -225,8 +225,9 @@ pub enum Event {
     /// Messages for a [`Machine`](crate::machine::Machine) were dropped before it took them, because their sender has
     /// left or replaced its stream. Not reported for a [best-effort](crate::machine::Protocol::is_best_effort) machine.
     ///
-    /// The async node also reports a stream with data that was never accepted: at the end of a shutdown, or when the
-    /// application stops accepting and the sender has left.
+    /// It also reports an inbound stream that is dropped with unread data, if its sender has left or if it was finished
+    /// without a response. Call `stop` or `reset` first to discard data on purpose. One event can stand for several
+    /// streams of a connection.
     Unread {
         /// The sender.
         peer: PeerId,

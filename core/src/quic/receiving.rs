@@ -45,6 +45,9 @@ impl Session {
                 None => stream.recv.append_received(data, usize::MAX, &mut self.spares),
             }
         });
+        if let Some(protocol) = stream.watched.take_if(|_| taken > 0) {
+            self.unread = Some(protocol);
+        }
 
         stream.input = match next {
             Read::More | Read::Blocked => Input::Open,

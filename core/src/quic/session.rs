@@ -11,7 +11,7 @@ use super::{
     window::Window,
 };
 use crate::{
-    Instant, Role,
+    Instant, ProtocolId, Role,
     buf::{SendQueue, SpareBlocks},
     collections::{OrdMap, OrdSet},
     connection::{CloseReason, codes},
@@ -65,6 +65,8 @@ pub(crate) struct Session {
     pub(crate) ended: Option<CloseReason>,
     /// Why tracked output was dropped, until the connection has reported it.
     pub(crate) loss: Option<UndeliveredCause>,
+    /// The protocol of watched input that was dropped, until the connection has reported it.
+    pub(crate) unread: Option<Box<ProtocolId>>,
     check_released_at: Option<Instant>,
     refusing: Option<u32>,
     /// The highest number of a forgotten inbound stream that may have been handled.
@@ -101,6 +103,7 @@ impl Session {
             secured: None,
             ended: None,
             loss: None,
+            unread: None,
             check_released_at: None,
             refusing: None,
             last_forgotten: 0,
@@ -278,6 +281,13 @@ impl Session {
         stream.released = Some((stream.stats.bytes_sent, 0));
         self.check_released_at.get_or_insert(check_at);
         self.discard_input(id, codes::stream::NO_ERROR);
+    }
+
+    /// Makes the first input that the stream discards set `unread`.
+    pub(crate) fn watch_input(&mut self, id: StreamId, protocol: &ProtocolId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.watched = Some(Box::new(protocol.clone()));
+        }
     }
 
     /// Aborts released streams whose peer grants no credit or never finishes.

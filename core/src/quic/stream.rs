@@ -1,12 +1,13 @@
 //! One stream, and its id.
 
-use alloc::collections::VecDeque;
+use alloc::{boxed::Box, collections::VecDeque};
 use core::mem;
 
 use bytes::Bytes;
 
 use super::window::StreamWindow;
 use crate::{
+    ProtocolId,
     buf::{ChunkQueue, SendQueue},
     yamux::{Event, Priority, Purpose, StreamId, StreamStats, WriteError},
 };
@@ -44,6 +45,8 @@ pub(super) struct Stream {
     pub(super) purpose: Purpose,
     /// Set at its release: the bytes of input that it can discard before it is stopped.
     pub(super) max_discarded: u64,
+    /// Its protocol, if input that is discarded has to be reported.
+    pub(super) watched: Option<Box<ProtocolId>>,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,
     /// When it last passed data to the library, in turns of the session.

@@ -11,7 +11,7 @@ use super::{
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
-use crate::{connection::codes, node::UndeliveredCause};
+use crate::{ProtocolId, connection::codes, node::UndeliveredCause};
 
 impl Session {
     /// Opens a stream. Nothing is sent before the first write or [`finish`](Self::finish): the SYN is a flag of the
@@ -184,6 +184,13 @@ impl Session {
         self.discard_received(id);
         self.lingering.insert(id, due, stats.frames_sent, max_received);
         self.let_go(id, send_half);
+    }
+
+    /// Makes the first input that the stream discards set `unread`.
+    pub(crate) fn watch_input(&mut self, id: StreamId, protocol: &ProtocolId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.watched = Some(Box::new(protocol.clone()));
+        }
     }
 
     /// Resets lingering streams that make no progress.

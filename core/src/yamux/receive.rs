@@ -415,6 +415,9 @@ impl Session {
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(saturating_u64(part.len()));
         if stream.stopped {
             stream.consumed(part.len());
+            if let Some(protocol) = stream.watched.take_if(|_| !part.is_empty()) {
+                self.unread = Some(protocol);
+            }
             if stream.released && self.lingering.is_flooded(id, stream.stats.bytes_received) {
                 return self.abort(id, 0);
             }

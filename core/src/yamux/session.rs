@@ -16,7 +16,7 @@ use super::{
     scheduler::{Popped, Ready, Ring, Streams},
     stream::{RecvHalf, RingName, SendHalf},
 };
-use crate::{Instant, Role, buf::SpareBlocks, node::UndeliveredCause, sync::Arc, time::earlier};
+use crate::{Instant, ProtocolId, Role, buf::SpareBlocks, node::UndeliveredCause, sync::Arc, time::earlier};
 
 /// A Yamux session over an ordered, secure byte stream.
 ///
@@ -61,6 +61,8 @@ pub struct Session {
     pub(super) confirming_ping: PingId,
     /// Why tracked output was dropped, until the connection has reported it.
     pub(crate) loss: Option<UndeliveredCause>,
+    /// The protocol of watched input that was dropped, until the connection has reported it.
+    pub(crate) unread: Option<Box<ProtocolId>>,
     /// Whether the remote is known to accept a window update for a stream that does not exist.
     pub(crate) takes_signs_of_life: bool,
     pub(super) is_sign_of_life_due: bool,
@@ -191,6 +193,7 @@ impl Session {
             parser: Parser::default(),
             confirming_ping: PingId::default(),
             loss: None,
+            unread: None,
             takes_signs_of_life: false,
             is_sign_of_life_due: false,
             lingering: Lingering::default(),

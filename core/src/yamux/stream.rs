@@ -1,5 +1,6 @@
 //! One stream: its state, its queues and its credit.
 
+use alloc::boxed::Box;
 use core::{fmt, num::NonZeroU32};
 
 use super::{
@@ -7,7 +8,10 @@ use super::{
     flow::{ReceiveWindow, SendWindow},
     keep_alive::PingId,
 };
-use crate::buf::{ChunkQueue, SendQueue, SpareBlocks};
+use crate::{
+    ProtocolId,
+    buf::{ChunkQueue, SendQueue, SpareBlocks},
+};
 
 /// Identifies a stream within its session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -110,6 +114,8 @@ pub(super) struct Stream {
     pub(super) stopped: bool,
     /// The application's handle is gone; the entry lives until its last frame is framed.
     pub(super) released: bool,
+    /// Its protocol, if input that is discarded has to be reported.
+    pub(super) watched: Option<Box<ProtocolId>>,
     /// Reset with this code once our FIN is framed, unless the remote has finished by then, or once the corked output
     /// is framed.
     pub(super) reset_after_fin: Option<u32>,
@@ -178,6 +184,7 @@ impl Stream {
             recv_window,
             stopped: false,
             released: false,
+            watched: None,
             reset_after_fin: None,
             update_due: false,
             corked: false,

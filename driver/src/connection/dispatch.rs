@@ -81,6 +81,9 @@ impl Inner {
         if !self.core.takes_streams() {
             self.note_end(effects);
         }
+        if self.core.has_unread() {
+            effects.report().unread = self.core.take_unread();
+        }
         self.call_node(effects);
     }
 

@@ -45,4 +45,6 @@ pub(crate) struct Report {
     pub(crate) streams: Vec<(StreamId, ProtocolId)>,
     /// The node has messages to [fetch](super::Inner::fetch).
     pub(crate) has_messages: bool,
+    /// The event for input that was dropped unread.
+    pub(crate) unread: Option<septa_core::node::Event>,
 }

@@ -441,14 +441,21 @@ impl Drop for Stream {
         }
         if let Some(lender) = self.lender.upgrade() {
             self.shared.update(|inner| inner.forget_stream(self.id));
-            lender.get_or_init(|| Self::new(self.keeps_open.clone(), self.id));
+            let mut returned = Self::new(self.keeps_open.clone(), self.id);
+            returned.user = self.user.take();
+            lender.get_or_init(|| returned);
             return;
         }
 
         self.shared.update_and_wake(|inner| {
             inner.forget_stream(self.id);
             if let Ok(core) = inner.core() {
-                core.stream(self.id).release();
+                let mut stream = core.stream(self.id);
+                if self.user.is_none() {
+                    // Machines and the backlog of `accept` report for themselves.
+                    stream.excuse_input();
+                }
+                stream.release();
             }
         });
     }

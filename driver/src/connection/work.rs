@@ -1,8 +1,8 @@
 //! Tells the accepted streams that can end during a shutdown from those that its caller merely holds.
 
-use std::{task::Waker, time::Duration};
+use std::{collections::BTreeSet, task::Waker, time::Duration};
 
-use septa_core::Instant;
+use septa_core::{Instant, connection::StreamId};
 
 use super::inner::{Inner, StreamState};
 
@@ -33,15 +33,22 @@ impl StreamState {
 impl Inner {
     /// Whether a shutdown that the tasks `callers` await has to wait for a stream.
     pub(crate) fn delays_shutdown(&mut self, now: Instant, callers: &[Waker]) -> bool {
-        self.has_busy_stream(now, |stream| stream.can_end(now, callers))
+        self.has_busy_stream(now, |_, stream| stream.can_end(now, callers))
     }
 
     /// Whether that shutdown cuts off work if it waits no longer.
     pub(crate) fn has_work(&mut self, now: Instant, callers: &[Waker]) -> bool {
-        self.has_busy_stream(now, |stream| stream.can_end(now, callers) || stream.is_unused())
+        let ids = self.streams.keys().copied();
+        let unread: BTreeSet<_> = ids.filter(|id| !self.broken && self.core.stream(*id).has_unread_input()).collect();
+
+        self.has_busy_stream(now, |id, stream| {
+            let has_input_left = stream.user.is_some() && unread.contains(&id);
+            stream.can_end(now, callers) || stream.is_unused() || has_input_left
+        })
     }
 
-    fn has_busy_stream(&mut self, now: Instant, counts: impl Fn(&StreamState) -> bool) -> bool {
-        !self.broken && self.core.busy_until(now, &|id, _| self.streams.get(&id).is_some_and(&counts)) > now
+    fn has_busy_stream(&mut self, now: Instant, counts: impl Fn(StreamId, &StreamState) -> bool) -> bool {
+        let is_work = |id| self.streams.get(&id).is_some_and(|stream| counts(id, stream));
+        !self.broken && self.core.busy_until(now, &|id, _| is_work(id)) > now
     }
 }

@@ -10,7 +10,7 @@ use septa_core::{
 };
 
 use super::shared::NodeShared;
-use crate::connection::Shared;
+use crate::{connection::Shared, waiters::Woken};
 
 /// Time between two checks. A stream can become idle by time alone, without an event.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
@@ -23,8 +23,8 @@ pub(super) struct Caller {
     pub(super) task: Waker,
     /// Whether it is told if work was cut off.
     ///
-    /// A task that works on a stream beside the shutdown, as in `join!`, looks like one that is done with it. So the
-    /// result is true only if its streams count, too.
+    /// A task that works on a stream beside the shutdown, as in `join!`, looks like one that is done with it. So a
+    /// checked shutdown waits for its streams, too.
     pub(super) is_checked: bool,
 }
 
@@ -33,35 +33,32 @@ pub(super) struct Caller {
 pub(super) struct BusyStreams {
     /// The tasks that await the shutdown.
     callers: Vec<Waker>,
-    /// When the first checked shutdown was called.
-    checked_since: Option<Instant>,
+    /// Until when the callers' streams are awaited, once a checked shutdown was called.
+    awaits_own_until: Option<Instant>,
     pub(super) check_at: Instant,
     pub(super) is_any_busy: bool,
 }
 
 impl BusyStreams {
     /// Adds a caller to those of `earlier`. A check is due at once.
-    pub(super) fn new(earlier: Option<Self>, caller: Caller, now: Instant) -> Self {
-        let mut checked_since = earlier.as_ref().and_then(|earlier| earlier.checked_since);
+    pub(super) fn new(earlier: Option<Self>, caller: Caller, now: Instant, deadline: Duration) -> Self {
+        let mut awaits_own_until = earlier.as_ref().and_then(|earlier| earlier.awaits_own_until);
         if caller.is_checked {
-            checked_since.get_or_insert(now);
+            // The last quarter is for delivering, closing and storing.
+            let wait = MAX_OWN_WAIT.min(deadline / 4 * 3);
+            awaits_own_until.get_or_insert(now.saturating_add(wait));
         }
 
         let mut callers = earlier.map(|earlier| earlier.callers).unwrap_or_default();
         callers.retain(|other| other.data() != caller.task.data());
         callers.push(caller.task);
-        Self { callers, checked_since, check_at: Instant::EPOCH, is_any_busy: true }
+        Self { callers, awaits_own_until, check_at: Instant::EPOCH, is_any_busy: true }
     }
 
     /// The tasks whose held streams do not delay the shutdown.
     fn unawaited_tasks(&self, now: Instant) -> &[Waker] {
-        let awaits_all = self.checked_since.is_some_and(|since| now < since.saturating_add(MAX_OWN_WAIT));
+        let awaits_all = self.awaits_own_until.is_some_and(|until| now < until);
         if awaits_all { &[] } else { &self.callers }
-    }
-
-    /// The tasks whose held streams end without a report.
-    fn unreported_tasks(&self) -> &[Waker] {
-        if self.checked_since.is_some() { &[] } else { &self.callers }
     }
 }
 
@@ -83,11 +80,17 @@ impl NodeShared {
     pub(super) fn report_busy_streams(&self) {
         let Some(streams) = self.with_lock(|state| state.shutdown.streams.take()) else { return };
         let now = self.now();
-        let unreported = streams.unreported_tasks();
         for connection in self.all_connections() {
-            let peer = connection.with_lock(|inner| inner.opened().filter(|_| inner.has_work(now, unreported)));
-            if peer.is_some() {
-                self.announce(&Event::Undelivered(Undelivered::new(peer, None, 0, UndeliveredCause::InUse)));
+            let Some(peer) = connection.with_lock(|inner| inner.opened()) else { continue };
+            let event = Event::Undelivered(Undelivered::new(Some(peer), None, 0, UndeliveredCause::InUse));
+
+            if connection.with_lock(|inner| inner.has_work(now, &streams.callers)) {
+                self.announce(&event);
+            } else if streams.awaits_own_until.is_some() && connection.with_lock(|inner| inner.has_work(now, &[])) {
+                // A caller holds a stream with no data left. If it does use it again, that call fails.
+                let mut woken = Woken::default();
+                self.with_lock(|state| state.tell_subscribers(&event, &mut woken));
+                woken.wake();
             }
         }
     }

@@ -29,6 +29,8 @@ pub struct ShutdownError {
     pub omitted: u64,
     /// Why the address book was not stored.
     pub storage: Option<StorageError>,
+    /// The number of times that data of peers was dropped [unread](super::Event::Unread).
+    pub unread: u64,
 }
 
 impl fmt::Display for ShutdownError {
@@ -36,6 +38,9 @@ impl fmt::Display for ShutdownError {
         let mut parts: Vec<_> = self.undelivered.iter().map(ToString::to_string).collect();
         if self.omitted > 0 {
             parts.push(format!("further losses: {}", self.omitted));
+        }
+        if self.unread > 0 {
+            parts.push("data of peers was dropped unread; go on accepting and reading during the shutdown".to_owned());
         }
         parts.extend(self.storage.iter().map(ToString::to_string));
         f.write_str(&parts.join("; "))

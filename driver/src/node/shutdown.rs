@@ -12,7 +12,7 @@ use std::{
 pub(crate) use septa_core::node::Stage;
 use septa_core::{
     Instant,
-    node::{Node as Core, Shutdown as Stages, Undelivered},
+    node::{Event, Node as Core, Shutdown as Stages, Undelivered},
 };
 
 use super::{
@@ -44,6 +44,7 @@ pub(super) struct Shutdown {
     last_key: u64,
     undelivered: Vec<Undelivered>,
     omitted: u64,
+    unread: u64,
 }
 
 impl Shutdown {
@@ -57,14 +58,16 @@ impl Shutdown {
     }
 
     /// Keeps a report for the result of a shutdown that has begun.
-    pub(super) fn record(&mut self, report: &Undelivered) {
-        if !self.has_begun() || report.is_queued {
+    pub(super) fn record(&mut self, event: &Event) {
+        if !self.has_begun() {
             return;
         }
-        if self.undelivered.len() < MAX_REPORTS {
-            self.undelivered.push(report.clone());
-        } else {
-            self.omitted += 1;
+        match event {
+            Event::Undelivered(report) if report.is_queued => {}
+            Event::Undelivered(report) if self.undelivered.len() < MAX_REPORTS => self.undelivered.push(report.clone()),
+            Event::Undelivered(_) => self.omitted += 1,
+            Event::Unread { .. } => self.unread += 1,
+            _ => {}
         }
     }
 }
@@ -144,8 +147,8 @@ impl Node {
     ///
     /// Losses before the shutdown began are only [events](super::Event::Undelivered).
     ///
-    /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. One that the calling task still
-    /// holds counts as work: this waits up to 30 s for it or its peer to end, and reports it otherwise.
+    /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. For one that the calling task still
+    /// holds, this waits up to 30 s. Its close is then an event, and fails this call only if data or a call on it is left.
     ///
     /// # Errors
     /// See [`ShutdownError`]. The node has shut down anyway.
@@ -153,11 +156,11 @@ impl Node {
         self.shutdown_for(Caller { task: current_task().await, is_checked: true }, deadline).await;
         self.shared.with_lock(|state| {
             let storage = state.storage.outcome(state.core.revision()).err();
-            let Shutdown { undelivered, omitted, .. } = &state.shutdown;
-            if undelivered.is_empty() && storage.is_none() {
+            let Shutdown { undelivered, omitted, unread, .. } = &state.shutdown;
+            if undelivered.is_empty() && *unread == 0 && storage.is_none() {
                 return Ok(());
             }
-            Err(ShutdownError { undelivered: undelivered.clone(), omitted: *omitted, storage })
+            Err(ShutdownError { undelivered: undelivered.clone(), omitted: *omitted, storage, unread: *unread })
         })
     }
 
@@ -188,7 +191,7 @@ impl Node {
                 state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
             if let (Stage::Draining, Some(caller)) = (state.shutdown.stages.stage(), caller) {
-                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller, now));
+                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller, now, deadline));
             }
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());

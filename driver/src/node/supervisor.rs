@@ -55,6 +55,9 @@ impl Supervisor for NodeShared {
             }
             self.called_by(id);
         }
+        if let Some(event) = &report.unread {
+            self.announce(event);
+        }
         for received in &report.identified {
             // Fails if the node was shut down, which is harmless here.
             let _ = self.try_update_and_wake(|state, now| state.core.identified(now, id, received));

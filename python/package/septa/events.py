@@ -201,7 +201,7 @@ class Sendable(Event):
 
 @dataclass(slots=True)
 class Dropped(Event):
-    """Data for `peer` may not have arrived, or a topic has lost messages to a slow reader.
+    """Data for `peer` may not have arrived, or data of a topic or a stream was dropped unread.
 
     If `is_queued`, nothing is lost yet: the messages wait until the cause has ended, such as a channel that the peer
     has not opened. `messages` is their number, or 0 if they were not counted. `handle` is 0 for the bytes of streams,

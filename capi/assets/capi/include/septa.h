@@ -145,7 +145,7 @@ enum {
     /* The peer no longer waits for the response to its request. You must still answer or close it. */
     SEPTA_CANCELLED = 33,
     /* Like SEPTA_DROPPED, for the bytes of streams and for published messages that have not left. It belongs to no
-     * handle, so `stream` is 0 and `user` is NULL. */
+     * handle, so `stream` is 0 and `user` is NULL. It also reports an upload that was closed unread. */
     SEPTA_UNDELIVERED = 34,
 
     /* Relays and discovery. Only after septa_relays, septa_bootstrap or septa_mdns. */

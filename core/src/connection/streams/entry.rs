@@ -50,6 +50,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) best_effort_from: Option<u64>,
     /// Whether the owner has learned of the peer's reset, so that it needs no report.
     pub(in crate::connection) knows_reset: bool,
+    /// Whether its owner has turned the rest of the input down, or reports its loss by itself.
+    pub(in crate::connection) is_input_excused: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
@@ -90,6 +92,7 @@ impl Entry {
             purpose: Purpose::Untracked,
             best_effort_from: None,
             knows_reset: false,
+            is_input_excused: false,
             has_response: false,
             awaits_response: false,
             negotiation_len: 0,

@@ -225,3 +225,41 @@ fn data_that_crosses_the_release_of_its_stream_is_reported() {
         assert_eq!(is_reported, !rest.is_empty());
     }
 }
+
+/// Returns the first host's end of an upload that the second has finished and released.
+fn with_whole_upload(is_read: bool) -> (Net, StreamId) {
+    let (mut net, receiver, sender) = with_upload();
+    net.hosts[1].write(sender, "upload").unwrap();
+    net.hosts[1].stream(sender).unwrap().finish().unwrap();
+    net.hosts[1].stream(sender).unwrap().release();
+    net.wait(SECOND);
+    if is_read {
+        assert_eq!(net.hosts[0].read_available(receiver, &mut Vec::new()), Ok(true));
+    }
+    (net, receiver)
+}
+
+#[test]
+fn a_shutdown_tells_the_sender_of_an_unread_upload() {
+    for is_read in [false, true] {
+        let (mut net, _) = with_whole_upload(is_read);
+        net.hosts[0].shutdown(net.now);
+        net.wait(5 * SECOND);
+        let is_reported = net.events[1].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
+        assert_eq!(is_reported, !is_read);
+    }
+}
+
+#[test]
+fn the_release_of_an_unread_upload_is_reported_after_its_connection_has_closed() {
+    for is_read in [false, true] {
+        let (mut net, receiver) = with_whole_upload(is_read);
+        net.hosts[1].shutdown(net.now);
+        net.wait(60 * SECOND);
+
+        net.hosts[0].stream(receiver).unwrap().release();
+        net.wait(SECOND);
+        let is_reported = net.events[0].iter().any(|event| matches!(event, Event::Node(node::Event::Unread { .. })));
+        assert_eq!(is_reported, !is_read);
+    }
+}
