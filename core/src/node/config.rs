@@ -41,7 +41,7 @@ pub struct Config {
     /// Maximum number of connections to one peer, including those being closed. There is more than one only until
     /// duplicates are resolved and the replaced ones have closed. Stops a peer from dialing again and again. Must
     /// leave room for a link that is cut repeatedly: with its backoff, an honest peer makes five connections in the
-    /// 11 s for which a replaced one can stay. Default: 8.
+    /// 11 s for which a replaced one can stay. An own dial counts from the end of its handshake. Default: 8.
     pub max_per_peer: usize,
     /// Maximum number of addresses being resolved, dialed or upgraded at once, for all peers. Default: 64.
     pub max_dials: usize,

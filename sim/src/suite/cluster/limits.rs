@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use septa_core::node::ConnectionPhase;
 use septa_driver::{Node, node::Config};
 
 use super::shared::Shared;
@@ -48,8 +49,10 @@ fn within_limits(node: &Node, limits: &Config) -> Result<(), String> {
 
 fn within_limits_of_peers(node: &Node, limits: &Config) -> Result<(), String> {
     node.debug_snapshot().peers.iter().try_for_each(|peer| {
+        // An own dial counts only once it is admitted, after its handshake.
+        let admitted = peer.connections.iter().filter(|it| it.age.is_some() || it.phase == ConnectionPhase::Admitted);
         let counts = [
-            ("connections to one peer", peer.connections.len(), limits.max_per_peer),
+            ("connections to one peer", admitted.count(), limits.max_per_peer),
             ("dials of one peer", peer.dialing.len(), limits.max_dials_per_peer),
         ];
         within(node, &counts)
