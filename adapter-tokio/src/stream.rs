@@ -16,6 +16,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub struct TokioStream(Stream);
 
 impl TokioStream {
+    /// Wraps a stream.
+    pub fn new(stream: Stream) -> Self {
+        Self(stream)
+    }
+
     /// Returns the wrapped stream.
     pub fn get_ref(&self) -> &Stream {
         &self.0

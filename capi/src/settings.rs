@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use septa_core::{connection, node, yamux};
+use septa_core::{channel, connection, node, yamux};
 
 use crate::{ErrorKind, Result};
 
@@ -15,6 +15,8 @@ pub(crate) struct Settings {
     /// Maximum number of streams that the program has not closed. Stops peers that connect again and again from filling
     /// the memory of a program that forgets streams. Default: all streams of all connections at their default limits.
     pub(crate) max_held_streams: usize,
+    pub(crate) max_message_len: usize,
+    keep_alive: yamux::KeepAlive,
     pub(crate) nat: septa_nat::Config,
     serve_relay: bool,
     #[cfg(not(target_os = "unknown"))]
@@ -47,6 +49,8 @@ impl Default for Settings {
             yamux,
             max_inbound: None,
             max_held_streams,
+            max_message_len: channel::Config::default().max_message_len,
+            keep_alive: yamux::KeepAlive::default(),
             nat,
             serve_relay: false,
             #[cfg(not(target_os = "unknown"))]
@@ -94,6 +98,9 @@ impl Settings {
             ("negotiation_timeout_ms", Field::Millis(&mut connection.negotiation_timeout)),
             ("write_stall_timeout_ms", Field::Millis(&mut connection.write_stall_timeout)),
             ("drain_timeout_ms", Field::Millis(&mut connection.drain_timeout)),
+            ("keep_alive_interval_ms", Field::Millis(&mut self.keep_alive.interval)),
+            ("keep_alive_timeout_ms", Field::Millis(&mut self.keep_alive.timeout)),
+            ("max_message_len", Field::Size(&mut self.max_message_len)),
             ("max_streams", Field::Size(&mut yamux.max_streams)),
             ("max_held_streams", Field::Size(max_held_streams)),
             ("send_quota", Field::Size(&mut yamux.send_quota)),
@@ -164,7 +171,8 @@ impl Settings {
     }
 
     pub(crate) fn connection(&self) -> connection::Config {
-        connection::Config { yamux: Arc::new(self.yamux.clone()), ..self.connection.clone() }
+        let yamux = yamux::Config { keep_alive: Some(self.keep_alive), ..self.yamux.clone() };
+        connection::Config { yamux: Arc::new(yamux), ..self.connection.clone() }
     }
 }
 

@@ -29,6 +29,13 @@ impl From<AnyError> for Box<dyn Error> {
     }
 }
 
+#[cfg(feature = "anyhow")]
+impl From<AnyError> for anyhow::Error {
+    fn from(error: AnyError) -> Self {
+        Self::from_boxed(error.0)
+    }
+}
+
 impl Deref for AnyError {
     type Target = dyn Error + Send + Sync;
 

@@ -50,6 +50,7 @@ pub mod content;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;
+mod decoding;
 #[cfg(feature = "dht")]
 pub mod dht;
 mod disk;
@@ -93,7 +94,7 @@ mod waiters;
 pub mod websocket;
 
 pub use channel::Channel;
-pub use connection::{Connection, Stream};
+pub use connection::{Connection, Stream, TypedStream, TypedStreamError};
 pub use endpoint::{Endpoint, EndpointBuilder, EndpointStats, Limits, Listener, PROTOCOL_VERSION, expected_peer};
 pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,

@@ -165,3 +165,20 @@ async def test_wrong_calls_leave_the_stream_usable() -> None:
         with pytest.raises(septa.ClosedError):
             await far.write(b"y")
         assert await reader == b"x"
+
+
+async def test_messages_keep_their_bounds_up_to_the_limit() -> None:
+    async with stream_pair() as (_, near, far):
+        for length in (0, 127, 128, 16384):
+            await near.write_message(bytes(length))
+        await near.write(b"\x02x")
+        near.finish()
+
+        for length in (0, 127, 128):
+            assert await far.read_message() == bytes(length)
+        with pytest.raises(asyncio.LimitOverrunError):
+            await far.read_message(limit=16383)
+        assert await far.read_message(limit=16384) == bytes(16384)
+        with pytest.raises(asyncio.IncompleteReadError):
+            await far.read_message()
+        assert await far.read_message() is None

@@ -1,67 +1,87 @@
-//! A key-value server with typed requests, and its client.
+//! A job service with typed requests, streamed progress, an allow-list and an orderly Ctrl-C.
 //!
-//! Run it with `cargo run -p septa --example requests`.
+//! `cargo run -p septa --example requests` runs a server and a client. With peer IDs as arguments, it serves those peers
+//! until Ctrl-C. `python/examples/jobs.py` is a client for that.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
-use septa::{Format, TypedRequests};
+use septa::{Format, Node, PeerId, Stream};
 use serde::{Deserialize, Serialize};
 
-const PROTOCOL: &str = "/example/store/1";
-/// Any peer can send requests, so the store needs a limit.
-const MAX_KEYS: usize = 100;
+const ESTIMATE: &str = "/example/jobs/estimate/1";
+const RUN: &str = "/example/jobs/run/1";
 
-#[derive(Serialize, Deserialize, Debug)]
-enum Request {
-    Put { key: String, value: u64 },
-    Get { key: String },
+const TIME_PER_FRAME: Duration = Duration::from_millis(100);
+/// Keeps each job shorter than the deadline of a shutdown.
+const MAX_FRAMES: u32 = 200;
+const DEADLINE: Duration = Duration::from_secs(30);
+
+#[derive(Serialize, Deserialize)]
+struct Job {
+    frames: u32,
 }
 
-#[derive(Serialize, Deserialize, Debug)]
-enum Response {
-    Stored,
-    Full,
-    Value(Option<u64>),
+#[derive(Serialize, Deserialize)]
+struct Progress {
+    percent: u32,
 }
 
-/// The handler does no I/O, so `septa::fuzz` can test it alone.
-fn handle(store: &mut BTreeMap<String, u64>, request: Request) -> Response {
-    match request {
-        Request::Put { key, .. } if store.len() == MAX_KEYS && !store.contains_key(&key) => Response::Full,
-        Request::Put { key, value } => {
-            store.insert(key, value);
-            Response::Stored
-        }
-        Request::Get { key } => Response::Value(store.get(&key).copied()),
+/// Returns the seconds that a job takes. It does no I/O, so `septa::fuzz` can test it alone.
+fn estimate(job: &Job) -> Result<f64, String> {
+    if job.frames > MAX_FRAMES {
+        return Err(format!("a job can have at most {MAX_FRAMES} frames"));
     }
+    Ok((job.frames * TIME_PER_FRAME).as_secs_f64())
 }
 
-async fn serve(requests: TypedRequests<Request, Response>) {
-    let mut store = BTreeMap::new();
-    while let Some((request, responder)) = requests.next().await {
-        let response = handle(&mut store, request);
-        responder.respond(&response);
+async fn run(_peer: PeerId, stream: Stream) -> septa::Result<()> {
+    let mut stream = stream.typed::<Progress, Job>(Format::Json);
+    let job = stream.recv().await?.ok_or("the peer has sent no job")?;
+    estimate(&job)?;
+
+    for frame in 1..=job.frames {
+        tokio::time::sleep(TIME_PER_FRAME).await;
+        stream.send(&Progress { percent: 100 * frame / job.frames }).await?;
     }
+    Ok(())
+}
+
+async fn call(node: &Node, server: PeerId) -> septa::Result<()> {
+    let job = Job { frames: 4 };
+    let estimates = node.typed_requests::<Job, Result<f64, String>>(ESTIMATE, Format::Json)?;
+    let seconds = estimates.request(server, &job).await??;
+    println!("the job takes {seconds} s");
+
+    let mut stream = node.open(server, RUN).await?.typed::<Job, Progress>(Format::Json);
+    stream.send(&job).await?;
+    stream.finish()?;
+    while let Some(progress) = stream.recv().await? {
+        println!("{} %", progress.percent);
+    }
+    Ok(())
 }
 
 #[tokio::main]
 async fn main() -> septa::Result<()> {
+    let allowed: Vec<PeerId> = std::env::args().skip(1).map(|text| text.parse()).collect::<Result<_, _>>()?;
+
     let server = septa::start().await?;
-    tokio::spawn(serve(server.typed_requests(PROTOCOL, Format::Cbor)?));
+    server.set_allow_list(allowed.clone())?;
+    server.typed_requests(ESTIMATE, Format::Json)?.serve(|_peer, job| async move { estimate(&job) });
+    server.serve(RUN, run)?;
     let address = server.bind("127.0.0.1:0").await?;
+    println!("listening on {address}");
 
-    let client = septa::start().await?;
-    let store = client.typed_requests::<Request, Response>(PROTOCOL, Format::Cbor)?;
-    let peer = client.keep(&address)?;
-
-    let requests = [
-        Request::Put { key: "apples".into(), value: 3 },
-        Request::Get { key: "apples".into() },
-        Request::Get { key: "pears".into() },
-    ];
-    for request in requests {
-        let response = store.request(peer, &request).await?;
-        println!("{request:?} -> {response:?}");
+    if allowed.is_empty() {
+        let client = septa::start().await?;
+        server.set_allow_list([client.peer_id()])?;
+        call(&client, client.keep(&address)?).await?;
+        client.shutdown_checked(DEADLINE).await?;
+    } else {
+        tokio::signal::ctrl_c().await?;
     }
+
+    // New jobs are refused, and the running ones finish.
+    server.shutdown_checked(DEADLINE).await?;
     Ok(())
 }

@@ -40,7 +40,7 @@
 pub use septa_core::crypto::AwsLc;
 pub use septa_core::{
     Connection, ConnectionId, ExpectedPeer, Link,
-    channel::Channel,
+    channel::{Channel, Event as ChannelEvent},
     connection::{Event as ConnectionEvent, TRANSMIT_BUFFER},
     crypto::RustCrypto,
     host::{Action, Datagrams, Event, Host, HostBuilder, Output, Running, StreamId},
@@ -48,7 +48,7 @@ pub use septa_core::{
     noise::Credentials,
     opener::{OpenFailure, OpenId, OpenOutcome, Opener},
     protocol::identify::Info,
-    requests::{Event as RequestsEvent, Requests},
+    requests::{Event as RequestsEvent, InboundId, OutboundId, Requests},
     sync::Arc,
 };
 #[cfg(feature = "async")]

@@ -61,6 +61,7 @@
 //! | `dht` | Kademlia, in [`dht`] |
 //! | `content`, `packages`, `pure-blake3` | [files by their hash](content), signed packages, and hashing without C |
 //! | `cluster`, `s3` | a [`cluster`] with shared state, and its snapshots in a bucket |
+//! | `anyhow` (default) | `?` on an [`Error`] in a function that returns `anyhow::Result` |
 //! | `zstd` | compressed channels |
 //! | `tracing`, `opentelemetry`, `metrics`, `inspect` | logs, traces, Prometheus, and the socket of `septa inspect` |
 //!
@@ -113,9 +114,9 @@ pub use points::hooks as __points;
 #[cfg(feature = "typed")]
 pub use septa_core::Format;
 pub use septa_core::{
-    AddressError, AnyError as Error, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed, SwarmKey,
-    ToMultiaddr,
-    channel::{ChannelOptions, Received},
+    AddressError, AnyError as Error, FormatError, Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
+    SwarmKey, ToMultiaddr,
+    channel::{ChannelOptions, Received, Returned, TrySendError, WhenFull},
     connection::{
         CloseReason, Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, ReadError, WriteError,
     },
@@ -127,11 +128,12 @@ pub use septa_core::{
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{
-    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream,
+    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream, TypedStream,
+    TypedStreamError,
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
     fs,
-    node::{OpenError, ReachError, Subscription},
+    node::{OpenError, ReachError, ShutdownError, Subscription},
     requests::{Request, RequestError, Responder, TypedRequests},
 };
 #[cfg(feature = "tokio")]

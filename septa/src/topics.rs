@@ -5,7 +5,7 @@
 
 pub use septa_core::group::{Group, Key};
 #[cfg(feature = "async")]
-pub use septa_driver::mesh::{Mesh, MeshBuilder, Topic, TopicOptions};
+pub use septa_driver::mesh::{Mesh, MeshBuilder, Topic, TopicOptions, TypedTopic};
 pub use septa_mesh::{
     gossip::{Config, FLOODSUB, IdFunction, PublishError as Refusal, Scoring, Signing, TopicScoring, Verdict},
     topics::{Event as HostEvent, Mesh as HostMesh, Message, PublishError, RecvError},

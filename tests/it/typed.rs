@@ -6,10 +6,12 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Context as _;
 use septa::{
-    Event, Format, Node, RequestOptions, Result,
+    Bytes, Event, Format, Node, RequestOptions, Result,
     sim::{Context, Test},
 };
+use serde::Deserialize;
 
 const MIB: usize = 1024 * 1024;
 const SECOND: Duration = Duration::from_secs(1);
@@ -220,6 +222,141 @@ fn a_request_dials_its_peer_and_tells_why_that_has_failed() {
         cx.node().keep(format!("{socket}/p2p/{old_peer}"))?;
         let error = same.request(old_peer, &7).await.unwrap_err();
         assert!(error.to_string().contains(&format!("found {}", server.peer_id())), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_message_in_another_format_is_handed_back_and_never_misread() {
+    with_server(|cx, server| async move {
+        let reports = reports(&cx, &server);
+        let inbox = server.typed_channel::<i64>("/numbers/1.0.0", Format::Cbor)?;
+        let numbers = cx.node().typed_channel::<i64>("/numbers/1.0.0", Format::Json)?;
+        numbers.send(server.peer_id(), &5).await?;
+
+        assert!(cx.timeout(5 * SECOND, inbox.recv()).await.is_err());
+        assert!(reports.await[0].contains("another format"));
+        assert!(!numbers.flush(server.peer_id()).await.unwrap_err().is_in_doubt);
+        assert_eq!(numbers.untyped().take_returned().unwrap().body, "5");
+        Ok(())
+    });
+}
+
+// On tokio, because any panic fails a simulated test.
+#[tokio::test]
+async fn a_panic_in_decoding_fails_only_its_message() -> Result<()> {
+    #[derive(Deserialize)]
+    #[serde(from = "u8")]
+    struct Quotient(u8);
+
+    impl From<u8> for Quotient {
+        fn from(divisor: u8) -> Self {
+            Self(6 / divisor)
+        }
+    }
+
+    let server = septa::start().await?;
+    let inbox = server.typed_channel::<Quotient>("divisors", Format::Cbor)?;
+    let client = septa::start().await?;
+    let peer = client.keep(server.bind("127.0.0.1:0").await?)?;
+    // Bytes, as the bindings send them.
+    let divisors = client.channel("divisors")?;
+    for divisor in [0, 2] {
+        divisors.send(peer, vec![divisor]).await?;
+    }
+
+    assert!(matches!(inbox.recv().await, Some((_, Quotient(3)))));
+    assert_eq!(divisors.flush(peer).await.unwrap_err().messages, 1);
+    assert_eq!(divisors.take_returned().unwrap().body, vec![0]);
+    Ok(())
+}
+
+#[test]
+fn a_typed_stream_goes_on_after_a_bad_value_and_fails_at_half_a_message() {
+    with_server(|cx, server| async move {
+        server.serve("/numbers/1", |_peer, stream| async move {
+            let mut stream = stream.typed::<i32, Bytes>(Format::Cbor);
+            let len = stream.recv().await?.unwrap().len();
+            assert_eq!(stream.recv().await?, None);
+            stream.send(&-1).await?;
+            stream.send(&len.try_into()?).await?;
+            Ok(stream.untyped_mut().send(&[2, 0]).await?)
+        })?;
+
+        let mut stream = cx.node().open(server.peer_id(), "/numbers/1").await?.typed::<Bytes, usize>(Format::Cbor);
+        assert!(stream.send(&vec![0; MIB - 4].into()).await.is_err());
+        stream.send(&vec![0; MIB - 5].into()).await?;
+        stream.finish()?;
+
+        assert!(stream.recv().await.unwrap_err().to_string().contains("cannot be decoded"));
+        assert_eq!(stream.recv().await?, Some(MIB - 5));
+        assert!(stream.recv().await.unwrap_err().to_string().contains("no valid message"));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_error_for_a_long_vector_names_the_type_that_fits() {
+    with_server(|cx, server| async move {
+        server.typed_requests("/len/1", Format::Cbor)?.serve(|_peer, data: Vec<u8>| ready(data.len()));
+        let mut options = RequestOptions::default();
+        options.config.max_message_len = 1024;
+        let vectors = cx.node().typed_requests_with::<Vec<u8>, usize>("/len/1", Format::Cbor, options)?;
+
+        let error = vectors.request(server.peer_id(), &vec![255; 700]).await.unwrap_err();
+        assert!(error.to_string().contains("septa::Bytes"), "{error}");
+        let bytes = vectors.untyped().clone().typed::<Bytes, usize>(Format::Cbor);
+        assert_eq!(bytes.request(server.peer_id(), &vec![255; 700].into()).await?, 700);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_handler_can_use_anyhow_and_its_event_has_the_causes() {
+    fn write() -> anyhow::Result<()> {
+        Err(septa::Error::from("the disk is full"))?
+    }
+
+    with_server(|cx, server| async move {
+        let mut events = server.events();
+        server.try_serve("/log/1", |_peer, _stream| async { write().context("cannot write the log") })?;
+        let _stream = cx.node().open(server.peer_id(), "/log/1").await;
+        cx.sleep(SECOND).await;
+
+        let lines = Vec::from_iter(std::iter::from_fn(|| events.try_next()).map(|event| event.to_string()));
+        assert!(lines.iter().any(|line| line.ends_with(": cannot write the log: the disk is full")), "{lines:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_changed_allow_list_ends_a_connection_and_brings_it_back() {
+    with_server(|cx, server| async move {
+        assert_eq!(server.keep(cx.address("server"))?, server.peer_id());
+        cx.node().connect(server.peer_id()).await?;
+
+        for allowed in [vec![], vec![server.peer_id()]] {
+            cx.node().set_allow_list(allowed.clone())?;
+            cx.sleep(30 * SECOND).await;
+            assert_eq!(server.connected_peers().len(), allowed.len());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn values_that_a_typed_stream_has_not_returned_count_as_unread() {
+    with_server(|cx, server| async move {
+        let mut events = server.events();
+        server.serve("/first/1", |_peer, stream| async move {
+            assert_eq!(stream.typed::<(), u8>(Format::Json).recv().await?, Some(7));
+            Ok(())
+        })?;
+
+        let mut stream = cx.node().open(server.peer_id(), "/first/1").await?;
+        stream.send(&[1, b'7', 1, b'8']).await?;
+        cx.sleep(SECOND).await;
+        assert!(std::iter::from_fn(|| events.try_next()).any(|event| matches!(event, Event::Unread { .. })));
         Ok(())
     });
 }

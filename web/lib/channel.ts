@@ -37,7 +37,7 @@ export class Channel {
   }
 
   /**
-   * Connects to a peer and queues a message of at most 1 MiB for it. Waits while its queue is full.
+   * Connects to a peer and queues a message of at most `max_message_len` for it. Waits while its queue is full.
    *
    * For a kept peer that is away, the message is queued at once. A call that fails has sent nothing.
    */

@@ -15,7 +15,7 @@ export interface RequestOptions {
   signal?: AbortSignal
 }
 
-/** Requests to and from each peer that has the same name for them. A request or a response has at most 1 MiB. */
+/** Requests to and from each peer that has the same name for them. By default, a request has at most 1 MiB. */
 export class Requests {
   readonly name: string
   readonly #driver: Driver

@@ -15,7 +15,10 @@ impl Host {
     /// Returns the handle of the channel `name`, which the first call opens.
     pub fn channel(&mut self, now: u64, name: &str) -> Result<u64> {
         let (running, now) = self.at(now)?;
-        let channel = Channel::named(running.identity.peer_id(), name, ChannelOptions::default())
+        let mut options = ChannelOptions::default();
+        options.config.max_message_len = running.max_message_len;
+
+        let channel = Channel::named(running.identity.peer_id(), name, options)
             .map_err(|error| ErrorKind::Invalid.because(error))?;
         running.name(channel.protocol().clone(), |core| Ok(Kind::Channel(core.run(now, channel)?)))
     }

@@ -111,6 +111,7 @@ struct Running {
     streams: BTreeMap<u64, streams::Held>,
     opening: Option<opening::Opening>,
     max_held_streams: usize,
+    max_message_len: usize,
     last_handle: u64,
     identity: Arc<Identity>,
     /// For the machines that start later.
@@ -253,6 +254,7 @@ impl Host {
             streams: BTreeMap::new(),
             opening: None,
             max_held_streams: self.settings.max_held_streams,
+            max_message_len: self.settings.max_message_len,
             last_handle: 0,
             identity: self.identity.clone(),
             seed: self.seed.child("machines"),

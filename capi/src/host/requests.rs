@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::{
     channel::rpc::MAX_REASON_LEN,
     host,
-    requests::{Event, InboundId, RequestOptions, Requests, RespondError},
+    requests::{Event, InboundId, RequestOptions, Requests, RequestsError, RespondError},
 };
 
 use super::{
@@ -16,10 +16,24 @@ use crate::{Error, ErrorKind, Message, Output, Result, parse_peer};
 
 impl Host {
     /// Returns the handle of the requests called `name`, which the first call begins to serve.
+    ///
+    /// A name such as `/add/1` is the protocol of Rust's `typed_requests`.
     pub fn requests(&mut self, now: u64, name: &str) -> Result<u64> {
         let (running, now) = self.at(now)?;
-        let requests = Requests::named(running.identity.peer_id(), name, RequestOptions::default())
-            .map_err(|_| ErrorKind::Invalid.because("a name of requests has 1 to 64 of A-Z, a-z, 0-9, '_' and '-'"))?;
+        let local = running.identity.peer_id();
+        let mut options = RequestOptions::default();
+        options.config.max_message_len = running.max_message_len;
+
+        let requests = if name.starts_with('/') {
+            Requests::typed_with(local, name, options)
+        } else {
+            Requests::named(local, name, options)
+        };
+        let requests = requests.map_err(|error| match error {
+            RequestsError::Name(_) => ErrorKind::Invalid
+                .because("a name of requests has 1 to 64 of A-Z, a-z, 0-9, '_' and '-', or begins with '/'"),
+            error => ErrorKind::Invalid.because(error),
+        })?;
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 

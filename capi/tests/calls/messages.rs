@@ -116,3 +116,17 @@ fn a_request_that_is_turned_away_does_not_count_as_lost() {
     let open = RequestError::CircuitOpen { peer, retry_in: TIMEOUT };
     assert_fails::<()>(Err(open.into()), ErrorKind::Limit, "try again in 5s");
 }
+
+#[test]
+fn a_setting_limits_the_length_of_messages_and_of_both_kinds_of_requests() {
+    let Pair { a, mut b } = Pair::apart(&[("max_message_len", 2000)]);
+    let channel = b.host.channel(0, "/data/1").unwrap();
+    for (len, fits) in [(2000, true), (2001, false)] {
+        let data = vec![0; len];
+        assert_eq!(b.host.send(0, channel, &a.id, &data).is_ok(), fits);
+        for name in ["length", "/length/1"] {
+            let requests = b.host.requests(0, name).unwrap();
+            assert_eq!(b.host.request(0, requests, &a.id, &data, TIMEOUT).is_ok(), fits);
+        }
+    }
+}

@@ -35,6 +35,11 @@ pub struct TooLong {
     pub max: usize,
 }
 
+impl TooLong {
+    pub(crate) const ADVICE: &str = "split it, or raise `max_message_len` at both ends; in a Rust type, `septa::Bytes` \
+        takes half as much CBOR as a `Vec<u8>`";
+}
+
 /// Encodes the concatenation of `parts` as one message.
 ///
 /// # Errors
@@ -189,6 +194,15 @@ impl MessageReader {
             State::Body { len, .. } => *len,
             State::Whole(message) => message.len(),
             State::Length { .. } | State::Failed(_) => 0,
+        }
+    }
+
+    /// Returns how many bytes can be read without taking any of the next message.
+    #[doc(hidden)]
+    pub fn wanted(&self) -> usize {
+        match &self.state {
+            State::Body { len, body } => len.saturating_sub(body.len()),
+            _ => 1,
         }
     }
 

@@ -56,6 +56,15 @@ impl ChannelName {
         if is_valid { Ok(Self(name.into())) } else { Err(InvalidChannelName) }
     }
 
+    /// Also takes a name such as `/chat/1.0`, as streams and requests have.
+    pub(super) fn of_channel(name: &str) -> Result<Self, InvalidChannelName> {
+        let Some(path) = name.strip_prefix('/').filter(|_| name.len() <= MAX_NAME_LEN) else { return Self::new(name) };
+        for part in path.split(['/', '.']) {
+            Self::new(part)?;
+        }
+        Ok(Self(name.into()))
+    }
+
     /// Returns the name as text.
     pub fn as_str(&self) -> &str {
         &self.0

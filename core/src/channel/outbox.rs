@@ -76,7 +76,7 @@ pub struct OutboxStats {
     pub unacknowledged: u64,
     /// Bytes that are kept for those messages.
     pub unacknowledged_bytes: usize,
-    /// Sent messages that were reported because they may not have arrived.
+    /// Sent messages that were reported because they may not have arrived, or were rejected.
     pub in_doubt: u64,
     /// Messages that were put back into the queue after a break. They count as sent only once they are sent again.
     pub requeued_messages: u64,

@@ -325,6 +325,12 @@ impl Connection {
         self.secured.as_ref().is_some_and(|secured| secured.takes_early_end)
     }
 
+    /// Whether the peer's channels understand formats and rejections, which have the same version as receipts.
+    #[doc(hidden)]
+    pub fn takes_rejections(&self) -> bool {
+        self.secured.as_ref().is_some_and(|secured| secured.takes_receipts)
+    }
+
     /// Records why the connection ends. Only the first reason counts.
     pub(super) fn record_reason(&mut self, reason: CloseReason) {
         if self.reason.is_none() {

@@ -9,19 +9,23 @@ use core::any::type_name;
 
 use cbor4ii::{
     core::{dec, enc},
-    serde::{DecodeError, Deserializer, EncodeError, Serializer},
+    serde::{DecodeError, EncodeError, Serializer},
 };
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
 };
 
+use super::cbor_decoder::Decoder;
+
+/// The tag with which some encoders begin, and which means nothing.
+const SELF_DESCRIBED: &[u8] = &[0xd9, 0xd9, 0xf7];
 /// Levels of nesting, including the innermost value, as in `serde_json`. Stops a peer from overflowing the stack.
 const MAX_DEPTH: usize = 128;
 
 /// The error of [`Reader`] and [`Writer`], which cannot fail. It makes the error types of this module unique.
 #[derive(Debug, thiserror::Error)]
-enum Marker {}
+pub(super) enum Marker {}
 
 /// Whether a serializer or deserializer with the error type `E` belongs to this module.
 ///
@@ -41,6 +45,7 @@ pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let bytes = bytes.strip_prefix(SELF_DESCRIBED).unwrap_or(bytes);
     // Serde reserves up to 1 MiB for each list by its declared length. This pass proves that the elements exist.
     read::<IgnoredAny>(bytes, MAX_DEPTH)?;
     // An `Option` or an untagged value counts as a further level here.
@@ -48,9 +53,9 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8], levels_left: usize) -> Result<T, String> {
-    let mut deserializer = Deserializer::new(Reader { rest: bytes, levels_left });
-    let value = T::deserialize(&mut deserializer).map_err(describe)?;
-    if !deserializer.into_inner().rest.is_empty() {
+    let mut decoder = Decoder(Reader { rest: bytes, levels_left });
+    let value = T::deserialize(&mut decoder).map_err(describe)?;
+    if !decoder.0.rest.is_empty() {
         return Err("more bytes follow the value".into());
     }
     Ok(value)
@@ -95,8 +100,8 @@ impl enc::Write for Writer {
     }
 }
 
-struct Reader<'de> {
-    rest: &'de [u8],
+pub(super) struct Reader<'de> {
+    pub(super) rest: &'de [u8],
     levels_left: usize,
 }
 

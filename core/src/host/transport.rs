@@ -117,6 +117,10 @@ impl Transport for Host {
         self.connection_ref(connection).is_some_and(|connection| connection.is_septa())
     }
 
+    fn takes_rejections(&mut self, stream: StreamId) -> bool {
+        self.connection_ref(stream.connection).is_some_and(|connection| connection.takes_rejections())
+    }
+
     fn is_unhandled(&mut self, stream: StreamId) -> bool {
         self.stream(stream).is_some_and(|stream| stream.is_unhandled())
     }

@@ -79,6 +79,7 @@ impl Host {
     ///
     /// # Errors
     /// The host is bare, or has another identity.
+    #[doc(hidden)]
     pub fn equip(&mut self, local: PeerId) -> Result<(Arc<dyn Provider>, Seed), AcceptError> {
         let (own, seed) = self.id_and_seed()?;
         if own == local { Ok((self.credentials.provider().clone(), seed)) } else { Err(AcceptError::OtherPeer(local)) }
@@ -156,6 +157,7 @@ impl Host {
     /// Connects to a peer with a new identity, and without the node. The caller bounds these connections.
     ///
     /// Its events arrive as [`Event::Connection`], or else [`Request::GuestFailed`] does.
+    #[doc(hidden)]
     pub fn dial_as_guest(&mut self, addr: Multiaddr, peer: PeerId) -> Option<ConnectionId> {
         if let Some((Transport::Quic, remote)) = addr.socket() {
             let (identity, link, parts) = self.new_guest(peer)?;

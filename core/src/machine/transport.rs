@@ -105,6 +105,12 @@ pub trait Transport {
         false
     }
 
+    /// Calls [`Connection::takes_rejections`](crate::Connection::takes_rejections).
+    #[doc(hidden)]
+    fn takes_rejections(&mut self, _stream: StreamId) -> bool {
+        false
+    }
+
     /// Calls [`Stream::is_unhandled`](crate::connection::Stream::is_unhandled).
     #[doc(hidden)]
     fn is_unhandled(&mut self, _stream: StreamId) -> bool {

@@ -204,7 +204,7 @@ pub enum Event {
     /// Data that the application has sent may not have arrived, or cannot be delivered now.
     Undelivered(Undelivered),
     /// A peer has sent a typed message or request that this end cannot decode, and it was refused. Reported once for
-    /// each connection and protocol.
+    /// each connection and protocol. A channel also reports the later messages, up to 64 a minute.
     Undecodable {
         /// The peer.
         peer: PeerId,
@@ -219,7 +219,7 @@ pub enum Event {
         peer: PeerId,
         /// The protocol.
         protocol: ProtocolId,
-        /// The text of the error, with unprintable characters escaped.
+        /// The text of the error and of its sources, with unprintable characters escaped.
         error: String,
     },
     /// Messages for a [`Machine`](crate::machine::Machine) were dropped before it took them, because their sender has

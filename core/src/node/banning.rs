@@ -1,5 +1,6 @@
 //! Enforces manual bans and bans for misbehaviour.
 
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
 use super::{
@@ -98,6 +99,24 @@ impl Node {
         lifted.is_some()
     }
 
+    /// Replaces [`Config::allow_list`](super::Config::allow_list), and disconnects all other peers as a ban does.
+    ///
+    /// A persistent peer is redialed when it is allowed again. The list is not stored.
+    pub fn set_allow_list(&mut self, now: Instant, peers: impl IntoIterator<Item = PeerId>) {
+        self.advance(now);
+        let allowed: BTreeSet<PeerId> = peers.into_iter().collect();
+        let removed: Vec<PeerId> = self.peers.keys().filter(|peer| !allowed.contains(peer)).copied().collect();
+        let added: Vec<PeerId> = allowed.iter().filter(|peer| self.is_banned(peer)).copied().collect();
+        crate::sync::Arc::make_mut(&mut self.config).allow_list = Some(allowed);
+
+        for peer in removed {
+            self.shut_out(peer);
+        }
+        for peer in added {
+            self.resume(peer);
+        }
+    }
+
     /// Iterates over the bans in force.
     pub fn bans(&self) -> impl Iterator<Item = Ban> {
         self.bans.iter(self.now)
@@ -178,6 +197,15 @@ impl Node {
         }
     }
 
+    fn shut_out(&mut self, peer: PeerId) {
+        if let Some(known) = self.peers.get_mut(&peer) {
+            known.intent = Intent::Dormant;
+        }
+        // `Expel` would also end a cooldown, which applies to both sides and may outlast the ban.
+        let _ = self.step(peer, Input::Disconnect);
+        self.settle_peer(peer);
+    }
+
     fn banned(&mut self, ban: Ban, displaced: Option<Ban>) {
         if let Some(ban) = displaced {
             self.unbanned(ban);
@@ -192,18 +220,11 @@ impl Node {
         self.tell(Event::Banned { ban });
 
         match ban.subject {
-            BanSubject::Peer(peer) => {
-                if let Some(known) = self.peers.get_mut(&peer) {
-                    known.intent = Intent::Dormant;
-                }
-                // `Expel` would also end a cooldown, which applies to both sides and may outlast the ban.
-                let _ = self.step(peer, Input::Disconnect);
-                self.settle_peer(peer);
-            }
+            BanSubject::Peer(peer) => self.shut_out(peer),
             BanSubject::Prefix(prefix) => {
                 let concerned = |remote: &Multiaddr| leading_ip(remote).is_some_and(|ip| prefix.contains(ip));
                 let within = self.connections.iter().filter(|(_, entry)| concerned(&entry.endpoints.remote));
-                let within: alloc::vec::Vec<_> = within.map(|(id, entry)| (*id, entry.peer)).collect();
+                let within: Vec<_> = within.map(|(id, entry)| (*id, entry.peer)).collect();
                 for (id, peer) in within {
                     self.close_connection(id, codes::connection::GATED);
                     if let Some(peer) = peer {

@@ -33,7 +33,7 @@ pub enum KeepError {
     /// The address is invalid, or has no peer ID.
     #[error(transparent)]
     Address(#[from] AddressError),
-    /// The peer is banned or is this node itself, or the node is shutting down.
+    /// The peer is banned, or the node is shutting down.
     #[error(transparent)]
     Dial(#[from] DialError),
     /// The address book has no room, or the node lacks the transport of the address.
@@ -60,12 +60,17 @@ impl Node {
     /// The address ends in `/p2p/PEER_ID`. The peer is [persistent](Intent::Persistent) until
     /// [`disconnect`](Self::disconnect). Further calls add further addresses.
     ///
+    /// The node's own address is skipped, so all nodes can share one list.
+    ///
     /// # Errors
     /// See [`KeepError`]. The state is unchanged.
     pub fn keep(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
         let (id, addr) = address.to_peer()?;
         self.advance(now);
         self.check_running()?;
+        if id == self.local {
+            return Ok(id);
+        }
         self.check(id)?;
         if !(self.is_dialable)(&addr) || !self.transports.allows(&addr) {
             return Err(BookError::NoTransport { addr }.into());

@@ -27,6 +27,7 @@ mod dialable;
 mod dialing;
 mod duplicates;
 mod event_kind;
+mod event_text;
 mod eviction;
 mod failover;
 mod families;

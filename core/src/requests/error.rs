@@ -36,7 +36,7 @@ pub enum RequestsError {
 #[doc(alias = "OutboundFailure")]
 pub enum RequestError {
     /// The request was not sent, and never will be.
-    #[error("the request to {peer} is too long: {error}")]
+    #[error("the request to {peer} is too long: {error}; {}", self.advice())]
     TooLong {
         /// The peer.
         peer: PeerId,
@@ -211,6 +211,7 @@ impl RequestError {
 }
 
 crate::error_hints!(RequestError {
+    Self::TooLong { .. } => TooLong::ADVICE,
     Self::ToSelf { .. } => "answer within the program",
     Self::CannotConnect { cause, .. } => cause.hint()?,
     Self::CircuitOpen { retry_in, .. } => format_args!("try again in {retry_in:?}"),

@@ -1,30 +1,25 @@
 //! Requests and responses that are serde types.
 
 use alloc::{format, vec::Vec};
+use core::time::Duration;
 
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    InboundId, Request, RequestOptions, Requests, RequestsError, RespondError,
+    InboundId, OutboundId, Request, RequestError, RequestOptions, Requests, RequestsError, RespondError,
     fault::{Fault, UNDECODABLE_REASON, UNSENDABLE_REASON},
 };
 use crate::{
-    Format, FormatError, PeerId, ProtocolId,
+    Format, FormatError, Instant, PeerId,
     channel::{message::TooLong, rpc::MAX_REASON_LEN},
-    machine::AcceptError,
 };
-
-/// Longest response in bytes, as in rust-libp2p. Stops a server from filling the memory of its client.
-const MAX_RESPONSE_LEN: usize = 10 * 1024 * 1024;
-/// Requests in flight to a peer that is not Septa. rust-libp2p drops streams beyond 100, counting its own requests.
-const MAX_FOREIGN_EXCHANGES: usize = 64;
 
 impl Requests {
     /// Creates requests with the framing and the limits of rust-libp2p's `cbor` and `json` codecs.
     ///
     /// They are [unprefixed exchanges](Self::unprefixed_exchanges) with requests of up to 1 MiB and responses of up to
-    /// 10 MiB. A client passes [`Format::encode`] to [`request`](Self::request), and the response to
-    /// [`Format::decode`]. A server does this after each [`Event::Incoming`](super::Event::Incoming):
+    /// 10 MiB. A client calls [`request_as`](Self::request_as).
+    /// A server does this after each [`Event::Incoming`](super::Event::Incoming):
     ///
     /// ```
     /// # use septa_core::{Format, requests::Requests};
@@ -39,11 +34,23 @@ impl Requests {
     /// # Errors
     /// The protocol ID is not valid.
     pub fn typed(local: PeerId, protocol: impl AsRef<str>) -> Result<Self, RequestsError> {
-        let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
-        let mut requests = Self::unprefixed_exchanges(local, protocol, RequestOptions::default())?;
-        requests.setup.max_foreign_exchanges = MAX_FOREIGN_EXCHANGES;
-        requests.setup.max_response_len = MAX_RESPONSE_LEN;
-        Ok(requests)
+        Self::typed_with(local, protocol, RequestOptions::default())
+    }
+
+    /// Works like [`request`](Self::request), and encodes the request. Pass the response to [`Format::decode`].
+    ///
+    /// # Errors
+    /// See [`RequestError`]. Nothing was sent.
+    pub fn request_as(
+        &mut self,
+        now: Instant,
+        format: Format,
+        peer: PeerId,
+        request: &(impl Serialize + ?Sized),
+        timeout: Duration,
+    ) -> Result<OutboundId, RequestError> {
+        let body = format.encode(request).map_err(RequestError::Unencodable)?;
+        self.request(now, peer, body, timeout)
     }
 
     /// Works like [`next_request`](Self::next_request), and decodes the body.

@@ -1,12 +1,12 @@
 //! A channel whose messages are a serde type.
 
-use std::{fmt, marker::PhantomData};
+use std::{fmt, marker::PhantomData, sync::Once};
 
 use septa_core::{Format, PeerId, node::Undelivered};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Channel, ChannelError, Pushed, SendError, TrySendError};
-use crate::Node;
+use crate::{Node, decoding::decode};
 
 /// A [`Channel`] whose messages have the type `T`. Cheap to clone.
 ///
@@ -29,6 +29,8 @@ use crate::Node;
 pub struct TypedChannel<T> {
     channel: Channel,
     format: Format,
+    /// Only a handle that sends tells the channel its format.
+    declaration: Once,
     message: PhantomData<fn(T) -> T>,
 }
 
@@ -45,7 +47,7 @@ impl Node {
 impl Channel {
     /// Gives the messages of this channel the type `T`. It keeps its protocol and its options.
     pub fn typed<T>(self, format: Format) -> TypedChannel<T> {
-        TypedChannel { channel: self, format, message: PhantomData }
+        TypedChannel { channel: self, format, declaration: Once::new(), message: PhantomData }
     }
 }
 
@@ -59,7 +61,7 @@ impl<T: Serialize> TypedChannel<T> {
         peer: PeerId,
         message: &T,
     ) -> impl Future<Output = Result<Pushed, SendError>> + Send + use<'a, T> {
-        let body = self.format.encode(message).map_err(SendError::Unencodable);
+        let body = self.encode(message);
         async move { self.channel.send(peer, body?).await }
     }
 
@@ -68,8 +70,12 @@ impl<T: Serialize> TypedChannel<T> {
     /// # Errors
     /// See [`TrySendError`]. Nothing was sent.
     pub fn try_send(&self, peer: PeerId, message: &T) -> Result<Pushed, TrySendError> {
-        let body = self.format.encode(message).map_err(SendError::Unencodable)?;
-        self.channel.try_send(peer, body)
+        self.channel.try_send(peer, self.encode(message)?)
+    }
+
+    fn encode(&self, message: &T) -> Result<Vec<u8>, SendError> {
+        self.declaration.call_once(|| self.channel.shared.machine.with(|channel| channel.declare_format(self.format)));
+        self.format.encode(message).map_err(SendError::Unencodable)
     }
 }
 
@@ -79,11 +85,12 @@ impl<T: DeserializeOwned> TypedChannel<T> {
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
     /// Several tasks can call this at once. Dropping the future loses nothing.
     ///
-    /// A message that is not a `T` is rejected, together with the later ones that its sender has in flight. This node
-    /// reports [`Undecodable`](septa_core::node::Event::Undecodable), and the sender's [`flush`](Self::flush) fails.
+    /// A message that is not a `T`, or was sent in another format, is skipped. This node reports
+    /// [`Undecodable`](septa_core::node::Event::Undecodable). The sender's [`flush`](Self::flush) fails, and its channel
+    /// [hands the message back](Channel::take_returned). That, and the check of the format, need a named channel.
     pub async fn recv(&self) -> Option<(PeerId, T)> {
         // Decodes under the lock. Otherwise the channel could acknowledge a message before it is rejected.
-        self.channel.take(|channel| channel.recv_as(self.format)).await
+        self.channel.take(|channel| channel.recv_with(self.format, decode)).await
     }
 }
 

@@ -19,12 +19,17 @@ mod stream;
 mod stream_io;
 mod task;
 mod try_lock;
+mod typed;
 mod wire;
 mod work;
 mod worker;
 mod writing;
 
-pub use self::{handle::Connection, stream::Stream};
+pub use self::{
+    handle::Connection,
+    stream::Stream,
+    typed::{TypedStream, TypedStreamError},
+};
 pub(crate) use self::{
     handle::Handle,
     inner::{Fetched, Inner},

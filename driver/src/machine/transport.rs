@@ -192,6 +192,10 @@ impl Transport for NodeTransport {
         watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa()))
     }
 
+    fn takes_rejections(&mut self, id: StreamId) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.takes_rejections())
+    }
+
     fn is_unhandled(&mut self, id: StreamId) -> bool {
         self.stream(id).is_ok_and(|(stream, _)| stream.is_unhandled())
     }

@@ -29,6 +29,7 @@ mod mailboxes;
 mod options;
 mod peering;
 mod topic;
+mod typed;
 mod validation;
 
 pub use builder::MeshBuilder;
@@ -41,6 +42,7 @@ pub use septa_mesh::{
     topics::{Closed, Diagnosis, Message, Notice, Problem, PublishError, RecvError, SubscribeError},
 };
 pub use topic::Topic;
+pub use typed::TypedTopic;
 
 /// The settings of the [search for the first peers](septa_mesh::bootstrap).
 #[cfg(feature = "discovery")]

@@ -4,7 +4,7 @@
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::{
     fmt, io,
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -39,7 +39,8 @@ pub struct Sockets {
     events: Events,
     clock: MonotonicClock,
     reactor: Arc<Reactor>,
-    event_loop: EventLoop,
+    /// Never contended. It makes this type `Sync`, as the resources of a game engine must be.
+    event_loop: Mutex<EventLoop>,
     listeners: Listeners,
     signal: Arc<Signal>,
     /// Wakes `signal`.
@@ -71,7 +72,7 @@ impl Sockets {
             events: Events::with_capacity(MAX_EVENTS),
             clock,
             reactor,
-            event_loop,
+            event_loop: Mutex::new(event_loop),
             listeners,
             task: signal.clone().into(),
             interrupt: Arc::new(Interrupt::new(signal.clone())),
@@ -99,14 +100,14 @@ impl Sockets {
     #[doc(alias("listen", "listen_on"))]
     pub fn bind(&mut self, host: &mut Host, address: impl ToMultiaddr) -> Result<Multiaddr, ListenError> {
         let binding = address.to_binding().map_err(ListenError::Address)?;
-        self.listeners.bind(&mut self.event_loop, host, binding)
+        self.listeners.bind(unlocked(&mut self.event_loop), host, binding)
     }
 
     /// Asks the router to [forward](septa_nat::port_map) the ports of the listeners. `nat` announces the result.
     ///
     /// [`Event::ShutDown`] then waits up to 2 s for the router to remove them.
     pub fn map_ports(&mut self, nat: Running<Nat>) {
-        self.event_loop.map_ports(nat);
+        unlocked(&mut self.event_loop).map_ports(nat);
         self.task.wake_by_ref();
     }
 
@@ -200,7 +201,7 @@ impl Sockets {
             self.begin_pass();
         }
 
-        match self.event_loop.poll_next(&mut Context::from_waker(&self.task), host) {
+        match unlocked(&mut self.event_loop).poll_next(&mut Context::from_waker(&self.task), host) {
             Poll::Ready(event) => {
                 self.has_ended |= matches!(event, Event::ShutDown);
                 Some(event)
@@ -264,4 +265,8 @@ impl mio::event::Source for Sockets {
     fn deregister(&mut self, registry: &mio::Registry) -> io::Result<()> {
         SourceFd(&self.as_raw_fd()).deregister(registry)
     }
+}
+
+fn unlocked(event_loop: &mut Mutex<EventLoop>) -> &mut EventLoop {
+    event_loop.get_mut().unwrap_or_else(PoisonError::into_inner)
 }

@@ -286,3 +286,5 @@ fn in_netns_peers_are_told_of_a_new_address_and_of_its_loss() {
     waker.wake();
     serving.join().unwrap();
 }
+
+const _: fn(&Sockets) -> &(dyn Send + Sync) = |sockets| sockets;

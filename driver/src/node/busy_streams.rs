@@ -17,6 +17,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// How long a checked shutdown waits for the streams of its own task. Stops a stream that the task merely holds from
 /// using up a long deadline.
 const MAX_OWN_WAIT: Duration = Duration::from_secs(30);
+/// What that wait leaves of the deadline for delivering, closing and storing, up to a quarter of it.
+const CLOSING_TIME: Duration = Duration::from_secs(2);
 
 /// A task that awaits a shutdown.
 pub(super) struct Caller {
@@ -44,8 +46,7 @@ impl BusyStreams {
     pub(super) fn new(earlier: Option<Self>, caller: Caller, now: Instant, deadline: Duration) -> Self {
         let mut awaits_own_until = earlier.as_ref().and_then(|earlier| earlier.awaits_own_until);
         if caller.is_checked {
-            // The last quarter is for delivering, closing and storing.
-            let wait = MAX_OWN_WAIT.min(deadline / 4 * 3);
+            let wait = MAX_OWN_WAIT.min(deadline - CLOSING_TIME.min(deadline / 4));
             awaits_own_until.get_or_insert(now.saturating_add(wait));
         }
 

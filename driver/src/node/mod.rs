@@ -74,6 +74,18 @@ const OPEN_TRIES: usize = 3;
 
 /// One node on the network: an identity, its known peers, and the connections to them. Cheap to clone.
 ///
+/// | to | call |
+/// |---|---|
+/// | listen | [`bind`](Self::bind) |
+/// | connect to a peer, and stay connected | [`keep`](Self::keep) |
+/// | wait for that connection | [`connect`](Self::connect) |
+/// | send and answer requests | [`typed_requests`](Self::typed_requests) |
+/// | send and receive messages | [`typed_channel`](Self::typed_channel) |
+/// | open and serve streams | [`open`](Self::open), [`serve`](Self::serve) |
+/// | choose who can connect | [`set_allow_list`](Self::set_allow_list) |
+/// | learn of connections and failures | [`events`](Self::events) |
+/// | end, and learn whether all was delivered | [`shutdown_checked`](Self::shutdown_checked) |
+///
 /// Every method is cancel safe: dropping its future loses nothing and leaves no state behind. Where the documentation
 /// says so, a request continues after the drop.
 ///

@@ -30,6 +30,8 @@ impl Node {
     /// [`disconnect`](Self::disconnect). Further calls add further addresses. [`connect`](Self::connect) waits for the
     /// connection.
     ///
+    /// The node's own address is skipped, so all nodes can share one list.
+    ///
     /// # Errors
     /// See [`KeepError`]. Nothing changes.
     pub fn keep(&self, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
@@ -228,6 +230,19 @@ impl Node {
     pub fn ban(&self, subject: impl Into<BanSubject>, length: Option<Duration>) -> Result<(), BanError> {
         let subject = subject.into();
         Ok(self.shared.try_update_and_wake(|state, now| state.core.ban(now, subject, length))??)
+    }
+
+    /// Lets only these peers connect, in either direction, and disconnects all others. Each call replaces the list.
+    ///
+    /// Call it before [`bind`](Self::bind), and include the node's relays. The list is not stored.
+    ///
+    /// # Errors
+    /// The node was shut down.
+    #[doc(alias = "allow_peer")]
+    pub fn set_allow_list(&self, peers: impl IntoIterator<Item = PeerId>) -> Result<(), ShutDown> {
+        // The iterator is the application's code, which must not run under the lock.
+        let peers: Vec<PeerId> = peers.into_iter().collect();
+        self.shared.try_update_and_wake(|state, now| state.core.set_allow_list(now, peers))
     }
 
     /// Lifts a ban and clears the offences that led to it. False if there was none.

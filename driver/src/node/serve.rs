@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::poll_fn,
+    iter,
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
     task::Poll,
@@ -40,6 +41,8 @@ impl Node {
     /// If the handler returns `Ok`, the stream is finished. If it returns an error or panics, the stream is reset. A
     /// stream that the handler has passed on to another task stays open. An error is not printed, because any peer can
     /// cause one: it is an [`Event::HandlerFailed`] in [`events`](Self::events), and is logged with the feature `tracing`.
+    ///
+    /// For a handler that returns `anyhow::Result`, call [`try_serve`](Self::try_serve).
     ///
     /// To share state, put it into an [`Arc`] and clone that for each stream:
     ///
@@ -91,6 +94,34 @@ impl Node {
         });
         Ok(())
     }
+
+    /// Works like [`serve`](Self::serve), for a handler with another type of error, such as `anyhow::Error`.
+    ///
+    /// # Errors
+    /// The same as `serve`.
+    pub fn try_serve<H, F, E>(&self, protocol: impl AsRef<str>, handler: H) -> Result<(), AcceptError>
+    where
+        H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<AnyError>,
+    {
+        self.serve(protocol, move |peer, stream| {
+            let work = handler(peer, stream);
+            async move { work.await.map_err(E::into) }
+        })
+    }
+}
+
+/// Returns the text of an error, followed by those of its sources that it does not quote.
+fn with_causes(error: &AnyError) -> String {
+    let mut text = error.to_string();
+    for cause in iter::successors(error.source(), |&cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
 }
 
 struct Server<H> {
@@ -111,7 +142,7 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
         let outcome = self.until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown, work).await;
         match &outcome {
             Some(Ok(())) => {}
-            Some(Err(error)) => self.report_error(permit.peer, &error.to_string()),
+            Some(Err(error)) => self.report_error(permit.peer, &with_causes(error)),
             None => self.report_cancelled(permit.peer),
         }
 

@@ -138,6 +138,7 @@ impl Node {
     /// # Errors
     /// The last store failed, or was not finished at the deadline ([`StorageError::Unfinished`]). The node has shut
     /// down anyway.
+    #[doc(hidden)]
     pub async fn try_shutdown(&self, deadline: Duration) -> Result<(), StorageError> {
         self.shutdown(deadline).await;
         self.shared.with_lock(|state| state.storage.outcome(state.core.revision()))

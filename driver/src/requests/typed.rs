@@ -5,8 +5,8 @@ use std::{fmt, future::poll_fn, marker::PhantomData, pin::pin, sync::Arc, task::
 use septa_core::{Format, PeerId, requests::Requests as Machine};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Request, RequestError, Requests, RequestsError, request::Interest};
-use crate::{Node, tasks::yield_now};
+use super::{Request, RequestError, RequestOptions, Requests, RequestsError, request::Interest};
+use crate::{Node, decoding::decode, tasks::yield_now};
 
 /// As in rust-libp2p.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ impl Node {
     /// Sends and answers requests of the type `Q`, whose responses have the type `R`.
     ///
     /// The peer can also be rust-libp2p with its `cbor` or `json` codec. As there, a request can have 1 MiB and a
-    /// response 10 MiB. For other limits, see [`Requests::typed`].
+    /// response 10 MiB. For other limits, see [`typed_requests_with`](Self::typed_requests_with).
     ///
     /// # Errors
     /// See [`RequestsError`]. A node can open a protocol only once, so clone the handle.
@@ -68,7 +68,22 @@ impl Node {
         protocol: impl AsRef<str>,
         format: Format,
     ) -> Result<TypedRequests<Q, R>, RequestsError> {
-        let machine = Machine::typed(self.peer_id(), protocol)?;
+        self.typed_requests_with(protocol, format, RequestOptions::default())
+    }
+
+    /// Works like [`typed_requests`](Self::typed_requests), with other options.
+    ///
+    /// A response can have 10 MiB, or as much as a request if that is more.
+    ///
+    /// # Errors
+    /// See [`RequestsError`].
+    pub fn typed_requests_with<Q, R>(
+        &self,
+        protocol: impl AsRef<str>,
+        format: Format,
+        options: RequestOptions,
+    ) -> Result<TypedRequests<Q, R>, RequestsError> {
+        let machine = Machine::typed_with(self.peer_id(), protocol, options)?;
         Ok(Requests::run(self, machine)?.typed(format))
     }
 }
@@ -144,7 +159,7 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
             let id =
                 requests.machine.with_round(|requests, now| requests.connect_and_request(now, peer, body, timeout))?;
             let response = requests.response(id).await?;
-            format.decode(&response).map_err(|error| RequestError::Undecodable { peer, error })
+            decode(format, &response).map_err(|error| RequestError::Undecodable { peer, error })
         }
     }
 }
@@ -222,7 +237,7 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     }
 
     fn decode(&self, request: Request) -> Option<(Q, Responder<R>)> {
-        match self.format.decode(request.body()) {
+        match decode(self.format, request.body()) {
             Ok(value) => Some((value, Responder { request, format: self.format, response: PhantomData })),
             Err(error) => {
                 request.end(|requests, id| requests.refuse_undecodable(id, error));

@@ -2,6 +2,7 @@
 
 mod messages;
 mod restarts;
+mod typed;
 
 use std::{
     path::{Path, PathBuf},

@@ -70,6 +70,9 @@ pub enum PublishError {
     /// The mesh or its node was shut down.
     #[error("{}", Closed)]
     Closed,
+    /// The value of a typed topic cannot be encoded.
+    #[error("the message cannot be encoded as {0}")]
+    Unencodable(septa_core::FormatError),
 }
 
 septa_core::error_hints!(PublishError {
@@ -77,6 +80,7 @@ septa_core::error_hints!(PublishError {
 });
 
 septa_core::error_codes!(PublishError {
+    Self::Unencodable(_) => ("unencodable", false),
     Self::Refused(error) => error.classify(),
     Self::Closed => ("closed", false),
 });

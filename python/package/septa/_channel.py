@@ -33,7 +33,7 @@ class Channel(Receiver):
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def send(self, peer: str, data: bytes | bytearray | memoryview) -> None:
-        """Connect to a peer and queue a message of at most 1 MiB for it. Wait while its queue is full.
+        """Connect to a peer and queue a message of at most `max_message_len` for it. Wait while its queue is full.
 
         Calls for one peer take effect in the order in which they began. One that is cancelled or raises has sent
         nothing. Messages stay queued until the peer opens the channel, and while a kept peer is away.

@@ -39,7 +39,7 @@ class Requests:
         *,
         timeout: float | None = 30,  # noqa: ASYNC109 - without a default, a silent peer would hang the caller
     ) -> bytes:
-        """Connect to a peer, send it a request and return its response. Each has at most 1 MiB.
+        """Connect to a peer, send it a request and return its response. By default, a request has at most 1 MiB.
 
         If the peer is kept or has been connected, the request follows it through a restart until the timeout, and is
         never handled twice. Any other peer is dialed once. Cancelling the call cancels the peer's handler.

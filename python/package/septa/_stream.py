@@ -11,6 +11,9 @@ from .errors import ClosedError, Error
 
 CHUNK = 256 * 1024
 MAX_LINE = 64 * 1024
+MAX_MESSAGE = 1024 * 1024
+# The longest varint of libp2p, in bytes.
+MAX_PREFIX = 9
 MAX_READ_ALL = 16 * 1024 * 1024
 # The most reads and writes of a stream in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 100
@@ -118,6 +121,35 @@ class Stream:
                 return self._take(limit)
             self._buffer += data
         raise asyncio.LimitOverrunError(f"the stream is longer than the limit of {limit} bytes", limit)
+
+    async def read_message(self, *, limit: int = MAX_MESSAGE) -> bytes | None:
+        """Return the next message of `write_message` or of a typed stream in Rust, or None once the peer has finished.
+
+        Raise asyncio.IncompleteReadError if the peer finishes inside a message. Raise asyncio.LimitOverrunError if it
+        is longer than `limit`; it can still be read.
+        """
+        if self._pacer.is_due():
+            await self._pacer.pause()
+        self._check_readable()
+        while not (body := _find_message(self._buffer, limit)) or len(self._buffer) < body.stop:
+            # Later messages stay in the host, which reports them if they are dropped.
+            if data := await self._receive(body.stop - len(self._buffer) if body else 1):
+                self._buffer += data
+            elif self._buffer:
+                raise asyncio.IncompleteReadError(self._take(len(self._buffer)), None)
+            else:
+                return None
+        return self._take(body.stop)[body]
+
+    async def write_message(self, data: bytes | bytearray | memoryview) -> None:
+        """Work like `write`, and put the length of `data` before it as a varint, as a typed stream in Rust does."""
+        prefix = bytearray()
+        length = memoryview(data).nbytes
+        while length >= 0x80:
+            prefix.append(length & 0x7F | 0x80)
+            length >>= 7
+        prefix.append(length)
+        await self.write(b"".join((prefix, data)))
 
     def at_eof(self) -> bool:
         """Return whether a read has met the end of the stream and no data is left."""
@@ -278,3 +310,15 @@ class Stream:
                 self._host.close(self._handle)
             self._driver.wake_stream(self._handle)
             self._driver.poll_soon()
+
+
+def _find_message(buffer: bytearray, limit: int) -> slice | None:
+    """Return the position of the first message without its length, once that length is complete."""
+    length = 0
+    for index, byte in enumerate(buffer):
+        length |= (byte & 0x7F) << (7 * index)
+        if length > limit or index == MAX_PREFIX:
+            raise asyncio.LimitOverrunError(f"the message is longer than the limit of {limit} bytes", 0)
+        if byte < 0x80:
+            return slice(index + 1, index + 1 + length)
+    return None

@@ -249,6 +249,9 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   negotiation_timeout_ms  10000      to agree on the protocol of a stream
  *   write_stall_timeout_ms  30000      for a full socket to take data again
  *   drain_timeout_ms        1000       for a peer to close its end, once it has all data; at most 10000
+ *   keep_alive_interval_ms  15000      between two pings
+ *   keep_alive_timeout_ms   20000      for a peer to send anything after a ping
+ *   max_message_len         1048576    bytes of a channel's message or of a request; set it at both ends
  *   max_streams             256        streams of one connection
  *   max_held_streams        262144     streams that you have not closed, and requests; peers' further streams are reset
  *   send_quota              262144     unsent bytes of one stream
@@ -514,10 +517,10 @@ int septa_open_retry_ms(uint32_t code, uint64_t waited_ms);
  * code 0. It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */
 int septa_close(septa_host *host, uint64_t stream);
 
-/* ---- Messages. Each has at most 1 MiB, or 56000 bytes on a topic, and arrives whole. Connect to peers first. ---- */
+/* ---- Messages. Each arrives whole, with up to max_message_len bytes, or 56000 on a topic. Connect first. ---- */
 
 /* Stores the handle of the channel `name`, which is the same if the call is repeated. It lasts as long as the host.
- * A name has 1 to 64 of A-Z, a-z, 0-9, '_' and '-'.
+ * A name has 1 to 64 of A-Z, a-z, 0-9, '_' and '-', or looks like "/chat/1".
  * SEPTA_LIMIT: the host has 128 names of channels and requests already. */
 int septa_channel(septa_host *host, uint64_t now, const char *name, uint64_t *channel);
 
@@ -555,7 +558,8 @@ int septa_publish(septa_host *host, uint64_t now, uint64_t topic, const uint8_t 
  * SEPTA_SENDABLE. */
 int septa_subscribers(septa_host *host, uint64_t topic, size_t at_least);
 
-/* Stores the handle for sending and receiving the requests called `name`. It behaves like that of septa_channel. */
+/* Stores the handle for sending and receiving the requests called `name`. It behaves like that of septa_channel.
+ * A name such as "/add/1" is the protocol of Rust's typed_requests: pass its JSON or CBOR as the data. */
 int septa_requests(septa_host *host, uint64_t now, const char *name, uint64_t *requests);
 
 /* Sends a request and stores its handle, which gets SEPTA_RECEIVABLE within `ms` milliseconds. Call septa_close once

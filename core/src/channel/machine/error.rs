@@ -38,7 +38,7 @@ pub enum ChannelError {
 #[non_exhaustive]
 pub enum SendError {
     /// The message will never be accepted: split it, or open a separate stream for it.
-    #[error("the message for {peer} on the channel {channel} is too long: {error}")]
+    #[error("the message for {peer} on the channel {channel} is too long: {error}; {}", self.advice())]
     TooLong {
         /// The intended receiver.
         peer: PeerId,
@@ -93,6 +93,7 @@ pub enum SendError {
 }
 
 crate::error_hints!(SendError {
+    Self::TooLong { .. } => TooLong::ADVICE,
     Self::ToSelf { .. } => "pass the message on within the program",
 });
 

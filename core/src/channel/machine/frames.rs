@@ -14,11 +14,59 @@ use crate::{
     stream_id::StreamId,
 };
 
-/// Length of the id of a session, which is all that a sender writes before its messages.
+/// Length of the id of a session, with which a sender greets.
 pub(super) const SESSION_LEN: usize = 8;
+/// Length of a greeting that also names the format of the messages.
+pub(super) const TYPED_GREETING_LEN: usize = 9;
 pub(super) const RECEIPT_LEN: usize = 24;
+pub(super) const REJECTION_LEN: usize = 32;
+/// Stands for a format that the sender has not named.
+pub(super) const UNDECLARED: u8 = 0;
 
-/// A cumulative acknowledgement, the only frame of a receiver.
+/// A frame of a receiver.
+pub(super) enum Feedback {
+    Receipt(Receipt),
+    Rejection(Rejection),
+}
+
+impl Feedback {
+    /// `frame` must have one of the two lengths.
+    pub(super) fn decode(mut frame: &[u8]) -> Self {
+        let is_receipt = frame.len() == RECEIPT_LEN;
+        let session = frame.get_u64();
+        if is_receipt {
+            Self::Receipt(Receipt { session, taken: frame.get_u64(), received: frame.get_u64() })
+        } else {
+            Self::Rejection(Rejection { session, since: frame.get_u64(), start: frame.get_u64(), end: frame.get_u64() })
+        }
+    }
+}
+
+/// Tells that the messages `since..start` were taken, and that those of `start..end` could not be decoded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Rejection {
+    pub(super) session: u64,
+    pub(super) since: u64,
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+impl Rejection {
+    pub(super) fn encode(self) -> Bytes {
+        let mut frame = begin_frame(REJECTION_LEN);
+        for field in [self.session, self.since, self.start, self.end] {
+            frame.put_u64(field);
+        }
+        frame.freeze()
+    }
+
+    /// Whether this is about messages that were sent, and leaves no gap after `last`.
+    pub(super) fn can_follow(self, last: Receipt, sent: u64) -> bool {
+        self.session == last.session && self.since <= last.taken && self.start < self.end && self.end <= sent
+    }
+}
+
+/// A cumulative acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Receipt {
     pub(super) session: u64,
@@ -42,11 +90,6 @@ impl Receipt {
         frame.freeze()
     }
 
-    pub(super) fn decode(frame: [u8; RECEIPT_LEN]) -> Self {
-        let mut frame = frame.as_slice();
-        Self { session: frame.get_u64(), taken: frame.get_u64(), received: frame.get_u64() }
-    }
-
     /// The number of messages that wait for the receiver's application.
     pub(super) fn waiting(self) -> u64 {
         self.received.saturating_sub(self.taken)
@@ -61,9 +104,12 @@ impl Receipt {
 }
 
 /// Returns the frame with which a sender names its session.
-pub(super) fn greeting(session: u64) -> Bytes {
-    let mut frame = begin_frame(SESSION_LEN);
+pub(super) fn greeting(session: u64, format: u8) -> Bytes {
+    let mut frame = begin_frame(if format == UNDECLARED { SESSION_LEN } else { TYPED_GREETING_LEN });
     frame.put_u64(session);
+    if format != UNDECLARED {
+        frame.put_u8(format);
+    }
     frame.freeze()
 }
 
@@ -74,34 +120,33 @@ fn begin_frame(len: usize) -> BytesMut {
     frame
 }
 
-/// Reads frames of `LEN` bytes, and nothing beyond them.
-pub(super) struct FrameReader<const LEN: usize> {
-    has_read_len: bool,
-    frame: [u8; LEN],
+/// Reads frames of `SHORT` or `LONG` bytes, and nothing beyond them.
+pub(super) struct FrameReader<const SHORT: usize, const LONG: usize> {
+    /// 0 until the length of the next frame was read.
+    len: u8,
+    frame: [u8; LONG],
     filled: usize,
 }
 
-impl<const LEN: usize> FrameReader<LEN> {
+impl<const SHORT: usize, const LONG: usize> FrameReader<SHORT, LONG> {
     pub(super) fn new() -> Self {
-        Self { has_read_len: false, frame: [0; LEN], filled: 0 }
+        Self { len: 0, frame: [0; LONG], filled: 0 }
     }
 
-    pub(super) fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId) -> Poll<Result<[u8; LEN], Failure>> {
-        if !self.has_read_len {
-            let mut len = 0;
-            ready!(transport.poll_read_into(stream, slice::from_mut(&mut len)))?;
-            if usize::from(len) != LEN {
-                return Poll::Ready(Err(Failure::Violation));
-            }
-            self.has_read_len = true;
+    pub(super) fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId) -> Poll<Result<&[u8], Failure>> {
+        if self.len == 0 {
+            ready!(transport.poll_read_into(stream, slice::from_mut(&mut self.len)))?;
         }
-        while let Some(rest @ [_, ..]) = self.frame.get_mut(self.filled..) {
+        let len = usize::from(self.len);
+        let frame = self.frame.get_mut(..len).filter(|_| [SHORT, LONG].contains(&len)).ok_or(Failure::Violation)?;
+
+        while let Some(rest @ [_, ..]) = frame.get_mut(self.filled..) {
             let len = ready!(transport.poll_read_into(stream, rest))?;
             self.filled = self.filled.saturating_add(len);
         }
-        self.has_read_len = false;
+        self.len = 0;
         self.filled = 0;
-        Poll::Ready(Ok(self.frame))
+        Poll::Ready(Ok(frame))
     }
 }
 

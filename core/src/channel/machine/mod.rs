@@ -10,6 +10,8 @@ mod event;
 mod frames;
 mod metrics;
 mod options;
+#[cfg_attr(not(feature = "typed"), allow(dead_code))]
+mod rejections;
 mod reopening;
 mod reports;
 mod rounds;
@@ -46,7 +48,10 @@ use super::{
     ChannelName, InboxStats, IntoMessage, Message, OutboxStats, Pushed, Variant,
     inboxes::{Delivery, InboxKey},
 };
-use crate::{ConnectionId, FormatError, PeerId, ProtocolId, collections::OrdMap};
+use crate::{
+    ConnectionId, FormatError, PeerId, ProtocolId,
+    collections::{OrdMap, OrdSet},
+};
 
 /// A named, bounded and ordered flow of messages to and from each peer of a node. [`Host::run`](crate::Host::run) runs
 /// it, and the async `Channel` is a handle to one.
@@ -67,28 +72,23 @@ pub struct Channel {
     reports: Reports,
     /// A call of `take_returned` has found nothing since the last [`Event::Returned`].
     awaits_returned: bool,
-    /// Connections with a rejected message, until the next round reports it. One for each stream at most.
-    rejected: OrdMap<(PeerId, ConnectionId), Rejection>,
+    /// Connections with a message that would inflate beyond the limit, until the next round reports it.
+    too_long: OrdSet<(PeerId, ConnectionId)>,
+    /// Messages that could not be decoded, numbered in their order, until the next round reports them.
+    undecodable: OrdMap<(usize, PeerId, ConnectionId), FormatError>,
     /// [`Event::Readable`] was returned, and `recv` has not returned `None` since.
     is_readable_reported: bool,
     is_closed_reported: bool,
 }
 
-enum Rejection {
-    /// The message would inflate beyond the limit.
-    TooLong,
-    #[cfg_attr(not(feature = "typed"), allow(dead_code))]
-    Undecodable(FormatError),
-}
-
 impl Channel {
-    /// Creates the channel `name` for the node `local`.
+    /// Creates the channel `name` for the node `local`. A name looks like `chat` or `/chat/1.0`.
     ///
     /// # Errors
     /// The name or the options are not valid.
     pub fn named(local: PeerId, name: &str, options: ChannelOptions) -> Result<Self, ChannelError> {
         let variant = if Codec::new(&options).is_plain() { Variant::Messages } else { Variant::CompressedMessages };
-        let name = ChannelName::new(name)?;
+        let name = ChannelName::of_channel(name)?;
         let mut channel = Self::new(local, name.protocol(variant), Mode::Named, options)?;
         channel.setup.proposed.insert(0, name.acknowledged_protocol(variant));
         channel.setup.served.push(name.acknowledged_protocol(variant));
@@ -132,6 +132,7 @@ impl Channel {
             mode,
             wire: codec.wire_config(&options.config),
             options,
+            format: None,
             is_at_least_once: false,
             is_bounded: false,
         };
@@ -142,7 +143,8 @@ impl Channel {
             senders: Senders::default(),
             reports: Reports::default(),
             awaits_returned: false,
-            rejected: OrdMap::new(),
+            too_long: OrdSet::new(),
+            undecodable: OrdMap::new(),
             is_readable_reported: false,
             is_closed_reported: false,
         })
@@ -305,7 +307,7 @@ impl Channel {
         self.streams.forget_session(key);
         self.streams.inboxes.reject(key, error.is_too_long, &mut self.streams.readers);
         if error.is_too_long {
-            self.rejected.insert((key.peer(), connection), Rejection::TooLong);
+            self.too_long.insert((key.peer(), connection));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use core::mem;
 
-use super::{Channel, Event, Rejection, sender::Turn, streams::report_too_long};
+use super::{Channel, Event, sender::Turn, streams::report_too_long};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     channel::Epoch,
@@ -48,7 +48,7 @@ impl Protocol for Channel {
 
     #[inline]
     fn poll_timeout(&self) -> Option<Instant> {
-        let is_due = self.streams.is_due() || !self.rejected.is_empty();
+        let is_due = self.streams.is_due() || !self.too_long.is_empty() || !self.undecodable.is_empty();
         if is_due { Some(Instant::EPOCH) } else { earlier(self.senders.poll_timeout(), self.streams.poll_timeout()) }
     }
 
@@ -92,11 +92,11 @@ impl Unmanaged for Channel {
     }
 
     fn drive(&mut self, io: &mut Io<'_>) {
-        while let Some((from, rejection)) = self.rejected.pop_first() {
-            match rejection {
-                Rejection::TooLong => report_too_long(io, &self.setup, from),
-                Rejection::Undecodable(error) => io.report_undecodable(from, &self.setup.protocol, error),
-            }
+        while let Some(from) = self.too_long.pop_first() {
+            report_too_long(io, &self.setup, from);
+        }
+        while let Some(((_, peer, connection), error)) = self.undecodable.pop_first() {
+            io.report_each_undecodable((peer, connection), &self.setup.protocol, error);
         }
         self.streams.schedule_receipts(io);
         for _ in 0..self.streams.readers.due.len() {

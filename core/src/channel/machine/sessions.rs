@@ -1,8 +1,11 @@
 //! The receiver's memory of how many messages each sender has delivered. It outlives streams and connections.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 
-use super::frames::Receipt;
+use super::{
+    frames::{Receipt, Rejection, UNDECLARED},
+    rejections::{self, Rejections},
+};
 use crate::{
     PeerId,
     channel::inboxes::{InboxKey, Inboxes},
@@ -36,6 +39,12 @@ struct Session {
     sealed: Vec<InboxKey>,
     /// The number of messages that all earlier inboxes have received.
     sealed_messages: u64,
+    /// The code of the format that the sender has named.
+    format: u8,
+    /// Whether the sender understands the rejection of single messages.
+    takes_rejections: bool,
+    /// Boxed, because there are usually none.
+    rejections: Option<Box<Rejections>>,
 }
 
 #[derive(Clone, Copy)]
@@ -60,12 +69,52 @@ impl Sessions {
 
     /// Begins a session on a stream, or continues one that has no stream.
     pub(super) fn attach(&mut self, key: SessionKey, stream: StreamId, inbox: InboxKey) {
-        let new = Session { link: Link::Stream(stream), open: Some(inbox), sealed: Vec::new(), sealed_messages: 0 };
+        let link = Link::Stream(stream);
+        let open = Some(inbox);
         let session = match self.remove(&key) {
-            Some(Session { sealed, sealed_messages, .. }) => Session { sealed, sealed_messages, ..new },
-            None => new,
+            Some(earlier) => Session { link, open, ..earlier },
+            None => Session {
+                link,
+                open,
+                sealed: Vec::new(),
+                sealed_messages: 0,
+                format: UNDECLARED,
+                takes_rejections: false,
+                rejections: None,
+            },
         };
         self.table.insert(key, session);
+    }
+
+    /// Notes what is known of the sender once it has greeted.
+    pub(super) fn describe(&mut self, key: &SessionKey, format: u8, takes_rejections: bool) {
+        if let Some(session) = self.table.get_mut(key) {
+            session.format = format;
+            session.takes_rejections |= takes_rejections;
+        }
+    }
+
+    #[cfg(feature = "typed")]
+    pub(super) fn format(&self, inbox: &InboxKey) -> u8 {
+        self.owner(inbox).map_or(UNDECLARED, |(_, session)| session.format)
+    }
+
+    /// Rejects the message that was taken last. Returns false if its sender would not understand that.
+    #[cfg(feature = "typed")]
+    pub(super) fn reject_last(&mut self, key: &SessionKey, inboxes: &Inboxes<StreamId>) -> bool {
+        let Some(Receipt { taken, .. }) = self.receipt(key, inboxes) else { return false };
+        let Some(session) = self.table.get_mut(key).filter(|session| session.takes_rejections) else { return false };
+        let max_runs = match session.link {
+            _ if self.max_idle.is_some() => rejections::MAX_BOUNDED_RUNS,
+            Link::Stream(_) => rejections::MAX_RUNS,
+            Link::Idle(_) => rejections::MAX_IDLE_RUNS,
+        };
+        session.rejections.get_or_insert_default().push(taken.saturating_sub(1), max_runs);
+        true
+    }
+
+    pub(super) fn next_rejection(&self, key: &SessionKey, told_until: u64) -> Option<Rejection> {
+        self.table.get(key)?.rejections.as_ref()?.next(key.1, told_until)
     }
 
     /// Takes no more messages from the session's current stream.
@@ -84,6 +133,9 @@ impl Sessions {
         self.last_rank = self.last_rank.saturating_add(1);
         session.link = Link::Idle(self.last_rank);
         self.idle.insert(self.last_rank, key);
+        if let Some(rejections) = &mut session.rejections {
+            rejections.shrink_to(rejections::MAX_IDLE_RUNS);
+        }
 
         let oldest = if self.idle_ranks(key.0).count() > MAX_IDLE_SESSIONS_PER_PEER {
             self.idle_ranks(key.0).min().and_then(|rank| self.idle.get(&rank))
@@ -101,8 +153,12 @@ impl Sessions {
 
     /// Returns the session that an inbox belongs to.
     pub(super) fn find(&self, inbox: &InboxKey) -> Option<SessionKey> {
+        self.owner(inbox).map(|(key, _)| *key)
+    }
+
+    fn owner(&self, inbox: &InboxKey) -> Option<(&SessionKey, &Session)> {
         let owns = |session: &Session| session.open == Some(*inbox) || session.sealed.contains(inbox);
-        self.of_peer(inbox.peer()).find(|(_, session)| owns(session)).map(|(key, _)| *key)
+        self.of_peer(inbox.peer()).find(|(_, session)| owns(session))
     }
 
     /// Returns the current counts of a session. `None` if it was forgotten.

@@ -29,6 +29,8 @@ pub(super) struct Setup {
     pub(super) options: ChannelOptions,
     /// The limits for messages as they are sent, compressed or not.
     pub(super) wire: Config,
+    /// The code of the format in which the application sends. `None` until its first typed message.
+    pub(super) format: Option<u8>,
     /// Messages in doubt are sent again instead of being handed back.
     pub(super) is_at_least_once: bool,
     /// The channel runs on a host with a bounded heap.

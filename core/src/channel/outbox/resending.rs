@@ -4,7 +4,7 @@
 //! gives up its number.
 
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
-use core::mem;
+use core::{mem, ops::Range};
 
 use bytes::Bytes;
 
@@ -82,6 +82,26 @@ impl Unacknowledged {
         }
     }
 
+    /// Removes the first message, which must be completely sent.
+    fn pop_first(&mut self) -> Option<Bytes> {
+        let write = self.writes.front_mut()?;
+        let mut reader = message::MessageReader::new(usize::MAX);
+        let message = loop {
+            let mut chunk = self.bytes.take_chunk(reader.wanted(), &mut self.spares)?;
+            write.bytes = write.bytes.saturating_sub(chunk.len());
+            if let Some(message) = reader.handle_chunk(&mut chunk).ok()? {
+                break message;
+            }
+        };
+
+        write.messages = write.messages.saturating_sub(1);
+        if write.messages == 0 {
+            self.writes.pop_front();
+        }
+        self.first = self.first.saturating_add(1);
+        Some(message)
+    }
+
     /// Returns the unacknowledged messages, followed by those of `queue`, which is left empty.
     fn into_messages(mut self, queue: &mut EncodedQueue) -> Vec<Bytes> {
         self.take_all(queue);
@@ -139,6 +159,22 @@ impl Outbox {
         if self.queue.is_small() {
             self.update_gate();
         }
+    }
+
+    /// Returns the unacknowledged messages with these numbers, and frees them with all earlier ones.
+    pub(in crate::channel) fn take_rejected(&mut self, numbers: Range<u64>) -> Vec<Bytes> {
+        self.acknowledge(numbers.start);
+        let Some(kept) = &mut self.kept else { return Vec::new() };
+        let mut rejected = Vec::new();
+        for number in kept.first..numbers.end {
+            rejected.extend(kept.pop_first().filter(|_| numbers.contains(&number)));
+        }
+
+        // First, so that they do not count as acknowledged.
+        kept.taken = numbers.end;
+        self.acknowledge(numbers.end);
+        self.count_in_doubt(as_u64(rejected.len()));
+        rejected
     }
 
     /// Puts the unacknowledged messages from number `from` on back into the queue, and the one that was begun.

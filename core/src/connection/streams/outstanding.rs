@@ -42,7 +42,7 @@ pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool)
 
     let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     // From version 2 on, the sender of a channel repeats or reports what is lost in either direction.
-    let is_acknowledged = name.starts_with(CHANNEL) && !name.contains("/1.0.0");
+    let is_acknowledged = name.starts_with(CHANNEL) && !name.strip_suffix("/zstd").unwrap_or(name).ends_with("/1.0.0");
     if is_among(&SERVICES) || is_acknowledged {
         Purpose::Untracked
     } else if is_among(&GOSSIP) {

@@ -402,3 +402,18 @@ fn a_busy_receiver_keeps_the_messages_of_many_short_lived_senders() {
     }
     assert_eq!(pair.take(99), Vec::from_iter(0..30));
 }
+
+#[test]
+fn a_rejected_message_is_in_doubt_if_an_earlier_receiver_may_have_taken_it() {
+    let mut pair = Pair::new();
+    pair.sender().set_at_least_once(true);
+    pair.send(0..2, 8);
+    pair.net.wait(SECOND);
+    pair.restart_receiver();
+    pair.send(2..3, 8);
+    pair.net.wait(10 * SECOND);
+
+    assert_eq!(pair.net.hosts[1][pair.receiver].recv_as::<()>(crate::Format::Json), None);
+    assert_eq!(pair.flush(), Poll::Ready(Err((3, Cause::Rejected))));
+    assert_eq!(pair.returned(), [(0, true), (1, true), (2, false)]);
+}

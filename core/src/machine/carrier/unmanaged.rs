@@ -154,6 +154,25 @@ impl Io<'_> {
         }
     }
 
+    /// Also reports the later messages of a connection, up to [`MAX_REPEATS`] a minute.
+    pub(crate) fn report_each_undecodable(
+        &mut self,
+        from: (PeerId, ConnectionId),
+        protocol: &ProtocolId,
+        error: FormatError,
+    ) {
+        let Repeats { until, count } = &mut self.form.repeats;
+        if until.is_none_or(|until| until <= self.now) {
+            *until = Some(self.now.saturating_add(core::time::Duration::from_secs(60)));
+            *count = 0;
+        }
+        if *count < MAX_REPEATS {
+            *count = count.saturating_add(1);
+            self.form.undecodable.0.remove(&from.0);
+        }
+        self.report_undecodable(from, protocol, error);
+    }
+
     /// Tells the application of messages that may not have arrived.
     pub(crate) fn report_undelivered(&mut self, report: Undelivered) {
         crate::log!(WARN, "undelivered", report = report);
@@ -171,8 +190,19 @@ struct Forwarder {
     rechecks: Deadlines<PeerId>,
     too_long: Reported,
     undecodable: Reported,
+    repeats: Repeats,
     /// Replaces [`MAX_REPORTED`] on a host with a bounded heap.
     max_reported: Option<usize>,
+}
+
+/// Undecodable messages of a channel that are reported in a minute. Stops a peer from filling the event queues.
+const MAX_REPEATS: u8 = 64;
+
+/// Counts the reports of the current minute.
+#[derive(Default)]
+struct Repeats {
+    until: Option<Instant>,
+    count: u8,
 }
 
 /// For each peer, the latest connection on which one kind of bad message was reported.

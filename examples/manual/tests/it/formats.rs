@@ -73,7 +73,7 @@ fn nesting_ends_at_127_levels() {
 fn a_flat_list_that_reads_as_nested_variants_cannot_overflow_the_stack() {
     let bytes = Format::Cbor.encode(&vec!["Link"; 50_000]).unwrap();
     let error = Format::Cbor.decode::<Vec<Chain>>(&bytes).unwrap_err();
-    assert_eq!(error.to_string(), "CBOR: recursion limit exceeded");
+    assert_eq!(error.to_string(), "CBOR: invalid type: unit variant, expected a variant with a value");
 }
 
 #[test]

@@ -13,10 +13,10 @@ use crate::{
     Instant,
     channel::{
         DropReason, Epoch,
-        machine::frames::{self, FrameReader, RECEIPT_LEN, Receipt},
+        machine::frames::{self, Feedback, FrameReader, RECEIPT_LEN, REJECTION_LEN, Receipt, Rejection, UNDECLARED},
     },
     machine::{Failure, Io},
-    node::UndeliveredCause,
+    node::{Undelivered, UndeliveredCause},
     stream_id::StreamId,
     yamux::Account,
 };
@@ -46,9 +46,13 @@ pub(super) struct Session {
 
 /// The state of one stream with acknowledgements.
 pub(super) struct Link {
-    reader: FrameReader<RECEIPT_LEN>,
+    reader: FrameReader<RECEIPT_LEN, REJECTION_LEN>,
     /// The new session that the receiver has offered.
     offer: Option<Receipt>,
+    /// Whether the greeting names an earlier session.
+    is_resuming: bool,
+    /// The end of the last run of rejected messages on this stream.
+    rejected_until: u64,
     /// The part of the greeting that the stream has not taken.
     greeting: Bytes,
     /// Set once this half is finished: when to check whether the peer still takes messages.
@@ -68,6 +72,8 @@ impl Link {
         Self {
             reader: FrameReader::new(),
             offer: None,
+            is_resuming: false,
+            rejected_until: 0,
             greeting: Bytes::new(),
             leaves_at: None,
             has_more_receipts: false,
@@ -76,10 +82,6 @@ impl Link {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         if self.has_more_receipts { Some(Instant::EPOCH) } else { self.leaves_at }
-    }
-
-    fn poll_receipt(&mut self, io: &mut Io<'_>, stream: StreamId) -> Poll<Result<Receipt, Failure>> {
-        self.reader.poll(io.transport, stream).map_ok(Receipt::decode)
     }
 }
 
@@ -104,20 +106,27 @@ impl Window {
 impl Sender {
     /// Agrees with the receiver on the session of a new stream, and on the first message to send.
     pub(super) fn poll_session(&mut self, turn: &mut Turn<'_, '_>, stream: StreamId) -> Poll<Result<(), Failure>> {
-        let resumed = self.session.as_ref().map(|session| session.last).filter(|_| self.outbox.unacknowledged() > 0);
         let offer = match self.link.offer {
             Some(offer) => offer,
             None => {
-                let offer = Receipt::offer(ready!(self.link.poll_receipt(turn.io, stream))?.session);
-                self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session);
+                let offer = Receipt::offer(ready!(self.poll_receipt(turn, stream))?.session);
+                let resumed = self.last_receipt().filter(|_| self.outbox.unacknowledged() > 0);
+                let format = turn.setup.format.filter(|_| turn.io.transport.takes_rejections(stream));
+                self.link.is_resuming = resumed.is_some();
+                self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session, format.unwrap_or(UNDECLARED));
                 *self.link.offer.insert(offer)
             }
         };
         ready!(frames::poll_write(turn.io.transport, stream, &mut self.link.greeting))?;
 
         let epoch = Epoch::of(stream.connection);
-        if let Some(last) = resumed {
-            let response = ready!(self.link.poll_receipt(turn.io, stream))?;
+        if self.link.is_resuming {
+            let response = ready!(self.poll_receipt(turn, stream));
+            if response == Err(Failure::Violation) {
+                self.end_session(turn, UndeliveredCause::Broken);
+            }
+            let response = response?;
+            let last = self.last_receipt().ok_or(Failure::Violation)?;
             if response.can_follow(last, self.outbox.sent_in_session()) {
                 self.outbox.acknowledge(response.taken);
                 self.outbox.rewind(response.received);
@@ -136,12 +145,57 @@ impl Sender {
         Poll::Ready(Ok(()))
     }
 
+    fn last_receipt(&self) -> Option<Receipt> {
+        self.session.as_ref().map(|session| session.last)
+    }
+
+    /// Reads the next receipt, and handles the rejections before it. There is at most one for each sent message.
+    fn poll_receipt(&mut self, turn: &mut Turn<'_, '_>, stream: StreamId) -> Poll<Result<Receipt, Failure>> {
+        loop {
+            match Feedback::decode(ready!(self.link.reader.poll(turn.io.transport, stream))?) {
+                Feedback::Receipt(receipt) => return Poll::Ready(Ok(receipt)),
+                Feedback::Rejection(rejection) => self.handle_rejection(turn, rejection)?,
+            }
+        }
+    }
+
+    /// Hands back the messages that the peer could not decode.
+    fn handle_rejection(&mut self, turn: &mut Turn<'_, '_>, rejection: Rejection) -> Result<(), Failure> {
+        let last = &mut self.session.as_mut().ok_or(Failure::Violation)?.last;
+        if !rejection.can_follow(*last, self.outbox.sent_in_session()) || rejection.end <= self.link.rejected_until {
+            // After a gap, any of the unacknowledged messages may have been rejected.
+            return Err(Failure::Violation);
+        }
+        self.link.rejected_until = rejection.end;
+        if rejection.end <= last.taken {
+            return Ok(());
+        }
+
+        let start = rejection.start.max(last.taken);
+        let mut rejected = self.outbox.take_rejected(start..rejection.end);
+        last.taken = rejection.end;
+        last.received = last.received.max(rejection.end);
+
+        let report = self.report(turn.setup, rejected.len() as u64, UndeliveredCause::Rejected);
+        // An earlier process of the peer may have taken those that were sent again.
+        let position =
+            self.outbox.stats().sent_messages.saturating_sub(self.outbox.sent_in_session()).saturating_add(start);
+        let repeats = usize::try_from(self.repeats_until.saturating_sub(position)).unwrap_or(usize::MAX);
+        let in_doubt: Vec<Bytes> = rejected.drain(..repeats.min(rejected.len())).collect();
+
+        turn.reports.lose(self.peer, Undelivered { is_in_doubt: !in_doubt.is_empty(), ..report });
+        turn.reports.hand_back(self.peer, in_doubt, rejected);
+        Ok(())
+    }
+
     /// Frees the messages that the peer has acknowledged. Returns how the stream has ended, if it has.
     pub(super) fn read_receipts(&mut self, turn: &mut Turn<'_, '_>, stream: StreamId) -> Option<End> {
-        let session = self.session.as_mut()?;
         self.link.has_more_receipts = false;
         for _ in 0..RECEIPTS_PER_TURN {
-            let receipt = match self.link.poll_receipt(turn.io, stream) {
+            let before = self.last_receipt()?;
+            let polled = self.poll_receipt(turn, stream);
+            let session = self.session.as_mut()?;
+            let receipt = match polled {
                 Poll::Pending => return None,
                 Poll::Ready(Ok(receipt)) if receipt.can_follow(session.last, self.outbox.sent_in_session()) => receipt,
                 Poll::Ready(Ok(_)) => return Some(End::Lost(Failure::Violation)),
@@ -152,8 +206,8 @@ impl Sender {
                 }
                 Poll::Ready(Err(failure)) => return Some(End::Lost(failure)),
             };
-            if let Some(leaves_at) = self.link.leaves_at.filter(|_| receipt != session.last) {
-                let timeout = match (receipt.taken > session.last.taken, turn.setup.is_at_least_once) {
+            if let Some(leaves_at) = self.link.leaves_at.filter(|_| receipt != before) {
+                let timeout = match (receipt.taken > before.taken, turn.setup.is_at_least_once) {
                     (false, _) => TAKE_TIMEOUT,
                     (true, false) => SLOW_TAKE_TIMEOUT,
                     (true, true) => PATIENT_TAKE_TIMEOUT,

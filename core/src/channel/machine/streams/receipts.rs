@@ -2,7 +2,7 @@
 
 use core::{task::Poll, time::Duration};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::{End, Streams};
 use crate::{
@@ -10,8 +10,8 @@ use crate::{
     channel::{
         inboxes::InboxKey,
         machine::{
-            frames::{self, FrameReader, Receipt, SESSION_LEN},
-            sessions::SessionKey,
+            frames::{self, FrameReader, Receipt, SESSION_LEN, TYPED_GREETING_LEN, UNDECLARED},
+            sessions::{SessionKey, Sessions},
             setup::Setup,
         },
     },
@@ -27,10 +27,12 @@ const RECEIPT_DELAY: Duration = Duration::from_millis(10);
 pub(super) struct Receipts {
     pub(super) session: SessionKey,
     /// `None` once the sender has named its session.
-    greeting: Option<FrameReader<SESSION_LEN>>,
+    greeting: Option<FrameReader<SESSION_LEN, TYPED_GREETING_LEN>>,
     /// The last receipt. With `None`, the sender waits for one.
     last: Option<Receipt>,
-    /// The part of that receipt that the stream has not taken. No more is queued for a peer that does not read.
+    /// The end of the last run of rejected messages that this stream has told of.
+    rejected_until: u64,
+    /// The part of the last frame that the stream has not taken. No more is queued for a peer that does not read.
     unsent: Bytes,
 }
 
@@ -43,8 +45,13 @@ impl Streams {
             id = id.wrapping_add(1);
         }
         self.sessions.attach((peer, id), stream, inbox);
-        let receipts =
-            Receipts { session: (peer, id), greeting: Some(FrameReader::new()), last: None, unsent: Bytes::new() };
+        let receipts = Receipts {
+            session: (peer, id),
+            greeting: Some(FrameReader::new()),
+            last: None,
+            rejected_until: 0,
+            unsent: Bytes::new(),
+        };
         self.receipts.insert(stream, receipts);
     }
 
@@ -61,19 +68,22 @@ impl Streams {
         let Poll::Ready(greeting) = greeting.poll(io.transport, stream) else {
             return if self.inboxes.is_closed() { Err(End::Closed) } else { Ok(false) };
         };
-        let wanted = match greeting {
-            Ok(session) => (inbox.peer(), u64::from_be_bytes(session)),
+        let mut greeting = match greeting {
+            Ok(greeting) => greeting,
             Err(Failure::Violation) => return Err(End::Violation),
             Err(_) => return Err(End::Reset),
         };
+        let wanted = (inbox.peer(), greeting.get_u64());
+        let format = greeting.first().copied().unwrap_or(UNDECLARED);
         receipts.greeting = None;
-        if wanted == receipts.session {
-            return Ok(true);
-        }
 
-        receipts.last = None;
-        if self.sessions.contains(&wanted) {
-            self.sessions.forget(&receipts.session);
+        let offered = receipts.session;
+        if wanted != offered {
+            receipts.last = None;
+        }
+        let session = if self.sessions.contains(&wanted) { wanted } else { offered };
+        if session != offered {
+            self.sessions.forget(&offered);
             receipts.session = wanted;
             // The sender repeats all that has not arrived by now, so the rest of its older stream holds duplicates.
             if let Some(older) = self.sessions.stream(&wanted) {
@@ -82,6 +92,9 @@ impl Streams {
             }
             self.sessions.attach(wanted, stream, inbox);
         }
+
+        let takes_rejections = format != UNDECLARED || io.transport.takes_rejections(stream);
+        self.sessions.describe(&session, format, takes_rejections);
         Ok(true)
     }
 
@@ -106,7 +119,7 @@ impl Streams {
         }
         self.delayed.stop(stream);
         self.inboxes.watch(&receipts.session.0);
-        let is_written = receipts.write(io, stream, receipt);
+        let is_written = receipts.write(io, stream, &self.sessions, receipt);
 
         if is_final && is_written {
             // The end of this half tells the sender that no later message will be delivered.
@@ -141,6 +154,19 @@ impl Streams {
         self.sessions.forget(&session);
     }
 
+    /// The code of the format that the sender of an inbox has named.
+    #[cfg(feature = "typed")]
+    pub(in crate::channel::machine) fn declared_format(&self, inbox: &InboxKey) -> u8 {
+        self.sessions.format(inbox)
+    }
+
+    /// Rejects only the message that was last taken from an inbox. Returns false if its sender needs a reset.
+    #[cfg(feature = "typed")]
+    pub(in crate::channel::machine) fn reject_last(&mut self, inbox: &InboxKey) -> bool {
+        // Without a session nothing is acknowledged, so the message can be skipped.
+        self.sessions.find(inbox).is_none_or(|session| self.sessions.reject_last(&session, &self.inboxes))
+    }
+
     /// Whether a stream belongs to a session that was forgotten.
     pub(super) fn has_lost_session(&self, stream: StreamId) -> bool {
         self.receipts.get(&stream).is_some_and(|receipts| !self.sessions.contains(&receipts.session))
@@ -148,9 +174,14 @@ impl Streams {
 }
 
 impl Receipts {
-    /// Writes `receipt` unless it was the last. False if the stream has not taken all of it.
-    fn write(&mut self, io: &mut Io<'_>, stream: StreamId, receipt: Receipt) -> bool {
+    /// Writes the new rejections, and `receipt` unless it was the last. False if the stream has not taken all of it.
+    fn write(&mut self, io: &mut Io<'_>, stream: StreamId, sessions: &Sessions, receipt: Receipt) -> bool {
         while frames::poll_write(io.transport, stream, &mut self.unsent) == Poll::Ready(Ok(())) {
+            if let Some(rejection) = sessions.next_rejection(&self.session, self.rejected_until) {
+                self.rejected_until = rejection.end;
+                self.unsent = rejection.encode();
+                continue;
+            }
             if self.last.replace(receipt) == Some(receipt) {
                 return true;
             }

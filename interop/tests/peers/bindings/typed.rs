@@ -1,0 +1,74 @@
+//! Python speaks Rust's typed requests and streams, with its own libraries for JSON and CBOR.
+
+use std::{collections::BTreeSet, future::ready, process::Stdio};
+
+use septa_core::Format;
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    process::Command,
+    time::timeout,
+};
+
+use super::{ANSWER, Listener, python, run};
+use crate::cli::program;
+
+#[derive(Serialize, Deserialize, PartialEq, Debug)]
+struct Sample {
+    narrow: [f32; 3],
+    wide: [f64; 4],
+    data: Vec<u8>,
+    members: BTreeSet<u16>,
+    large: (u128, i128),
+    outcome: Result<Option<String>, u8>,
+    nothing: (),
+}
+
+#[tokio::test]
+async fn a_value_passes_through_cbor2_as_a_request_and_as_a_response() {
+    let mirror = Listener::start(&mut python("interop/tests/peers/bindings/typed.py")).await;
+    let node = septa_tokio::start().await.unwrap();
+    let requests = node.typed_requests::<Sample, Sample>("/mirror/1", Format::Cbor).unwrap().with_timeout(ANSWER);
+    requests.serve(|_peer, sample| ready(sample));
+
+    let sample = Sample {
+        narrow: [1.5, 0.1, f32::INFINITY],
+        wide: [1.5, 100_000.5, 0.1, -1.0 / 16_777_216.0],
+        data: vec![0, 255],
+        members: [1, 1000].into(),
+        large: (u128::MAX, i128::MIN),
+        outcome: Ok(None),
+        nothing: (),
+    };
+    assert_eq!(requests.request(node.keep(&mirror.addr).unwrap(), &sample).await.unwrap(), sample);
+}
+
+#[tokio::test]
+async fn the_job_of_an_allowed_client_outlasts_ctrl_c_of_the_example() {
+    let [home, stranger] = [(); 2].map(|()| TempDir::new().unwrap());
+    let client = |folder: &TempDir| {
+        let mut command = python("python/examples/jobs.py");
+        command.current_dir(folder);
+        command
+    };
+    let peer = run(&mut client(&home)).await;
+    let example = program("SEPTA_REQUESTS", &["-p", "septa", "--example", "requests"]).await;
+    let mut server = Listener::start(Command::new(example).arg(peer.trim()).kill_on_drop(true)).await;
+
+    let refused = timeout(ANSWER, client(&stranger).arg(&server.addr).output()).await.unwrap().unwrap();
+    assert!(!refused.status.success() && refused.stdout.is_empty(), "{refused:?}");
+
+    let mut job = client(&home).arg(&server.addr).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(job.stdout.take().unwrap()).lines();
+    let mut last = String::new();
+    while let Some(line) = timeout(ANSWER, lines.next_line()).await.unwrap().unwrap() {
+        if line == "10 %" {
+            run(Command::new("sh").arg("-c").arg(format!("kill -INT {}", server.process.id().unwrap()))).await;
+        }
+        last = line;
+    }
+    assert_eq!(last, "100 %");
+    assert!(timeout(ANSWER, job.wait()).await.unwrap().unwrap().success());
+    assert!(timeout(ANSWER, server.process.wait()).await.unwrap().unwrap().success());
+}
