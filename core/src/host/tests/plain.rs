@@ -177,7 +177,7 @@ fn no_event_follows_an_end_that_was_read() {
 }
 
 #[test]
-fn an_address_that_is_not_kept_is_an_error_and_changes_nothing() {
+fn an_address_that_is_not_kept_changes_nothing() {
     let now = Instant::EPOCH;
     let mut config = node::Config::default();
     config.book.max_peers = 1;
@@ -189,11 +189,13 @@ fn an_address_that_is_not_kept_is_an_error_and_changes_nothing() {
         ("10.0.0.2:4001".into(), "invalid_address"),
         (format!("quic://10.0.0.2/p2p/{}", peer(SERVER)), "invalid_address"),
         (format!("ws://10.0.0.2/p2p/{}", peer(SERVER)), "invalid_address"),
-        (format!("10.0.0.1/p2p/{}", peer(CLIENT)), "to_self"),
         (format!("10.0.0.3/p2p/{}", peer(2)), "limit_reached"),
     ] {
         assert_eq!(host.keep(now, &address).unwrap_err().code(), code, "{address}");
     }
+
+    let own = format!("10.0.0.1/p2p/{}", peer(CLIENT));
+    assert_eq!(host.keep(now, own), Ok(peer(CLIENT)));
     assert_eq!(host.node().book().revision(), revision);
 }
 
