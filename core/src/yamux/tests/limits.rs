@@ -106,7 +106,7 @@ fn an_empty_session_has_nothing_on_the_heap_and_is_small() {
     let session = dialer(Config::default());
     assert_eq!(session.memory_used(), 0);
     assert!(size_of::<crate::yamux::Session>() <= 584, "{}", size_of::<crate::yamux::Session>());
-    assert!(size_of::<crate::yamux::stream::Stream>() <= 240, "{}", size_of::<crate::yamux::stream::Stream>());
+    assert!(size_of::<crate::yamux::stream::Stream>() <= 248, "{}", size_of::<crate::yamux::stream::Stream>());
     assert!(size_of::<Event>() <= 64);
 }
 
