@@ -75,6 +75,13 @@ impl Certificate {
         Ok(config)
     }
 
+    /// Returns the certificate and its key.
+    #[cfg(feature = "calls")]
+    pub(crate) fn to_pem(&self) -> (String, String) {
+        let encode = |label: &str, der: &[u8]| pem::encode(&pem::Pem::new(label, der));
+        (encode("CERTIFICATE", &self.der), encode("PRIVATE KEY", &self.key))
+    }
+
     fn roots(&self) -> Result<Arc<RootCertStore>, Failure> {
         let mut roots = RootCertStore::empty();
         roots.add(self.der.clone())?;

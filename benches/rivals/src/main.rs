@@ -1,12 +1,16 @@
-//! tokio-rustls, quinn and litep2p as nodes in the races against Septa.
+//! tokio-rustls, quinn, litep2p, tonic and tarpc as nodes in the races against Septa.
 //!
 //! The first argument names the variant. See `septa_race_scenarios::node` for the others.
 
 mod certificate;
+#[cfg(feature = "calls")]
+mod grpc;
 #[cfg(feature = "litep2p")]
 mod lite;
 mod profile;
 mod quic;
+#[cfg(feature = "calls")]
+mod rpc;
 mod tls;
 
 use std::process::ExitCode;
@@ -20,6 +24,10 @@ fn main() -> ExitCode {
     match variant.as_str() {
         #[cfg(feature = "litep2p")]
         "litep2p" => node::main::<lite::Lite>(&arguments),
+        #[cfg(feature = "calls")]
+        "tonic" => node::calls_main::<grpc::Tonic>(&arguments),
+        #[cfg(feature = "calls")]
+        "tarpc" => node::calls_main::<rpc::Tarpc>(&arguments),
         "quinn" => node::main::<quic::Quic<profile::Aes>>(&arguments),
         "quinn-bbr" => node::main::<quic::Quic<profile::Bbr>>(&arguments),
         "quinn-jumbo" => node::main::<quic::Quic<profile::Jumbo>>(&arguments),

@@ -63,7 +63,7 @@ impl<N: Network> Client<N> {
             Scenario::Streams16 => self.streams(16, length).await?,
             Scenario::Idle => return Ok((Vec::new(), self.idle().await?)),
             Scenario::Upload => return upload::run(&self.network, &self.address, length).await,
-            Scenario::Scale => return Err("scale-dial runs this scenario".into()),
+            _ => return Err(format!("{scenario} has a client of its own").into()),
         };
         Ok((results, Vec::new()))
     }

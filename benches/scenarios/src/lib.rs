@@ -5,6 +5,7 @@
 //! bytes is the same for all of them.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
+mod calls;
 mod client;
 mod flows;
 mod framed;
@@ -17,6 +18,7 @@ mod server;
 mod statistics;
 mod upload;
 
+pub use calls::{Calls, Job};
 pub use framed::{Framed, count_frames};
 pub use measure::{cpu_time, percentile};
 pub use messages::{Messages, StreamMessages};

@@ -24,6 +24,7 @@ use std::{
 };
 
 use crate::{
+    calls::{self, Calls},
     client::{Client, Results},
     flows::Flows,
     measure::{anonymous_kib, cpu_time, resident_kib},
@@ -44,7 +45,21 @@ pub fn time_limit(length: Duration) -> Duration {
 
 /// Runs a node of `N` with the arguments `args`, which exclude the program name.
 pub fn main<N: Network>(args: &[String]) -> ExitCode {
-    match start::<N>(args) {
+    exit_code(start::<N>(args))
+}
+
+/// Works like [`main`] for a variant of typed calls, which only serves and dials.
+pub fn calls_main<C: Calls>(args: &[String]) -> ExitCode {
+    exit_code(start_calls::<C>(args))
+}
+
+/// Returns whether `args` are for [`calls_main`].
+pub fn makes_calls(args: &[String]) -> bool {
+    args.iter().any(|argument| argument.parse().is_ok_and(Scenario::makes_calls))
+}
+
+fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             println!("error {error}");
@@ -71,6 +86,17 @@ fn start<N: Network>(args: &[String]) -> Result<(), Failure> {
     }
 }
 
+fn start_calls<C: Calls>(args: &[String]) -> Result<(), Failure> {
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    match args[..] {
+        ["serve", scenario, workers] => on_workers(workers, serve_calls::<C>(scenario.parse()?)),
+        ["dial", scenario, workers, address, seconds] => {
+            on_workers(workers, dial_calls::<C>(scenario.parse()?, address.to_owned(), length(seconds)?))
+        }
+        _ => Err(format!("calls cannot be started with {args:?}").into()),
+    }
+}
+
 fn length(seconds: &str) -> Result<Duration, Failure> {
     Ok(Duration::try_from_secs_f64(seconds.parse()?)?)
 }
@@ -89,6 +115,16 @@ async fn serve<N: Network>(scenario: Scenario) -> Result<(), Failure> {
     let server = Server::new(scenario);
     let network = N::for_scenario(scenario)?;
     println!("listening {}", network.listen(server.clone()).await?);
+    measure_server(&server).await
+}
+
+async fn serve_calls<C: Calls>(scenario: Scenario) -> Result<(), Failure> {
+    let server = Server::new(scenario);
+    println!("listening {}", C::listen(server.clone()).await?);
+    measure_server(&server).await
+}
+
+async fn measure_server(server: &Server) -> Result<(), Failure> {
     expect("mark").await?;
     let before = server.counts();
     let usage = Usage::now()?;
@@ -123,6 +159,20 @@ async fn dial<N: Network>(scenario: Scenario, address: String, length: Duration)
         within(length, N::close(connection)).await?;
     }
     Ok(())
+}
+
+async fn dial_calls<C: Calls>(scenario: Scenario, address: String, length: Duration) -> Result<(), Failure> {
+    let client = Arc::new(within(length, C::dial(&address)).await?);
+    within(length, calls::run(&client, scenario, length / 4)).await?;
+    println!("ready");
+    expect("go").await?;
+
+    let usage = Usage::now()?;
+    let results = within(length, calls::run(&client, scenario, length)).await?;
+    usage.report()?;
+    print(&results);
+    println!("done");
+    expect(END).await
 }
 
 async fn both<N: Network>(scenario: Scenario, length: Duration) -> Result<(), Failure> {

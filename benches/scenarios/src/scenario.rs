@@ -23,6 +23,14 @@ pub enum Scenario {
     Streams1,
     /// Sixteen tasks like that of [`Self::Streams1`], on one connection.
     Streams16,
+    /// Typed calls with 100 bytes, one at a time.
+    Calls1,
+    /// Typed calls with 100 bytes from 64 tasks, on one connection.
+    Calls64,
+    /// Typed calls with 64 KiB in a `Vec<u8>` from eight tasks.
+    CallsVec,
+    /// Typed calls with 64 KiB in `Bytes` from eight tasks.
+    CallsBytes,
     /// A thousand connections without streams.
     Idle,
     /// A first request on a new connection, then small requests beside an upload.
@@ -33,7 +41,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// The scenarios of a race, in display order.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 14] = [
         Self::Bulk,
         Self::Messages,
         Self::Channel,
@@ -42,6 +50,10 @@ impl Scenario {
         Self::Connections,
         Self::Streams1,
         Self::Streams16,
+        Self::Calls1,
+        Self::Calls64,
+        Self::CallsVec,
+        Self::CallsBytes,
         Self::Idle,
         Self::Upload,
     ];
@@ -57,10 +69,19 @@ impl Scenario {
             Self::Connections => "connections",
             Self::Streams1 => "streams-1",
             Self::Streams16 => "streams-16",
+            Self::Calls1 => "calls-1",
+            Self::Calls64 => "calls-64",
+            Self::CallsVec => "calls-vec",
+            Self::CallsBytes => "calls-bytes",
             Self::Idle => "idle",
             Self::Upload => "upload",
             Self::Scale => "scale",
         }
+    }
+
+    /// Returns whether the scenario is for [`Calls`](crate::Calls).
+    pub fn makes_calls(self) -> bool {
+        matches!(self, Self::Calls1 | Self::Calls64 | Self::CallsVec | Self::CallsBytes)
     }
 
     /// Returns whether the scenario needs several streams per connection, which plain TCP lacks.

@@ -59,6 +59,12 @@ impl Server {
         }
     }
 
+    /// Counts a call, and returns its response.
+    pub fn mirror<T>(&self, request: T) -> T {
+        self.served.fetch_add(1, Relaxed);
+        request
+    }
+
     /// Serves one stream as the scenario requires.
     pub async fn serve<N: Network>(&self, mut stream: N::Stream) {
         let outcome = match self.scenario {

@@ -10,6 +10,7 @@ mod plot;
 mod process;
 mod scale;
 mod septa;
+mod septa_calls;
 mod septa_host;
 mod septa_node;
 mod table;

@@ -43,6 +43,7 @@ const ROUND_TRIP: &[Metric] = &[
 ];
 const CONNECTIONS: &[Metric] = &[metric("connections/s", 0, per_second), metric("CPU us each", 0, cpu_us_each)];
 const STREAMS: &[Metric] = &[metric("streams/s", 0, per_second), metric("CPU us each", 1, cpu_us_each)];
+const CALLS: &[Metric] = &[metric("calls/s", 0, per_second), metric("CPU us each", 1, cpu_us_each)];
 const IDLE: &[Metric] = &[
     metric("client KiB each", 2, |run| kib_each(run.client("grown_kib"), run.client("held"))),
     metric("server KiB each", 2, |run| kib_each(run.server("grown_kib"), run.server("open"))),
@@ -70,6 +71,7 @@ pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
         Scenario::RoundTrip | Scenario::RoundTripOneProcess => ROUND_TRIP,
         Scenario::Connections => CONNECTIONS,
         Scenario::Streams1 | Scenario::Streams16 => STREAMS,
+        Scenario::Calls1 | Scenario::Calls64 | Scenario::CallsVec | Scenario::CallsBytes => CALLS,
         Scenario::Idle => IDLE,
         Scenario::Upload => UPLOAD,
         Scenario::Scale => SCALE,

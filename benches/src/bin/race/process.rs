@@ -157,6 +157,7 @@ fn check(run: &Run, scenario: Scenario) -> Result<(), Box<dyn Error>> {
     let (counted, seen) = match scenario {
         Scenario::Connections => (run.client("count"), run.server("accepted")),
         Scenario::Streams1 | Scenario::Streams16 => (run.client("count"), run.server("served")),
+        _ if scenario.makes_calls() => (run.client("count"), run.server("served")),
         Scenario::Idle => (run.client("held"), run.server("open")),
         // The client itself checks the data it sent against the echo or the server's reported count.
         _ => return Ok(()),

@@ -8,6 +8,7 @@ use septa_race_scenarios::{Scenario, node};
 use crate::{
     noise_loop::NoiseLoop,
     septa::{Defaults, OverQuic, Septa, Setup, WithBbr, WithTls},
+    septa_calls::SeptaCalls,
     septa_host::SeptaHost,
     septa_node::SeptaNode,
     tcp::Tcp,
@@ -18,6 +19,7 @@ use crate::{
 pub(crate) enum Variant {
     SeptaBatch,
     SeptaHost,
+    SeptaNamed,
     SeptaTls,
     Septa,
     SeptaBbr,
@@ -26,6 +28,8 @@ pub(crate) enum Variant {
     RustLibp2p,
     RustLibp2pQuic,
     Litep2p,
+    Tonic,
+    Tarpc,
     Quinn,
     QuinnBbr,
     QuinnJumbo,
@@ -54,12 +58,17 @@ impl Variant {
             Self::RustLibp2p | Self::RustLibp2pQuic => Program::RustLibp2p,
             Self::Litep2p | Self::Quinn | Self::QuinnBbr | Self::QuinnJumbo => Program::Rivals,
             Self::RustlsChacha | Self::RustlsAes | Self::RustlsBbr | Self::RustlsMutual => Program::Rivals,
+            Self::Tonic | Self::Tarpc => Program::Rivals,
             _ => Program::This,
         }
     }
 
     pub(crate) fn runs(self, scenario: Scenario) -> bool {
         match self {
+            Self::SeptaNamed | Self::Tonic | Self::Tarpc => scenario.makes_calls(),
+            _ if scenario.makes_calls() => {
+                matches!(self, Self::Septa | Self::SeptaTls | Self::SeptaQuic | Self::RustLibp2p)
+            }
             Self::SeptaBatch | Self::SeptaHost => scenario == Scenario::Channel,
             Self::SeptaBbr | Self::SeptaQuicBbr | Self::QuinnBbr | Self::RustlsBbr => scenario == Scenario::Upload,
             // A line is too slow for the cipher to matter.
@@ -86,6 +95,7 @@ impl Variant {
             Self::SeptaQuicBbr => Some(node::main::<Septa<WithBbr<OverQuic>>>(arguments)),
             Self::SeptaBatch => Some(node::main::<SeptaNode<Defaults, true>>(arguments)),
             Self::SeptaHost => Some(node::main::<SeptaHost>(arguments)),
+            Self::SeptaNamed => Some(node::calls_main::<SeptaCalls<Defaults, true>>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
             Self::Tcp => Some(node::main::<Tcp>(arguments)),
             _ => None,
@@ -94,7 +104,9 @@ impl Variant {
 }
 
 fn run_septa<S: Setup>(arguments: &[String]) -> ExitCode {
-    if arguments.iter().any(|argument| argument == Scenario::Channel.name()) {
+    if node::makes_calls(arguments) {
+        node::calls_main::<SeptaCalls<S, false>>(arguments)
+    } else if arguments.iter().any(|argument| argument == Scenario::Channel.name()) {
         node::main::<SeptaNode<S, false>>(arguments)
     } else {
         node::main::<Septa<S>>(arguments)
