@@ -22,6 +22,8 @@ use super::cbor_decoder::Decoder;
 const SELF_DESCRIBED: &[u8] = &[0xd9, 0xd9, 0xf7];
 /// Levels of nesting, including the innermost value, as in `serde_json`. Stops a peer from overflowing the stack.
 const MAX_DEPTH: usize = 128;
+/// Saves a short message the first reallocations, as in `serde_json`.
+const INITIAL_CAPACITY: usize = 128;
 
 /// The error of [`Reader`] and [`Writer`], which cannot fail. It makes the error types of this module unique.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +38,7 @@ pub(crate) fn is_own_error<E>() -> bool {
 }
 
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
-    let mut serializer = Serializer::new(Writer(Vec::new()));
+    let mut serializer = Serializer::new(Writer(Vec::with_capacity(INITIAL_CAPACITY)));
     match value.serialize(&mut serializer) {
         Ok(()) => Ok(serializer.into_inner().0),
         Err(EncodeError::Custom(cause)) => Err(cause.into()),
@@ -102,7 +104,7 @@ impl enc::Write for Writer {
 
 pub(super) struct Reader<'de> {
     pub(super) rest: &'de [u8],
-    levels_left: usize,
+    pub(super) levels_left: usize,
 }
 
 impl<'de> dec::Read<'de> for Reader<'de> {

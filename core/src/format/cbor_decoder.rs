@@ -22,6 +22,8 @@ type Error = DecodeError<Marker>;
 
 /// The tag of a list that is a set, as Python writes it.
 const SET_TAG: &[u8] = &[0xd9, 0x01, 0x02];
+/// Precedes a number of one byte. Lower numbers stand for themselves.
+const ONE_BYTE: u8 = 0x18;
 
 pub(super) struct Decoder<'de>(pub(super) Reader<'de>);
 
@@ -41,6 +43,34 @@ impl<'de> Decoder<'de> {
         let is_null = matches!(self.peek(), marker::NULL | marker::UNDEFINED);
         self.0.advance(is_null.into());
         is_null
+    }
+
+    /// Takes a number of one byte. A `Vec<u8>` has one for each element, and `cbor4ii` takes several times as long.
+    #[inline]
+    fn take_byte(&mut self) -> Option<u8> {
+        let ([byte @ ..ONE_BYTE, rest @ ..] | [ONE_BYTE, byte, rest @ ..]) = self.0.rest else { return None };
+        self.0.rest = rest;
+        Some(*byte)
+    }
+
+    /// Passes over one item.
+    fn skip(&mut self) -> Result<(), Error> {
+        let (len, has_keys) = match self.major() {
+            major::ARRAY => (types::Array::len(&mut self.0)?, false),
+            major::MAP => (types::Map::len(&mut self.0)?, true),
+            _ => return Strict::new(&mut self.0).deserialize_ignored_any(IgnoredAny).map(drop),
+        };
+        self.items(len, |items| {
+            while items.advance()? {
+                if has_keys {
+                    items.decoder.skip()?;
+                }
+                if items.decoder.0.levels_left == 0 || items.decoder.take_byte().is_none() {
+                    items.decoder.skip()?;
+                }
+            }
+            Ok(())
+        })
     }
 
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
@@ -110,9 +140,22 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     strict! {
         deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+        deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_bool deserialize_char deserialize_str deserialize_string
-        deserialize_identifier deserialize_ignored_any
+        deserialize_identifier
+    }
+
+    #[inline]
+    fn deserialize_u8<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.take_byte() {
+            Some(byte) => visitor.visit_u8(byte),
+            None => Strict::new(&mut self.0).deserialize_u8(visitor),
+        }
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.skip()?;
+        visitor.visit_unit()
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
