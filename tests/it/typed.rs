@@ -21,8 +21,15 @@ pub(crate) fn with_server<F>(test: fn(Context, Node) -> F)
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {
-    Test::new()
-        .faults([])
+    with_server_in(Test::new(), test);
+}
+
+/// Works like [`with_server`], with the settings of `base`.
+pub(crate) fn with_server_in<F>(base: Test, test: fn(Context, Node) -> F)
+where
+    F: Future<Output = Result<()>> + Send + 'static,
+{
+    base.faults([])
         .host("server", |cx| async move {
             cx.shared(|server: &mut Option<Node>| *server = Some(cx.node().clone()));
             Ok(())
@@ -222,6 +229,23 @@ fn a_request_dials_its_peer_and_tells_why_that_has_failed() {
         cx.node().keep(format!("{socket}/p2p/{old_peer}"))?;
         let error = same.request(old_peer, &7).await.unwrap_err();
         assert!(error.to_string().contains(&format!("found {}", server.peer_id())), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_format_is_also_checked_after_an_untyped_message() {
+    with_server(|cx, server| async move {
+        let inbox = server.typed_channel::<i64>("numbers", Format::Cbor)?;
+        let numbers = cx.node().typed_channel::<i64>("numbers", Format::Json)?;
+        numbers.untyped().send(server.peer_id(), [1]).await?;
+        cx.sleep(3 * SECOND).await;
+        numbers.send(server.peer_id(), &5).await?;
+        cx.sleep(3 * SECOND).await;
+
+        assert_eq!(inbox.recv().await.unwrap().1, 1);
+        assert!(cx.timeout(5 * SECOND, inbox.recv()).await.is_err());
+        assert_eq!(numbers.untyped().take_returned().unwrap().body, "5");
         Ok(())
     });
 }

@@ -456,6 +456,12 @@ impl Sender {
             }
             // Later messages wait for the next connection, or a busy sender would keep this one open.
             self.last_bytes.get_or_insert(self.outbox.unsent_bytes());
+        } else if self.link.format != turn.setup.format
+            && self.session.is_some()
+            && turn.io.transport.takes_rejections(stream)
+        {
+            // Only a greeting names the format.
+            return Some(End::Moved);
         }
 
         if turn.streams.inboxes.is_closed() {

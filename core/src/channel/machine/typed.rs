@@ -79,7 +79,7 @@ impl Channel {
         }
     }
 
-    /// Makes later streams tell their receiver the format, unless the application sends in several.
+    /// Tells the receivers the format, unless the application sends in several.
     #[doc(hidden)]
     pub fn declare_format(&mut self, format: Format) {
         let is_only_one = self.setup.format.is_none_or(|known| known == format.code());

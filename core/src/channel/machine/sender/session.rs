@@ -51,6 +51,8 @@ pub(super) struct Link {
     offer: Option<Receipt>,
     /// Whether the greeting names an earlier session.
     is_resuming: bool,
+    /// The channel's format at the time of the greeting.
+    pub(super) format: Option<u8>,
     /// The end of the last run of rejected messages on this stream.
     rejected_until: u64,
     /// The part of the greeting that the stream has not taken.
@@ -73,6 +75,7 @@ impl Link {
             reader: FrameReader::new(),
             offer: None,
             is_resuming: false,
+            format: None,
             rejected_until: 0,
             greeting: Bytes::new(),
             leaves_at: None,
@@ -112,6 +115,7 @@ impl Sender {
                 let offer = Receipt::offer(ready!(self.poll_receipt(turn, stream))?.session);
                 let resumed = self.last_receipt().filter(|_| self.outbox.unacknowledged() > 0);
                 let format = turn.setup.format.filter(|_| turn.io.transport.takes_rejections(stream));
+                self.link.format = turn.setup.format;
                 self.link.is_resuming = resumed.is_some();
                 self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session, format.unwrap_or(UNDECLARED));
                 *self.link.offer.insert(offer)
