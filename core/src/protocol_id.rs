@@ -6,6 +6,8 @@ use crate::{collections::OrdSet, sync::Arc};
 
 /// Longest protocol name, in bytes. With its newline it has 256 bytes, which every implementation accepts.
 pub const MAX_PROTOCOL_ID_LEN: usize = 255;
+/// Precedes the protocol of typed requests, for the stream that they can share.
+pub(crate) const SHARED_PREFIX: &str = "/septa/shared/1.0.0";
 
 /// The name of a protocol, such as `/ipfs/ping/1.0.0`. Cheap to clone.
 ///
@@ -47,6 +49,17 @@ impl ProtocolId {
     pub const fn from_static(name: &'static str) -> Self {
         assert!(is_valid(name.as_bytes()), "not a protocol name");
         Self(Repr::Static(name))
+    }
+
+    /// False for another form of a protocol, which identify does not list.
+    #[doc(hidden)]
+    pub fn is_listed(&self) -> bool {
+        !self.as_str().starts_with(SHARED_PREFIX)
+    }
+
+    /// Returns the protocol of which this is another form.
+    pub(crate) fn listed_form(&self) -> Option<Self> {
+        Self::new(self.as_str().strip_prefix(SHARED_PREFIX)?).ok()
     }
 
     /// Returns the name.

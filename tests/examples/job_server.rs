@@ -1,6 +1,7 @@
 //! The server for the tests that restart real processes: `job_server [LISTEN [KEY_FILE]]`.
 //!
 //! A job is a number, and every tenth takes a second. The server prints each, and shuts down at the end of its input.
+//! It answers a typed request of `/back/1` by sending it back to its caller.
 
 use std::{env, io, time::Duration};
 
@@ -17,6 +18,12 @@ async fn main() -> septa::Result<()> {
 
     let node = septa::start_node(Node::builder(identity)).await?;
     let jobs = node.requests("jobs", RequestOptions::default())?.typed::<u64, u64>(Format::Json);
+    let back = node.typed_requests::<(u32, u32), Option<u32>>("/back/1", Format::Json)?;
+    back.clone().serve(move |peer, numbers| {
+        let response = back.request(peer, &numbers);
+        async { response.await.ok()? }
+    });
+
     let address = node.bind(listen).await?;
     println!("listening on {address}");
 

@@ -7,7 +7,7 @@ use septa::{
     sim::{Context, LinkOptions, Test, Transport},
 };
 
-use crate::typed::with_server;
+use crate::typed::{with_server, with_server_in};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -274,12 +274,15 @@ fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
         };
 
         let mut events = server.events();
-        let (job, _, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
+        let (job, shutdown, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
         let is_reported = from_fn(|| events.try_next()).any(|event| matches!(event, Event::Undelivered(_)));
-        assert_eq!([job.is_ok(), !is_reported, response.is_ok()], [ends; 3]);
+        assert_eq!([job.is_ok(), shutdown.is_ok(), !is_reported, response.is_ok()], [ends; 4]);
         Ok(())
     }
     with_server(|cx, server| check(cx, server, 10 * SECOND, 5 * SECOND, false));
+    with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| {
+        check(cx, server, 10 * SECOND, 5 * SECOND, false)
+    });
     with_server(|cx, server| check(cx, server, 29 * SECOND, Duration::MAX, true));
     with_server(|cx, server| check(cx, server, 33 * SECOND, Duration::MAX, false));
 }
@@ -299,6 +302,7 @@ fn a_stream_that_its_own_task_holds_fails_a_checked_shutdown_only_if_data_is_lef
         Ok(())
     }
     with_server(|cx, server| check(cx, server, b""));
+    with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| check(cx, server, b""));
     with_server(|cx, server| check(cx, server, b"rest"));
 }
 

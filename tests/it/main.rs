@@ -4,6 +4,7 @@
 
 mod draining;
 mod duplicates;
+mod frequent_calls;
 mod fuzzed_handler;
 mod fuzzing;
 mod losses;

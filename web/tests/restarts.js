@@ -42,3 +42,28 @@ test('no request fails or is handled twice while its server restarts', async () 
   handled.sort((one, other) => one - other)
   assert.deepEqual(handled, await answered)
 })
+
+test('a page calls and serves the typed requests of Rust', async () => {
+  const server = start(JOB_SERVER, 'ws://127.0.0.1:0')
+  const address = await server.prints(/\/ip4\S+\/p2p\/\w{52}/)
+
+  const total = await page.evaluate(async (address) => {
+    const node = await septa.createNode()
+    const requests = node.requests('/back/1')
+    requests.serve(({ data }) => {
+      const [a, b] = JSON.parse(tools.text(data))
+      return JSON.stringify(a + b)
+    })
+
+    let total = 0
+    for (let number = 1; number <= 100; number++) {
+      total = JSON.parse(tools.text(await requests.request(address, JSON.stringify([total, number]))))
+    }
+    await node.close()
+    return total
+  }, address)
+  assert.equal(total, 5050)
+
+  server.child.stdin.end()
+  assert.deepEqual(await once(server.child, 'close'), [0, null])
+})

@@ -122,3 +122,16 @@ fn a_connected_peer_is_pinged_and_stopped_comes_last() {
     assert!(matches!(pair.a.events[..], [.., Event::Closed { was_open: true, .. }, Event::Stopped]));
     assert_fails(pair.a.host.connect(0, &pair.address()), Denied, "shutting down");
 }
+
+#[test]
+fn the_settings_of_keep_alive_decide_when_a_silent_peer_is_given_up() {
+    let short = [("keep_alive_interval_ms", 1000), ("keep_alive_timeout_ms", 2000)];
+    for (settings, is_closed) in [(&short[..], true), (&short[..1], false), (&short[1..], false)] {
+        let mut pair = Pair::joined(settings);
+        pair.a.room = 0;
+        for second in 1..10 {
+            pair.settle_at(second * SECOND);
+        }
+        assert_eq!(pair.b.events.iter().any(|event| matches!(event, Event::Closed { .. })), is_closed, "{settings:?}");
+    }
+}

@@ -34,6 +34,13 @@ impl Payload<'_> {
             Self::Shared(bytes) => bytes,
         }
     }
+
+    pub(crate) fn to_bytes(self) -> Bytes {
+        match self {
+            Self::Copied(bytes) => Bytes::copy_from_slice(bytes),
+            Self::Shared(bytes) => bytes.clone(),
+        }
+    }
 }
 
 impl<'m> From<&'m [u8]> for Payload<'m> {

@@ -17,7 +17,9 @@ pub struct ChannelName(Arc<str>);
 
 /// The text is not the name of a channel.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a channel name: it must have 1 to 64 of A-Z, a-z, 0-9, '_' and '-'")]
+#[error(
+    "not a channel name: it must have 1 to 64 of A-Z, a-z, 0-9, '_' and '-'; a channel also takes one like /chat/1"
+)]
 pub struct InvalidChannelName;
 
 /// The kind of protocol that a name is used for.

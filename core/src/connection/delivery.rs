@@ -55,6 +55,7 @@ impl Connection {
     /// The deadline is extended if the request or its response may be queued behind other data: the transport has
     /// refused bytes, or the connection has been busy. A ping then detects when the request has arrived, and the peer
     /// has `timeout` from that moment. The wait for that ends after 60 s without progress, and after 30 minutes.
+    #[doc(hidden)]
     pub fn later_deadline(&mut self, now: Instant, request: &mut Delivery, timeout: Duration) -> Option<Instant> {
         self.advance(now);
         let was_blocked = self.last_blocked().is_some_and(|at| at >= request.sent_at);

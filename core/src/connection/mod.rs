@@ -18,6 +18,7 @@ mod intake;
 mod mux;
 mod negotiation;
 mod open_retry;
+mod peer_reads;
 mod phase;
 mod private;
 mod receive;
@@ -52,6 +53,7 @@ pub use event::Event;
 pub(crate) use intake::{Allowance, End, Intake};
 pub use negotiation::YAMUX;
 pub use open_retry::open_retry_delay;
+pub use peer_reads::PeerReads;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
 pub use security::Security;
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
@@ -407,6 +409,7 @@ impl Connection {
     /// stream data.
     ///
     /// For a driver that shares blocks among many connections. Does nothing unless the connection is open or draining.
+    #[doc(hidden)]
     pub fn lend_spare_blocks(&mut self, spares: &mut SpareBlocks) {
         if let Phase::Open(streams) = &mut self.phase
             && let Some(session) = streams.session.yamux_mut()
@@ -416,6 +419,7 @@ impl Connection {
     }
 
     /// Moves the full-size blocks of the connection's list to `spares`, and frees those for which there is no room.
+    #[doc(hidden)]
     pub fn reclaim_spare_blocks(&mut self, spares: &mut SpareBlocks) {
         if let Phase::Open(streams) = &mut self.phase
             && let Some(session) = streams.session.yamux_mut()

@@ -46,7 +46,7 @@ impl Negotiation {
     }
 
     pub(super) fn of_inbound_stream(served: ProtocolSet) -> Self {
-        Self::Listener(Listener::new(served))
+        Self::Listener(Listener::new(served).with_builtin(super::peer_reads::PROTOCOL))
     }
 
     /// Negotiates an inbound stream, and holds proposals outside `served` until [`release`](Self::release).

@@ -88,6 +88,7 @@ impl Connection {
 
     /// Takes the output of a detached record side; replaces [`handle_recv`](Self::handle_recv) after
     /// [`detach_records`](Self::detach_records). Does nothing if the record side is not detached.
+    #[doc(hidden)]
     pub fn handle_opened(&mut self, now: Instant, opened: &Opened<'_>) {
         let Records::Detached { inside_record, .. } = &mut self.records else { return };
         *inside_record = opened.inside_record;

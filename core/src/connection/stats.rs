@@ -87,6 +87,8 @@ pub(super) struct ProtocolCounters(Box<[ProtocolStats]>);
 
 impl ProtocolCounters {
     pub(super) fn add(&mut self, protocol: &ProtocolId, traffic: Traffic, is_open: bool) {
+        let listed = protocol.listed_form();
+        let protocol = listed.as_ref().unwrap_or(protocol);
         let known = self.0.iter_mut().find(|stats| stats.protocol == *protocol);
         if let Some(stats) = known {
             stats.streams = stats.streams.saturating_add(1);

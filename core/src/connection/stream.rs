@@ -190,6 +190,15 @@ impl Stream<'_> {
         }
     }
 
+    /// Makes the connection report a loss of the output from now on, as if the stream were finished after each write.
+    #[doc(hidden)]
+    pub fn track_responses(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.best_effort_from = None;
+            entry.carries_responses = true;
+        }
+    }
+
     /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
     #[doc(hidden)]
     pub fn set_idle(&mut self, is_idle: bool) {
@@ -355,6 +364,7 @@ impl Stream<'_> {
                 let len = len(&read);
                 entry.traffic.count_received(len);
                 entry.has_response |= len > 0;
+                entry.is_read_blocked = false;
                 Ok(read)
             }
             Err(yamux::ReadError::Blocked) if is_lost => {
@@ -362,6 +372,7 @@ impl Stream<'_> {
             }
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
+                entry.is_read_blocked = true;
                 entry.awaits_response = entry.finished || entry.is_finishing();
                 if entry.is_answer_held()
                     && let Some(streams) = self.connection.any_streams()

@@ -287,6 +287,7 @@ impl Streams {
     /// Stops reading for the application.
     pub(super) fn stop(&mut self, id: StreamId, code: u32) {
         let Some((session, entry)) = self.held(id) else { return };
+        entry.is_read_blocked = false;
         if matches!(entry.state, EntryState::Negotiating(_)) {
             entry.stop_when_agreed.get_or_insert(code);
         } else {

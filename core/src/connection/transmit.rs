@@ -173,6 +173,7 @@ impl Connection {
     /// Afterwards, take output from [`poll_frames`](Self::poll_frames) and seal it with the [`RecordSealer`]. Open
     /// input with the [`RecordOpener`] and pass it to [`handle_opened`](Self::handle_opened). All other calls are
     /// unaffected.
+    #[doc(hidden)]
     pub fn detach_records(&mut self) -> Option<(RecordSealer, RecordOpener)> {
         if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() || self.wraps_records() {
             return None;
@@ -195,6 +196,7 @@ impl Connection {
     ///
     /// # Errors
     /// `out` is too short, or the record side was not detached. The state is unchanged.
+    #[doc(hidden)]
     pub fn poll_frames<'o>(&mut self, now: Instant, out: &'o mut [u8]) -> Result<Framed<'o>, TransmitError> {
         check_room(out)?;
         let Records::Detached { .. } = self.records else { return Err(TransmitError::Attached) };
@@ -213,6 +215,7 @@ impl Connection {
     ///
     /// `None` changes nothing and means that those two calls are needed: for example, other output is due, the peer's
     /// window is too small, or the write would fail.
+    #[doc(hidden)]
     pub fn frame_write<'o>(&mut self, id: StreamId, data: &[u8], out: &'o mut [u8]) -> Option<(usize, Framed<'o>)> {
         let (Phase::Open(streams), Records::Detached { .. }) = (&self.phase, &self.records) else { return None };
         if out.len() < MIN_TRANSMIT || !self.sealed_output.is_empty() || !streams.would_frame_alone(id, data.len()) {

@@ -121,6 +121,16 @@ impl Transport for Host {
         self.connection_ref(stream.connection).is_some_and(|connection| connection.takes_rejections())
     }
 
+    fn is_closing(&mut self, stream: StreamId) -> bool {
+        self.connection_ref(stream.connection).is_some_and(|connection| !connection.is_open())
+    }
+
+    fn track_responses(&mut self, stream: StreamId) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.track_responses();
+        }
+    }
+
     fn is_unhandled(&mut self, stream: StreamId) -> bool {
         self.stream(stream).is_some_and(|stream| stream.is_unhandled())
     }

@@ -111,6 +111,16 @@ pub trait Transport {
         false
     }
 
+    /// Whether the connection of a stream has begun to close. A [held](Self::hold) stream becomes ready then.
+    #[doc(hidden)]
+    fn is_closing(&mut self, _stream: StreamId) -> bool {
+        false
+    }
+
+    /// Calls [`Stream::track_responses`](crate::connection::Stream::track_responses).
+    #[doc(hidden)]
+    fn track_responses(&mut self, _stream: StreamId) {}
+
     /// Calls [`Stream::is_unhandled`](crate::connection::Stream::is_unhandled).
     #[doc(hidden)]
     fn is_unhandled(&mut self, _stream: StreamId) -> bool {

@@ -27,6 +27,8 @@ use crate::{ProtocolId, ProtocolSet};
 pub struct Listener {
     state: State,
     supported: ProtocolSet,
+    /// A further protocol, which the connection itself serves.
+    builtin: Option<&'static ProtocolId>,
     /// Proposals that are not supported are held instead of refused.
     holding: bool,
     /// Proposals refused so far.
@@ -60,6 +62,7 @@ impl Listener {
         Self {
             state: State::AwaitHeader,
             supported,
+            builtin: None,
             holding: false,
             refused: 0,
             reader: Reader::default(),
@@ -72,6 +75,11 @@ impl Listener {
     /// A proposal in `supported` is accepted immediately. While one [is held](Self::is_held), no input is consumed.
     pub fn holding(supported: ProtocolSet) -> Self {
         Self { holding: true, ..Self::new(supported) }
+    }
+
+    /// Also accepts `protocol`.
+    pub(crate) fn with_builtin(self, protocol: &'static ProtocolId) -> Self {
+        Self { builtin: Some(protocol), ..self }
     }
 
     /// Whether a proposal is waiting for [`release`](Self::release).
@@ -107,7 +115,10 @@ impl Listener {
             let rest = data.get(taken..).unwrap_or_default();
             match self.reader.read(rest) {
                 Ok((count, Some(text))) => {
-                    let message = Message::classify(text, &self.supported, self.holding);
+                    let message = match self.builtin {
+                        Some(builtin) if builtin.as_str() == text => Message::Served(builtin.clone()),
+                        _ => Message::classify(text, &self.supported, self.holding),
+                    };
                     taken = taken.saturating_add(count);
                     self.handle_message(message);
                 }

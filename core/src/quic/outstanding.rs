@@ -46,6 +46,13 @@ impl Session {
         }
     }
 
+    /// Notes whether the peer has all that an unfinished stream has sent. The library reports only the end of a stream.
+    pub(crate) fn check_acknowledged(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_in_flight() && stream.queued() == 0) {
+            stream.is_acknowledged = self.quic.is_acknowledged(to_wire(id));
+        }
+    }
+
     pub(crate) fn outstanding(&self, id: StreamId, purpose: Purpose) -> Outstanding {
         match self.streams.get(&id).filter(|_| purpose != Purpose::Untracked) {
             Some(stream) if purpose.tracks_queue() && stream.queued() > 0 => Outstanding::Unsent,

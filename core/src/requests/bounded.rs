@@ -19,6 +19,7 @@ const STREAMS_PER_PEER: usize = 2;
 impl Requests {
     /// Lowers the limits of requests that have no streams yet. Returns the most heap that they can then use, in bytes.
     pub(super) fn lower_limits(&mut self, scale: Scale) -> usize {
+        self.setup.sharing = None;
         let default = RequestOptions::default();
         let options = &mut self.setup.options;
         let config = &mut options.config;

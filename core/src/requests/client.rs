@@ -1,9 +1,9 @@
 //! The requesting side: lines requests up for each peer, opens their streams, and keeps their deadlines.
 
+mod shared;
+
 use alloc::boxed::Box;
 use core::{mem, slice, task::Poll, time::Duration};
-
-use bytes::Bytes;
 
 use super::{
     calls::{Call, Calls},
@@ -12,13 +12,14 @@ use super::{
     outbound::{Attempt, Exchange, Multiplexed, Next},
     peer::{MAX_PENDING, MAX_STREAMS, Peer},
     setup::Setup,
+    sharing::{self, Demand},
 };
 use crate::{
     Instant, PeerId,
     channel::{
         Payload,
         message::TooLong,
-        rpc::{self, ClientStats, answering::Mode, exchange::Requester},
+        rpc::{self, ClientStats, PART_LEN, answering::Mode, exchange::Requester},
     },
     collections::OrdMap,
     connection::codes::stream::NO_ERROR,
@@ -38,6 +39,9 @@ pub(super) struct Client {
     due_streams: UniqueQueue<StreamId>,
     /// When the peers with waiting requests are dialed or asked again.
     attempts: Deadlines<PeerId>,
+    demand: Demand,
+    /// When each shared stream is next checked for use.
+    periods: Deadlines<StreamId>,
     is_closed: bool,
 }
 
@@ -63,10 +67,7 @@ impl Client {
             span.end(Err(error.code()));
             return Err(error);
         }
-        let body = match body {
-            Payload::Shared(bytes) => bytes.clone(),
-            Payload::Copied(bytes) => Bytes::copy_from_slice(bytes),
-        };
+        let body = body.to_bytes();
         let deadline = now.saturating_add(timeout);
         let id = self.calls.begin(Call { peer, began: now, deadline, body, is_dial_explicit, sent: None, span });
 
@@ -84,12 +85,16 @@ impl Client {
             _ if len > max => Err(RequestError::TooLong { peer, error: TooLong { len, max } }),
             _ if self.is_closed => Err(RequestError::Closed { protocol: setup.protocol.clone() }),
             _ if peer == setup.local => Err(RequestError::ToSelf { protocol: setup.protocol.clone() }),
-            None if self.peers.len() >= options.max_peers => Err(RequestError::TooManyPeers { max: options.max_peers }),
+            None if self.is_at(options.max_peers) => Err(RequestError::TooManyPeers { max: options.max_peers }),
             Some(to) if to.waiting.len().saturating_sub(self.room(setup, to)) >= options.config.max_waiting => {
                 Err(RequestError::TooManyWaiting { peer })
             }
             _ => Ok(()),
         }
+    }
+
+    fn is_at(&self, max_peers: usize) -> bool {
+        self.peers.len().checked_sub(max_peers).is_some_and(|excess| excess >= self.idle_peers())
     }
 
     /// The number of a peer's requests that need not wait for others to end.
@@ -100,7 +105,10 @@ impl Client {
                 let current = self.current(peer).filter(|current| current.client.is_ready());
                 current.map_or(0, |current| config.max_pending.saturating_sub(current.calls.len()))
             }
-            Mode::Exchange => peer.max_exchanges(setup).saturating_sub(peer.streams),
+            Mode::Exchange => {
+                let shared = self.current(peer).map_or(0, |shared| shared.calls.len());
+                peer.max_exchanges(setup).saturating_sub(peer.streams).saturating_sub(shared)
+            }
         }
     }
 
@@ -149,7 +157,10 @@ impl Client {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0;
-        if is_due { Some(Instant::EPOCH) } else { earlier(self.calls.deadlines.next(), self.attempts.next()) }
+        if is_due {
+            return Some(Instant::EPOCH);
+        }
+        earlier(self.calls.deadlines.next(), earlier(self.attempts.next(), self.periods.next()))
     }
 
     /// Fails every request. The next round resets the streams.
@@ -208,7 +219,11 @@ impl Client {
         while let Some(peer) = self.attempts.pop_due(io.now) {
             self.due_peers.push(peer);
         }
+        while let Some(stream) = self.periods.pop_due(io.now) {
+            self.end_period(io, stream);
+        }
         while let Some(peer) = self.due_peers.pop() {
+            self.check_current(io, peer);
             match setup.mode {
                 Mode::Multiplexed => self.send_multiplexed(io, setup, peer),
                 Mode::Exchange => self.send_exchanges(io, setup, peer),
@@ -240,9 +255,9 @@ impl Client {
         self.forget_if_idle(id);
     }
 
-    /// Moves waiting requests to the peer's stream, after opening one if it has none that will last.
-    fn send_multiplexed(&mut self, io: &mut Io<'_>, setup: &Setup, id: PeerId) -> Option<()> {
-        let peer = self.peers.get_mut(&id)?;
+    /// Gives a peer's multiplexed stream no more requests if its connection will not last.
+    fn check_current(&mut self, io: &mut Io<'_>, id: PeerId) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
         if let Some(replaced) = peer.current.take_if(|current| !io.transport.takes_streams(current.connection)) {
             self.due_streams.push(replaced);
         }
@@ -250,7 +265,11 @@ impl Client {
             // Only for the further changes that this asks for.
             io.connection_to(id);
         }
+    }
 
+    /// Moves waiting requests to the peer's stream, after opening one if it has none.
+    fn send_multiplexed(&mut self, io: &mut Io<'_>, setup: &Setup, id: PeerId) -> Option<()> {
+        let peer = self.peers.get_mut(&id)?;
         if peer.current.is_none() && !peer.waiting.is_empty() {
             let connection = peer.route.connection(io, id)?;
             let versions = setup.tracing.as_ref().map(|(_, [plain, traced])| [traced.clone(), plain.clone()]);
@@ -262,7 +281,7 @@ impl Client {
             io.transport.set_best_effort(stream, true);
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
-            let shared = Multiplexed { client, calls: OrdMap::new(), takes_contexts, uncounted: 0 };
+            let shared = Multiplexed::new(client, takes_contexts);
             self.streams.insert(stream, (id, Outbound::Multiplexed(Box::new(shared))));
             peer.current = Some(stream);
             peer.streams = peer.streams.saturating_add(1);
@@ -294,20 +313,22 @@ impl Client {
         None
     }
 
-    /// Opens a stream for each waiting request that there is room for.
+    /// Opens a stream for each waiting request that there is room for, and that no shared stream takes.
     fn send_exchanges(&mut self, io: &mut Io<'_>, setup: &Setup, id: PeerId) -> Option<()> {
-        let peer = self.peers.get_mut(&id)?;
         loop {
+            let shared = self.send_shared(io, setup, id).unwrap_or(0);
+            let peer = self.peers.get_mut(&id)?;
             let call_id = *peer.waiting.first()?;
             let call = self.calls.open.get_mut(&call_id)?;
             let connection = peer.route.connection(io, id)?;
 
-            let is_surplus = peer.streams >= setup.safe_exchanges();
+            let in_flight = peer.streams.saturating_add(shared);
+            let is_surplus = in_flight >= setup.safe_exchanges();
             if is_surplus && peer.takes_surplus.is_none() {
                 peer.takes_surplus = Some(io.transport.is_septa(connection));
             }
-            if peer.streams >= peer.max_exchanges(setup) {
-                peer.route.obstacle = Some(peer.limit_of_exchanges(setup));
+            if in_flight >= peer.max_exchanges(setup) {
+                peer.route.obstacle = Some(peer.limit_of_exchanges(setup, in_flight));
                 return None;
             }
             let Some(stream) = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)
@@ -341,6 +362,7 @@ impl Client {
 
     fn drive_stream(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) {
         if let Some(peer) = setup.tracing.as_ref().and_then(|_| self.negotiating(stream)) {
+            self.check_current(io, peer);
             self.send_multiplexed(io, setup, peer);
             if self.negotiating(stream).is_some() {
                 return;
@@ -356,10 +378,17 @@ impl Client {
         let calls = &mut self.calls;
         let now = io.now;
         let mut messages = MessageCounts::default();
-        let mut finish = |id, attempt| {
-            messages.add(MessageCounts::received(matches!(attempt, Attempt::Ended(Ok(_))).into()));
+        let is_shared = matches!(outbound, Outbound::Multiplexed(shared) if shared.sharing.is_some());
+        let mut could_share = false;
+        let mut finish = |call, attempt| {
+            let attempt = if is_shared { sharing::as_exchange(setup, id, attempt) } else { attempt };
+            if let Attempt::Ended(Ok(response)) = &attempt {
+                messages.add(MessageCounts::received(1));
+                let is_short = |call: &Call| call.body.len().max(response.len()) <= PART_LEN;
+                could_share = !is_shared && setup.sharing.is_some() && calls.open.get(&call).is_some_and(is_short);
+            }
             if let Some(peer) = &mut peer {
-                peer.end_attempt(calls, id, (now, stream.connection), attempt);
+                peer.end_attempt(calls, call, (now, stream.connection), attempt);
             }
         };
         let next = match outbound {
@@ -376,17 +405,21 @@ impl Client {
 
         let has_room = matches!(outbound, Outbound::Multiplexed(shared) if shared.client.is_ready());
         let is_going_away = matches!(outbound, Outbound::Multiplexed(shared) if shared.is_going_away());
+        if could_share {
+            self.count_demand(io, setup, id, stream);
+        }
 
         match next {
             Next::Wait => {}
             Next::Turn => self.due_streams.push(stream),
             Next::Release(reset) => {
                 self.streams.remove(&stream);
+                self.periods.stop(stream);
                 io.transport.release(stream, reset);
             }
         }
 
-        let Some(peer) = peer else { return };
+        let Some(peer) = self.peers.get_mut(&id) else { return };
         let has_ended = matches!(next, Next::Release(_));
         if !peer.waiting.is_empty() && (has_ended || is_going_away || (has_room && is_current)) {
             self.due_peers.push(id);
@@ -395,7 +428,11 @@ impl Client {
             peer.current = None;
         }
         if has_ended {
-            peer.streams = peer.streams.saturating_sub(1);
+            if is_shared {
+                peer.has_shared_stream = false;
+            } else {
+                peer.streams = peer.streams.saturating_sub(1);
+            }
             self.forget_if_idle(id);
         }
     }
@@ -416,7 +453,11 @@ impl Client {
     }
 
     fn forget_if_idle(&mut self, id: PeerId) {
-        if self.peers.get(&id).is_some_and(|peer| peer.waiting.is_empty() && peer.streams == 0) {
+        if self
+            .peers
+            .get(&id)
+            .is_some_and(|peer| peer.waiting.is_empty() && peer.streams == 0 && !peer.has_shared_stream)
+        {
             self.peers.remove(&id);
             self.attempts.stop(id);
         }

@@ -1,6 +1,6 @@
 //! The framing and the limits of typed requests. The bindings use them without serde.
 
-use super::{RequestOptions, Requests, RequestsError};
+use super::{RequestOptions, Requests, RequestsError, sharing};
 use crate::{PeerId, ProtocolId, machine::AcceptError};
 
 /// Longest response in bytes, as in rust-libp2p. Stops a server from filling the memory of its client.
@@ -22,6 +22,7 @@ impl Requests {
         let mut requests = Self::unprefixed_exchanges(local, protocol, options)?;
         requests.setup.max_foreign_exchanges = MAX_FOREIGN_EXCHANGES;
         requests.setup.max_response_len = requests.setup.max_response_len.max(MAX_RESPONSE_LEN);
+        requests.setup.sharing = sharing::protocols(&requests.setup);
         Ok(requests)
     }
 }

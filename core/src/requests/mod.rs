@@ -17,6 +17,7 @@ mod outbound;
 mod peer;
 mod server;
 mod setup;
+mod sharing;
 #[cfg(feature = "typed")]
 mod typed;
 
@@ -130,6 +131,9 @@ impl Requests {
     pub fn set_inbound_limits(&mut self, limits: InboundLimits) {
         self.inbound_limits = limits;
         self.server.limits = limits.resolve(self.setup.options.priority);
+        if self.server.limits.is_some() {
+            self.server.stop_sharing();
+        }
     }
 
     /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.
@@ -234,6 +238,12 @@ impl Requests {
         self.server.answering()
     }
 
+    /// Whether several requests are under way, so that their output is better sent in one round.
+    #[doc(hidden)]
+    pub fn is_busy(&self) -> bool {
+        !self.server.has_urgent_answer && (self.client.calls.open.len() > 1 || self.answering() > 0)
+    }
+
     /// Closes both sides. [`Event::Closed`] follows. A shutdown of the node does this once all requests are answered.
     ///
     /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent, and
@@ -268,6 +278,10 @@ impl Protocol for Requests {
 
     fn protocols(&self) -> &[ProtocolId] {
         self.setup.tracing.as_ref().map_or(slice::from_ref(&self.setup.protocol), |(_, both)| both)
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        self.setup.sharing.as_ref().map_or(self.protocols(), |both| both)
     }
 
     fn inbound_limits(&self) -> InboundLimits {

@@ -9,13 +9,14 @@ use super::{
     error::{Refusal, RequestError, Violation},
     event::OutboundId,
     setup::CHUNKS_PER_TURN,
+    sharing::{READY, Sharing},
 };
 use crate::{
     PeerId,
     channel::{
         message,
         rpc::{
-            Answer, Client, Outcome, RequestId,
+            Answer, Client, Outcome, PART_LEN, RequestId,
             exchange::{self, Requester},
         },
         transmit::Source,
@@ -23,7 +24,7 @@ use crate::{
     collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
-        codes::stream::{NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+        codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Io, Obstacle},
     node::DialFailure,
@@ -81,9 +82,15 @@ pub(super) struct Multiplexed {
     pub(super) takes_contexts: Option<bool>,
     /// Requests that are not yet in the totals of the peer.
     pub(super) uncounted: u64,
+    /// Set if the stream stands in for exchanges.
+    pub(super) sharing: Option<Sharing>,
 }
 
 impl Multiplexed {
+    pub(super) fn new(client: Client, takes_contexts: Option<bool>) -> Self {
+        Self { client, calls: OrdMap::new(), takes_contexts, uncounted: 0, sharing: None }
+    }
+
     /// Writes requests, reads responses and handles timeouts. A stream that is not current ends once it is idle.
     pub(super) fn drive(
         &mut self,
@@ -92,6 +99,14 @@ impl Multiplexed {
         is_current: bool,
         finish: Finish<'_>,
     ) -> Next {
+        if let Some(sharing) = self.sharing.as_mut().filter(|sharing| !sharing.is_ready) {
+            match io.transport.poll_read(stream, READY.len()) {
+                Poll::Ready(Ok(first)) if first == READY => sharing.is_ready = true,
+                Poll::Pending if is_current => return Next::Wait,
+                _ => return Next::Release(Some(NO_ERROR)),
+            }
+        }
+
         // After a failed write, earlier responses can still be read. The read after them reports how the stream ended.
         let _ = self.client.write_to(io.transport, stream);
         let mut next = Next::Turn;
@@ -139,6 +154,10 @@ impl Multiplexed {
     /// Passes on the requests that have ended. `rest` is for those that a failed stream has left without an answer.
     fn deliver(&mut self, peer: PeerId, rest: Option<&Attempt>, finish: Finish<'_>) {
         while let Some(Answer { id, outcome }) = self.client.poll_answer() {
+            if let (Some(sharing), Outcome::Response(body)) = (&mut self.sharing, &outcome) {
+                sharing.has_long_response = body.len() > PART_LEN;
+            }
+
             let is_unhandled = self.client.first_unhandled().is_some_and(|first| id >= first);
             let failed = |error| Attempt::Ended(Err(error));
             let attempt = match (outcome, self.client.failure()) {

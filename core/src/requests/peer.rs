@@ -30,7 +30,9 @@ pub(super) struct Peer {
     pub(super) takes_surplus: Option<bool>,
     /// The multiplexed stream that takes new requests. Others, whose connections are being replaced, await responses.
     pub(super) current: Option<StreamId>,
+    /// The number of streams, without a shared one.
     pub(super) streams: usize,
+    pub(super) has_shared_stream: bool,
     /// The connection for new streams may have changed since the last turn.
     pub(super) is_changed: bool,
 }
@@ -41,9 +43,9 @@ impl Peer {
     }
 
     /// Names the limit that [`max_exchanges`](Self::max_exchanges) comes from.
-    pub(super) fn limit_of_exchanges(&self, setup: &Setup) -> Obstacle {
+    pub(super) fn limit_of_exchanges(&self, setup: &Setup, in_flight: usize) -> Obstacle {
         match self.takes_surplus {
-            _ if self.streams >= setup.options.config.max_pending => MAX_PENDING,
+            _ if in_flight >= setup.options.config.max_pending => MAX_PENDING,
             Some(true) => Obstacle::Own("this node's max_answering"),
             _ => Obstacle::PeerAnswering,
         }

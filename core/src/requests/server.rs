@@ -1,5 +1,6 @@
 //! The answering side: reads peers' requests, lends them to the application, and writes its responses.
 
+mod shared;
 mod streams;
 
 use alloc::{boxed::Box, vec::Vec};
@@ -10,6 +11,7 @@ use super::{
     event::{Event, InboundId, Request},
     fault::Fault,
     setup::Setup,
+    sharing::reason_of,
 };
 use crate::{
     ConnectionId, Instant, PeerId,
@@ -21,6 +23,7 @@ use crate::{
         },
     },
     collections::{OrdMap, OrdSet},
+    connection::codes::stream::NO_ERROR,
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
     stream_id::StreamId,
@@ -48,6 +51,8 @@ pub(super) struct Server {
     is_draining: bool,
     /// The number of each peer's requests that a shutdown has cut off, until the next round reports them.
     cut_off: Vec<(PeerId, usize)>,
+    /// Whether an answer since the last round is on a stream that a close of its connection would not wait for.
+    pub(super) has_urgent_answer: bool,
     has_request: bool,
     /// [`Event::Incoming`] was returned, and `next_request` has not returned `None` since.
     is_request_reported: bool,
@@ -73,6 +78,8 @@ struct Inbound {
     has_response: bool,
     /// The code with which a refusal resets an exchange.
     refusal_code: u32,
+    /// Set if the stream stands in for exchanges.
+    shared: Option<shared::Shared>,
 }
 
 struct Taken {
@@ -95,6 +102,7 @@ impl Server {
             faults: Vec::new(),
             is_draining: false,
             cut_off: Vec::new(),
+            has_urgent_answer: false,
             has_request: false,
             is_request_reported: false,
             due: UniqueQueue::default(),
@@ -167,11 +175,19 @@ impl Server {
         let inbound = inbound.ok_or(RespondError::Cancelled)?;
         inbound.awaited.remove(&taken.id);
         inbound.has_response |= answer.is_ok();
+        self.has_urgent_answer |= !inbound.hold.is_set();
+
+        let is_shared = inbound.shared.is_some();
+        let code = (is_shared && answer.is_err()).then(|| reason_of(mem::replace(&mut inbound.refusal_code, NO_ERROR)));
+        if is_shared {
+            // A long response queues nothing before the stream's turn.
+            self.due.push(taken.stream);
+        }
 
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
-                Err(reason) => requests.refuse(taken.id, reason, wake),
+                Err(reason) => requests.refuse(taken.id, code.as_deref().unwrap_or(reason), wake),
             };
             if answered.is_err() {
                 let _ = requests.refuse(taken.id, DROPPED, wake);
@@ -331,6 +347,24 @@ impl Server {
 }
 
 impl Inbound {
+    fn new(requests: RequestStream, not_before: Option<Instant>) -> Self {
+        Self {
+            requests,
+            awaited: OrdMap::new(),
+            flush_until: None,
+            not_before,
+            hold: Hold::default(),
+            has_response: false,
+            refusal_code: NO_ERROR,
+            shared: None,
+        }
+    }
+
+    /// Whether a response or refusal has not been written.
+    fn has_output(&self) -> bool {
+        self.requests.wants_transmit() || self.requests.has_parts()
+    }
+
     fn awaits(&self, taken: &Taken, id: InboundId) -> bool {
         self.awaited.get(&taken.id) == Some(&id)
     }

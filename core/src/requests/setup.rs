@@ -26,6 +26,8 @@ pub(super) struct Setup {
     pub(super) max_inbound_streams: usize,
     /// A further limit of [`safe_exchanges`](Self::safe_exchanges), for protocols that other implementations speak.
     pub(super) max_foreign_exchanges: usize,
+    /// The protocol and that of a [shared stream](super::sharing), if exchanges can move to one.
+    pub(super) sharing: Option<[ProtocolId; 2]>,
     /// The tracer, with the protocol and its version that carries trace contexts.
     pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
 }
@@ -42,6 +44,7 @@ impl Setup {
             max_response_len,
             max_inbound_streams: usize::MAX,
             max_foreign_exchanges: usize::MAX,
+            sharing: None,
             tracing: None,
         }
     }

@@ -17,7 +17,7 @@ use crate::node::{AcceptError, Node};
 pub struct Cluster(Arc<Shared>);
 
 impl Cluster {
-    /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::listen`] first.
+    /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::bind`] first.
     ///
     /// An instance starts a new cluster only if it has no seeds, is one of them, or may
     /// [start alone](ClusterOptions::start_alone). Dropping the future stops the instance.

@@ -244,6 +244,18 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.takes_rejections()))
     }
 
+    pub(crate) fn is_closing(&self) -> bool {
+        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| !core.is_open()))
+    }
+
+    pub(crate) fn track_responses(&self) {
+        self.shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).track_responses();
+            }
+        });
+    }
+
     /// Returns a check for unread input whose sender has left. It locks the connection, so release other locks first.
     pub(crate) fn orphan_check(&self) -> impl FnOnce() -> bool + use<> {
         let shared = self.shared.clone();

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, task::Waker, time::Duration};
 
-use septa_core::{Instant, connection::StreamId};
+use septa_core::{
+    Instant,
+    connection::{PeerReads, StreamId},
+};
 
 use super::inner::{Inner, StreamState};
 
@@ -36,7 +39,21 @@ impl Inner {
         self.has_busy_stream(now, |_, stream| stream.can_end(now, callers))
     }
 
-    /// Whether that shutdown cuts off work if it waits no longer.
+    /// Asks the peer whether it waits, if a busy stream is in the hands of `callers`. True if there can be output.
+    pub(crate) fn update_peer_reads(&mut self, now: Instant, callers: &[Waker], reads: &mut PeerReads) -> bool {
+        let is_in_doubt = self.has_busy_stream(now, |_, stream| stream.user.is_some() && !stream.can_end(now, callers));
+        if is_in_doubt {
+            reads.update(&mut self.core, now);
+        }
+        is_in_doubt
+    }
+
+    /// Whether the peer may wait for a busy stream.
+    pub(crate) fn is_awaited(&mut self, now: Instant, reads: &PeerReads) -> bool {
+        self.has_busy_stream(now, |id, stream| stream.user.is_some() && reads.may_await(id))
+    }
+
+    /// Whether a shutdown cuts off work if it waits no longer.
     pub(crate) fn has_work(&mut self, now: Instant, callers: &[Waker]) -> bool {
         let ids = self.streams.keys().copied();
         let unread: BTreeSet<_> = ids.filter(|id| !self.broken && self.core.stream(*id).has_unread_input()).collect();

@@ -69,7 +69,7 @@ impl Profile {
     pub(super) fn info(&self, listen_addrs: Vec<Multiaddr>) -> Info {
         Info {
             public_key: Some(self.identity.public_key().clone()),
-            protocols: self.protocols().iter().cloned().collect(),
+            protocols: self.protocols().iter().filter(|protocol| protocol.is_listed()).cloned().collect(),
             protocol_version: Some(self.protocol_version.clone()),
             agent_version: Some(self.agent_version.clone()),
             listen_addrs,

@@ -36,6 +36,11 @@ pub(crate) trait Handled: Runnable<AsUnmanaged, Event: Send> + Send + 'static {
     fn close(&mut self);
     fn is_closed(&self) -> bool;
 
+    /// Whether more commands are likely to follow soon.
+    fn is_busy(&self) -> bool {
+        false
+    }
+
     /// Closes a machine that will get no more rounds, so that no future has to wait.
     fn abandon(&mut self) {
         self.close();
@@ -174,11 +179,22 @@ impl<M: Handled> Handle<M> {
 
     /// Gives the machine a command and then a round, which saves waking its task.
     pub(crate) fn with_round<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
+        self.with_round_if(command, |_| true)
+    }
+
+    /// Works like [`with_round`](Self::with_round), but the commands of a [busy](Handled::is_busy) machine share a round.
+    pub(crate) fn with_round_if_idle<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
+        self.with_round_if(command, |machine| !machine.is_busy())
+    }
+
+    fn with_round_if<T>(&self, command: impl FnOnce(&mut M, Instant) -> T, is_due: impl FnOnce(&M) -> bool) -> T {
         let mut state = self.shared.lock();
         let State { carrier, transport, .. } = &mut *state;
         let now = self.shared.runtime.now();
         let result = command(carrier.machine_mut(), now);
-        if let Some(transport) = transport {
+        if let Some(transport) = transport
+            && is_due(carrier.machine())
+        {
             // The deadline tells whether another round is needed.
             let _ = carrier.drive(now, transport);
         }

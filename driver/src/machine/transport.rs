@@ -196,6 +196,16 @@ impl Transport for NodeTransport {
         self.stream(id).is_ok_and(|(stream, _)| stream.takes_rejections())
     }
 
+    fn is_closing(&mut self, id: StreamId) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.is_closing())
+    }
+
+    fn track_responses(&mut self, id: StreamId) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.track_responses();
+        }
+    }
+
     fn is_unhandled(&mut self, id: StreamId) -> bool {
         self.stream(id).is_ok_and(|(stream, _)| stream.is_unhandled())
     }

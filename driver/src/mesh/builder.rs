@@ -20,7 +20,7 @@ use super::{
 use crate::node::Node;
 
 impl Mesh {
-    /// Starts configuring a mesh on `node`. Other peers can only dial the node if it [listens](Node::listen).
+    /// Starts configuring a mesh on `node`. Other peers can only dial the node if it [listens](Node::bind).
     pub fn builder(node: &Node) -> MeshBuilder {
         MeshBuilder {
             node: node.clone(),

@@ -33,6 +33,7 @@ impl Node {
     ///
     /// # Errors
     /// The address is invalid or in use, or the node was shut down. No listener was started.
+    #[doc(alias("listen", "listen_on"))]
     pub async fn bind(&self, address: impl ToMultiaddr) -> Result<Multiaddr, ListenError> {
         let binding = address.to_binding().map_err(ListenError::Address)?;
         let listeners = self.bind_all(&[binding], |address, error| self.report_skipped(address, &error)).await?;

@@ -2,10 +2,11 @@
 //!
 //! Unlike those of `serve`, they have no handler whose end the node could see. So it asks the connections.
 
-use std::{sync::Arc, task::Waker, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, task::Waker, time::Duration};
 
 use septa_core::{
-    Instant,
+    ConnectionId, Instant,
+    connection::PeerReads,
     node::{Event, Undelivered, UndeliveredCause},
 };
 
@@ -26,7 +27,7 @@ pub(super) struct Caller {
     /// Whether it is told if work was cut off.
     ///
     /// A task that works on a stream beside the shutdown, as in `join!`, looks like one that is done with it. So a
-    /// checked shutdown waits for its streams, too.
+    /// checked shutdown waits for its streams, too, and asks their peers whether they wait.
     pub(super) is_checked: bool,
 }
 
@@ -37,6 +38,7 @@ pub(super) struct BusyStreams {
     callers: Vec<Waker>,
     /// Until when the callers' streams are awaited, once a checked shutdown was called.
     awaits_own_until: Option<Instant>,
+    peer_reads: BTreeMap<ConnectionId, PeerReads>,
     pub(super) check_at: Instant,
     pub(super) is_any_busy: bool,
 }
@@ -50,10 +52,11 @@ impl BusyStreams {
             awaits_own_until.get_or_insert(now.saturating_add(wait));
         }
 
-        let mut callers = earlier.map(|earlier| earlier.callers).unwrap_or_default();
+        let (mut callers, peer_reads) =
+            earlier.map(|earlier| (earlier.callers, earlier.peer_reads)).unwrap_or_default();
         callers.retain(|other| other.data() != caller.task.data());
         callers.push(caller.task);
-        Self { callers, awaits_own_until, check_at: Instant::EPOCH, is_any_busy: true }
+        Self { callers, awaits_own_until, peer_reads, check_at: Instant::EPOCH, is_any_busy: true }
     }
 
     /// The tasks whose held streams do not delay the shutdown.
@@ -68,11 +71,20 @@ impl NodeShared {
     pub(super) fn check_busy_streams(&self) {
         let now = self.now();
         let due = self.with_lock(|state| state.shutdown.streams.as_ref().filter(|it| it.check_at <= now).cloned());
-        let Some(streams) = due else { return };
+        let Some(mut streams) = due else { return };
+
+        let connections = self.all_connections();
+        if streams.awaits_own_until.is_some() {
+            for (id, connection) in &connections {
+                let reads = streams.peer_reads.entry(*id).or_default();
+                if connection.with_lock(|inner| inner.update_peer_reads(now, &streams.callers, reads)) {
+                    connection.wake_task();
+                }
+            }
+        }
 
         let unawaited = streams.unawaited_tasks(now);
-        let is_any_busy =
-            self.all_connections().iter().any(|it| it.with_lock(|inner| inner.delays_shutdown(now, unawaited)));
+        let is_any_busy = connections.iter().any(|(_, it)| it.with_lock(|inner| inner.delays_shutdown(now, unawaited)));
         let check_at = now.saturating_add(CHECK_INTERVAL);
         self.with_lock(|state| state.shutdown.streams = Some(BusyStreams { check_at, is_any_busy, ..streams }));
     }
@@ -81,14 +93,16 @@ impl NodeShared {
     pub(super) fn report_busy_streams(&self) {
         let Some(streams) = self.with_lock(|state| state.shutdown.streams.take()) else { return };
         let now = self.now();
-        for connection in self.all_connections() {
+        for (id, connection) in self.all_connections() {
             let Some(peer) = connection.with_lock(|inner| inner.opened()) else { continue };
             let event = Event::Undelivered(Undelivered::new(Some(peer), None, 0, UndeliveredCause::InUse));
 
-            if connection.with_lock(|inner| inner.has_work(now, &streams.callers)) {
+            let reads = streams.peer_reads.get(&id);
+            let is_awaited = reads.is_some_and(|reads| connection.with_lock(|inner| inner.is_awaited(now, reads)));
+            if is_awaited || connection.with_lock(|inner| inner.has_work(now, &streams.callers)) {
                 self.announce(&event);
             } else if streams.awaits_own_until.is_some() && connection.with_lock(|inner| inner.has_work(now, &[])) {
-                // A caller holds a stream with no data left. If it does use it again, that call fails.
+                // No data is left, and neither end waits. If one does use the stream again, that call fails.
                 let mut woken = Woken::default();
                 self.with_lock(|state| state.tell_subscribers(&event, &mut woken));
                 woken.wake();
@@ -96,7 +110,7 @@ impl NodeShared {
         }
     }
 
-    fn all_connections(&self) -> Vec<Arc<Shared>> {
-        self.with_lock(|state| state.connections.values().map(|handle| handle.shared().clone()).collect())
+    fn all_connections(&self) -> Vec<(ConnectionId, Arc<Shared>)> {
+        self.with_lock(|state| state.connections.iter().map(|(id, handle)| (*id, handle.shared().clone())).collect())
     }
 }

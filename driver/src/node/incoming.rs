@@ -158,7 +158,7 @@ impl Incoming {
     fn remove(&self, protocol: &ProtocolId) {
         let mut backlogs = self.lock();
         let Some(backlog) = backlogs.of.remove(protocol) else { return };
-        if backlog.is_work {
+        if backlog.is_work && protocol.is_listed() {
             if backlogs.former.len() >= MAX_FORMER {
                 backlogs.former.pop_front();
             }

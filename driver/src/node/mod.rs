@@ -79,6 +79,8 @@ const OPEN_TRIES: usize = 3;
 /// | listen | [`bind`](Self::bind) |
 /// | connect to a peer, and stay connected | [`keep`](Self::keep) |
 /// | wait for that connection | [`connect`](Self::connect) |
+/// | connect once, without redials | [`connect_to`](Self::connect_to) |
+/// | find out who is at an address | [`dial_addr`](Self::dial_addr) |
 /// | send and answer requests | [`typed_requests`](Self::typed_requests) |
 /// | send and receive messages | [`typed_channel`](Self::typed_channel) |
 /// | open and serve streams | [`open`](Self::open), [`serve`](Self::serve) |
@@ -143,7 +145,7 @@ impl Node {
     ///
     /// # Errors
     /// The address is unsuitable or in use, or the node was shut down. No listener was started.
-    #[doc(alias = "listen_on")]
+    #[doc(hidden)]
     pub async fn listen(&self, addr: &Multiaddr) -> Result<Multiaddr, ListenError> {
         if let Some(local) = self.share_listener(addr)? {
             self.shared_listener_changed();
@@ -186,7 +188,7 @@ impl Node {
         self.tell_nat_listeners();
     }
 
-    /// Stops listening on an address that [`listen`](Self::listen) returned.
+    /// Stops listening on an address of [`listen_addrs`](Self::listen_addrs).
     ///
     /// When this returns, the address is free for another listener. Connections stay open. False if the node did not
     /// listen on it.

@@ -149,7 +149,7 @@ impl Node {
     /// Losses before the shutdown began are only [events](super::Event::Undelivered).
     ///
     /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. For one that the calling task still
-    /// holds, this waits up to 30 s. Its close is then an event, and fails this call only if data or a call on it is left.
+    /// holds, this waits up to 30 s. It then fails, unless no data is left and the peer has said that it awaits none.
     ///
     /// # Errors
     /// See [`ShutdownError`]. The node has shut down anyway.

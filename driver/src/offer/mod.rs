@@ -18,7 +18,7 @@
 //! ```
 //!
 //! Each end runs closed [`Content`](crate::content::Content), of which a node can have one at a time. Let both nodes
-//! [listen](crate::Node::listen) first, so that a firewall on one end does no harm.
+//! [listen](crate::Node::bind) first, so that a firewall on one end does no harm.
 
 mod end;
 mod error;

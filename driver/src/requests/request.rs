@@ -33,6 +33,10 @@ impl Handled for Machine {
         }
     }
 
+    fn is_busy(&self) -> bool {
+        self.is_busy()
+    }
+
     fn close(&mut self) {
         self.close();
     }
@@ -94,7 +98,7 @@ impl Request {
     /// Ends the request with a command that answers or refuses it.
     pub(super) fn end<T>(mut self, command: impl FnOnce(&mut Machine, InboundId) -> T) -> T {
         self.is_answered = true;
-        self.machine.with_round(|requests, _| command(requests, self.request.id))
+        self.machine.with_round_if_idle(|requests, _| command(requests, self.request.id))
     }
 
     /// Whether the response is no longer awaited.

@@ -156,8 +156,9 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
         let body = format.encode(request).map_err(RequestError::Unencodable);
         async move {
             let body = body?;
-            let id =
-                requests.machine.with_round(|requests, now| requests.connect_and_request(now, peer, body, timeout))?;
+            let id = requests
+                .machine
+                .with_round_if_idle(|requests, now| requests.connect_and_request(now, peer, body, timeout))?;
             let response = requests.response(id).await?;
             decode(format, &response).map_err(|error| RequestError::Undecodable { peer, error })
         }

@@ -14,9 +14,13 @@ use super::{
     },
     Config, Error, RequestId,
     frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
+    parts::{Arriving, PART_LEN},
     pending::{Match, Pending},
 };
 use crate::{Instant, trace::TraceContext};
+
+/// The reason with which a client refuses a response whose parts exceed its limit.
+pub(crate) const TOO_LONG_REASON: &str = "the response is too long";
 
 /// Why a request was not sent. The state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -117,6 +121,8 @@ pub struct Client {
     waiting: WaitQueue,
     pending: Pending,
     reader: FrameReader,
+    /// `None` unless responses can come in parts.
+    arriving: Option<Arriving>,
     /// The peer handles no request from this one on.
     first_unhandled: Option<RequestId>,
     now: Instant,
@@ -143,10 +149,21 @@ impl Client {
             waiting: WaitQueue::new(config.max_waiting),
             pending: Pending::new(config.max_pending),
             reader: FrameReader::new(config.max_message_len),
+            arriving: None,
             first_unhandled: None,
             now: Instant::EPOCH,
             stats: ClientStats::default(),
         }
+    }
+
+    /// Takes responses of up to `max_len` bytes in parts.
+    pub(crate) fn with_parts(self, max_len: usize) -> Self {
+        Self { arriving: Some(Arriving::new(max_len)), reader: FrameReader::new(PART_LEN), ..self }
+    }
+
+    /// Counts the responses of which a part has arrived.
+    pub(crate) fn long_responses(&self) -> usize {
+        self.arriving.as_ref().map_or(0, Arriving::len)
     }
 
     /// Sends a request if there is room and no caller is waiting. [`poll_answer`](Self::poll_answer) returns its
@@ -389,12 +406,17 @@ impl Client {
                 }
             };
             let (id, outcome) = match frame {
-                Frame::Response(id, body) => (id, Outcome::Response(body)),
+                Frame::Part(id, part) if self.arriving.is_some() => match self.append(id, &part) {
+                    Ok(()) => continue,
+                    Err(refused) => (id, refused),
+                },
+                Frame::Response(id, body) => (id, self.complete(id, body)),
                 Frame::Error(id, reason) => {
+                    self.take_parts(id);
                     self.first_unhandled = self.first_unhandled.or(id.0.checked_sub(GO_AWAY).map(RequestId));
                     (id, Outcome::Refused(reason))
                 }
-                Frame::Request(..) | Frame::Cancel(_) | Frame::Context(..) => {
+                Frame::Request(..) | Frame::Cancel(_) | Frame::Context(..) | Frame::Part(..) => {
                     self.fail(Error::UnexpectedKind(frame.kind()));
                     return None;
                 }
@@ -413,7 +435,35 @@ impl Client {
         None
     }
 
+    /// Keeps a part of an awaited response. Fails with the request's outcome if that becomes too long.
+    fn append(&mut self, id: RequestId, part: &[u8]) -> Result<(), Outcome> {
+        if let Some(arriving) = &mut self.arriving
+            && self.pending.contains(id)
+            && !arriving.append(id, part)
+        {
+            self.send_cancel(id);
+            return Err(Outcome::Refused(TOO_LONG_REASON.into()));
+        }
+        Ok(())
+    }
+
+    /// Joins the body of a response to the parts before it.
+    fn complete(&mut self, id: RequestId, last: Bytes) -> Outcome {
+        if !self.arriving.as_ref().is_some_and(|arriving| arriving.contains(id)) {
+            return Outcome::Response(last);
+        }
+        match self.append(id, &last) {
+            Ok(()) => Outcome::Response(self.take_parts(id).unwrap_or_default()),
+            Err(refused) => refused,
+        }
+    }
+
+    fn take_parts(&mut self, id: RequestId) -> Option<Bytes> {
+        self.arriving.as_mut()?.take(id)
+    }
+
     fn send_cancel(&mut self, id: RequestId) {
+        self.take_parts(id);
         if self.state == State::Open {
             self.queue.push(Head::new(Kind::Cancel, id).as_bytes(), Payload::Copied(&[]));
             self.update_gate();

@@ -20,6 +20,8 @@ const ERROR: u8 = 2;
 const CANCEL: u8 = 3;
 /// Only in version 1.1.0. It precedes the request with its number.
 const CONTEXT: u8 = 4;
+/// Only on a stream that typed requests share. It precedes the response with its number.
+const PART: u8 = 5;
 
 /// An error for the number `GO_AWAY + N` promises that no request from `N` on is handled, like the GOAWAY of HTTP/2.
 /// Clients that do not know this ignore it, as they ignore every response to a request that they never made.
@@ -86,6 +88,7 @@ pub(super) enum Frame {
     Cancel(RequestId),
     /// `None` if it is not valid. The request is served all the same.
     Context(RequestId, Option<TraceContext>),
+    Part(RequestId, Bytes),
 }
 
 /// The kind of a frame, without its data.
@@ -96,6 +99,7 @@ pub(super) enum Kind {
     Error,
     Cancel,
     Context,
+    Part,
 }
 
 /// The bytes before a body.
@@ -112,6 +116,7 @@ impl Head {
             Kind::Error => ERROR,
             Kind::Cancel => CANCEL,
             Kind::Context => CONTEXT,
+            Kind::Part => PART,
         };
         let mut buffer = [0; varint::MAX_LEN];
         let number = varint::encode(id.0, &mut buffer);
@@ -211,6 +216,7 @@ impl Frame {
             CANCEL if body.is_empty() => Ok(Self::Cancel(id)),
             CANCEL => Err(Error::CancelWithBody),
             CONTEXT => Ok(Self::Context(id, TraceContext::from_bytes(&body))),
+            PART => Ok(Self::Part(id, body)),
             kind => Err(Error::UnexpectedKind(kind)),
         }
     }
@@ -222,6 +228,7 @@ impl Frame {
             Self::Error(..) => ERROR,
             Self::Cancel(_) => CANCEL,
             Self::Context(..) => CONTEXT,
+            Self::Part(..) => PART,
         }
     }
 }

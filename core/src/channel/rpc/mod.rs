@@ -9,6 +9,7 @@ mod client;
 mod config;
 pub mod exchange;
 mod frame;
+mod parts;
 mod pending;
 mod server;
 
@@ -16,3 +17,5 @@ pub use client::{Answer, Client, ClientStats, Outcome, RequestError};
 pub use config::Config;
 pub use frame::{Error, MAX_REASON_LEN, RequestId};
 pub use server::{AnswerError, Asked, Server, ServerStats};
+
+pub(crate) use self::{client::TOO_LONG_REASON, parts::PART_LEN};

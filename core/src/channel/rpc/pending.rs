@@ -17,6 +17,7 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Pending {
     deadlines: OrdMap<RequestId, Instant>,
+    /// The finite deadlines.
     by_deadline: OrdSet<(Instant, RequestId)>,
     /// The latest `max` abandoned requests. The limit stops a peer that never answers from filling memory.
     given_up: OrdSet<RequestId>,
@@ -42,6 +43,10 @@ impl Pending {
         self.deadlines.len()
     }
 
+    pub(super) fn contains(&self, id: RequestId) -> bool {
+        self.deadlines.contains_key(&id)
+    }
+
     pub(super) fn has_room(&self) -> bool {
         self.deadlines.len() < self.max
     }
@@ -51,7 +56,9 @@ impl Pending {
         let id = self.next;
         self.next = RequestId(id.0.saturating_add(1));
         self.deadlines.insert(id, deadline);
-        self.by_deadline.insert((deadline, id));
+        if deadline != Instant::NEVER {
+            self.by_deadline.insert((deadline, id));
+        }
         id
     }
 
@@ -82,13 +89,13 @@ impl Pending {
 
     /// Returns the earliest finite deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.by_deadline.first().map(|(deadline, _)| *deadline).filter(|deadline| *deadline != Instant::NEVER)
+        self.by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
     /// Abandons and returns one request whose deadline has been reached.
     pub(super) fn expire(&mut self, now: Instant) -> Option<RequestId> {
         let (deadline, id) = *self.by_deadline.first()?;
-        (deadline <= now && deadline != Instant::NEVER && self.give_up(id)).then_some(id)
+        (deadline <= now && self.give_up(id)).then_some(id)
     }
 
     /// Removes the oldest request, once no more responses can arrive.
@@ -100,6 +107,7 @@ impl Pending {
 
     fn remove(&mut self, id: RequestId) -> bool {
         let Some(deadline) = self.deadlines.remove(&id) else { return false };
-        self.by_deadline.remove(&(deadline, id))
+        self.by_deadline.remove(&(deadline, id));
+        true
     }
 }

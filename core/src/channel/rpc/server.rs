@@ -6,6 +6,7 @@ use super::{
     super::{Payload, encoded_queue::EncodedQueue, gate::Gate, message::TooLong},
     Config, Error, MAX_REASON_LEN, RequestId,
     frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
+    parts::{PART_LEN, Unsent},
 };
 use crate::{
     collections::{OrdMap, OrdSet},
@@ -111,6 +112,8 @@ pub struct Server {
     max_held_bytes: usize,
     /// The contexts of the requests that are held or being answered, and of the next. `None` if none is allowed.
     contexts: Option<OrdMap<RequestId, TraceContext>>,
+    /// `None` unless long responses are sent in parts.
+    unsent: Option<Unsent>,
     reader: FrameReader,
     stats: ServerStats,
 }
@@ -147,6 +150,7 @@ impl Server {
             max_held: config.max_held,
             max_held_bytes: config.max_held_bytes,
             contexts: None,
+            unsent: None,
             reader: FrameReader::new(config.max_message_len),
             stats: ServerStats::default(),
         }
@@ -155,6 +159,35 @@ impl Server {
     /// Lets the peer send trace contexts, as version 1.1.0 does.
     pub(crate) fn accept_contexts(&mut self) {
         self.contexts.get_or_insert_default();
+    }
+
+    /// Takes only short requests, and sends responses of up to `max_len` bytes in parts. Call it first.
+    pub(super) fn use_parts(&mut self, max_len: usize) {
+        self.unsent = Some(Unsent::default());
+        self.reader = FrameReader::new(PART_LEN);
+        self.max_message_len = max_len;
+    }
+
+    /// Counts the responses that wait for [`queue_part`](Self::queue_part).
+    pub(super) fn long_responses(&self) -> usize {
+        self.unsent.as_ref().map_or(0, Unsent::len)
+    }
+
+    pub(super) fn queue_part(&mut self) {
+        if let Some((kind, id, part)) = self.unsent.as_mut().and_then(Unsent::pop_part) {
+            self.queue.push(Head::new(kind, id).as_bytes(), Payload::Shared(&part));
+            self.update_gate();
+        }
+    }
+
+    /// Ends the responses of which more than `len` bytes are left with an error. Returns their number.
+    pub(super) fn drop_parts(&mut self, len: usize) -> usize {
+        let before = self.long_responses();
+        while let Some(id) = self.unsent.as_mut().and_then(|unsent| unsent.pop_longer(len)) {
+            self.queue.push(Head::new(Kind::Error, id).as_bytes(), Payload::Copied(&[]));
+        }
+        self.update_gate();
+        before.saturating_sub(self.long_responses())
     }
 
     /// Promises the peer that no request from `first` on is handled. Each must still be refused.
@@ -265,7 +298,7 @@ impl Server {
     /// Whether all requests were answered and all responses handed out after the peer has finished, so that this end's
     /// half of the stream can be finished.
     pub fn is_finished(&self) -> bool {
-        self.state == State::Ended && self.held.is_empty() && self.answering.is_empty() && self.queue.is_empty()
+        self.state == State::Ended && self.held.is_empty() && self.unfinished() == 0 && self.queue.is_empty()
     }
 
     /// Returns the requests in progress, and the counters.
@@ -298,7 +331,15 @@ impl Server {
         if let Some(contexts) = &mut self.contexts {
             contexts.remove(&id);
         }
-        self.queue.push(Head::new(kind, id).as_bytes(), body);
+        match &mut self.unsent {
+            Some(unsent) if len > PART_LEN => unsent.push(id, body.to_bytes()),
+            unsent => {
+                self.queue.push(Head::new(kind, id).as_bytes(), body);
+                if unsent.as_mut().is_some_and(|unsent| unsent.count_short(len)) {
+                    self.queue_part();
+                }
+            }
+        }
         self.update_gate();
         Ok(())
     }
@@ -307,6 +348,9 @@ impl Server {
     fn cancel(&mut self, id: RequestId) -> bool {
         if let Some(contexts) = &mut self.contexts {
             contexts.remove(&id);
+        }
+        if let Some(unsent) = &mut self.unsent {
+            unsent.remove(id);
         }
 
         let held = self.held.remove(&id);
@@ -356,13 +400,19 @@ impl Server {
     }
 
     fn has_room(&self) -> bool {
-        self.answering.len() < self.max_answering && self.gate.is_open()
+        self.unfinished() < self.max_answering && self.gate.is_open()
+    }
+
+    /// Counts the requests whose responses are not wholly queued.
+    fn unfinished(&self) -> usize {
+        self.answering.len().saturating_add(self.long_responses())
     }
 
     fn fail(&mut self, error: Error) {
         self.state = State::Failed(error);
         self.reader.discard();
         self.queue.clear();
+        self.unsent = None;
         self.answering.clear();
         self.held.clear();
         self.held_bytes = 0;

@@ -56,6 +56,10 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
     pub(in crate::connection) awaits_response: bool,
+    /// Whether each write is a whole response, whose loss counts although the stream is unfinished.
+    pub(in crate::connection) carries_responses: bool,
+    /// Whether the latest read has found no data.
+    pub(in crate::connection) is_read_blocked: bool,
     /// The bytes of output before those of the application.
     pub(super) negotiation_len: u32,
     pub(in crate::connection) traffic: Traffic,
@@ -95,6 +99,8 @@ impl Entry {
             is_input_excused: false,
             has_response: false,
             awaits_response: false,
+            carries_responses: false,
+            is_read_blocked: false,
             negotiation_len: 0,
             traffic: Traffic::default(),
             tag: 0,

@@ -1,10 +1,13 @@
-//! The stream of the application handshake, and streams that wait until the handshake is done.
+//! The streams of the connection itself, and streams that wait until the application handshake is done.
 
 use alloc::vec::Vec;
 
 use super::{Context, Entry, EntryState, Streams};
 use crate::{
-    connection::{RefuseReason, mux::Mux, negotiation::Negotiation},
+    Role,
+    connection::{
+        RefuseReason, codes::stream::RESOURCE_LIMIT, mux::Mux, negotiation::Negotiation, peer_reads::MAX_RESPONSE_LEN,
+    },
     multistream::Progress,
     yamux::{self, StreamId},
 };
@@ -52,6 +55,20 @@ impl Streams {
         if let Some(entry) = self.entries.remove(&id) {
             self.deadlines.remove(entry.deadline, id);
         }
+    }
+
+    /// Answers a [query](crate::connection::PeerReads) with the ids of the own streams on which a read waits.
+    #[cold]
+    pub(super) fn tell_reads(&mut self, query: StreamId, role: Role) {
+        let own = self.entries.iter().filter(|(id, _)| id.is_dialer_initiated() == (role == Role::Dialer));
+        let waiting = own.filter(|(_, entry)| entry.is_held() && entry.is_read_blocked);
+        let ids: Vec<u8> = waiting.flat_map(|(id, _)| id.get().to_be_bytes()).take(MAX_RESPONSE_LEN + 1).collect();
+
+        if ids.len() > MAX_RESPONSE_LEN || (!ids.is_empty() && self.session.write(query, &ids) != Ok(ids.len())) {
+            return self.reset_internal(query, RESOURCE_LIMIT);
+        }
+        let _ = self.session.finish(query);
+        self.release_internal(query);
     }
 
     /// Whether the peer has opened streams that must wait for the handshake.

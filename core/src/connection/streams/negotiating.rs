@@ -6,7 +6,7 @@ use super::{Context, Entry, EntryState, Stage, Streams, has_something_to_read, p
 use crate::{
     ProtocolId,
     channel::handshake,
-    connection::{Event, RefuseReason, codes, negotiation::Negotiation},
+    connection::{Event, RefuseReason, codes, negotiation::Negotiation, peer_reads},
     logging::or_unknown,
     node::UndeliveredCause,
     trace::Span,
@@ -55,6 +55,10 @@ impl Streams {
 
     pub(super) fn agree(&mut self, id: StreamId, protocol: ProtocolId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
+        if entry.unaccepted && protocol == *peer_reads::PROTOCOL {
+            return self.tell_reads(id, cx.role);
+        }
+
         let writing_waited = !entry.is_writable_state();
         let is_handshake = protocol == handshake::PROTOCOL;
         let direction = if entry.unaccepted { "inbound" } else { "outbound" };

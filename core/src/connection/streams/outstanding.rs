@@ -125,6 +125,14 @@ impl Streams {
         live.fold(self.session.outstanding_of_released(), Ord::max)
     }
 
+    /// The state of the responses on streams that stay open. Looks at every stream.
+    pub(in crate::connection) fn outstanding_responses(&self) -> Outstanding {
+        let streams = self.entries.iter().filter(|(_, entry)| entry.carries_responses);
+        let states =
+            streams.map(|(id, entry)| self.session.outstanding(*id, entry.current_purpose(*id, &self.session)));
+        states.max().unwrap_or_default()
+    }
+
     /// Notes the losses of a stream that the application releases, or tells the peer of its own.
     pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
         if self.entries.get(&id).is_some_and(|entry| entry.has_unseen_rejection(id, &self.session)) {

@@ -73,6 +73,12 @@ impl Streams {
     /// Stops tracking the further output of a stream, unless earlier output is still queued.
     pub(in crate::connection) fn excuse_output(&mut self, id: StreamId) {
         let Some((session, entry)) = self.held(id) else { return };
+        if let Mux::Quic(session) = session
+            && !entry.finished
+        {
+            session.check_acknowledged(id);
+        }
+
         match session.outstanding(id, entry.current_purpose(id, session)) {
             Outstanding::Nothing => entry.best_effort_from = Some(0),
             Outstanding::Unconfirmed => {

@@ -40,7 +40,7 @@ fn accept(net: &mut Net) -> StreamId {
 }
 
 /// Writes `data`, and returns the response.
-fn exchange(net: &mut Net, stream: StreamId, data: &[u8]) -> Vec<u8> {
+pub(super) fn exchange(net: &mut Net, stream: StreamId, data: &[u8]) -> Vec<u8> {
     if !data.is_empty() {
         assert_eq!(net.hosts[1].stream(stream).unwrap().write(data), Ok(data.len()));
     }

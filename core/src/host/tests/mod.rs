@@ -20,6 +20,7 @@ mod one_socket;
 mod plain;
 mod scale;
 mod services;
+mod sharing_wire;
 mod shutdown;
 mod sockets;
 mod typed;

@@ -32,12 +32,14 @@ struct Claims {
 
 impl RemoteInfo {
     /// Issues the next ticket. Call this on accepting an inbound push, and before requesting identify.
+    #[doc(hidden)]
     pub fn ticket(&mut self) -> Ticket {
         self.tickets = self.tickets.saturating_add(1);
         Ticket(self.tickets)
     }
 
     /// Merges an identify response. A response is complete, so omitted fields count as removed.
+    #[doc(hidden)]
     pub fn identified(&mut self, ticket: Ticket, received: &Received) {
         let new = Claims::new(received);
         let known = &self.claims;
@@ -49,6 +51,7 @@ impl RemoteInfo {
     /// Merges a push, in which empty lists and absent fields count as unchanged.
     ///
     /// js-libp2p pushes only addresses, record and protocols. A non-empty list replaces the old one.
+    #[doc(hidden)]
     pub fn pushed(&mut self, ticket: Ticket, received: &Received) {
         let new = Claims::new(received);
         let known = &self.claims;

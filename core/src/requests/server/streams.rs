@@ -10,9 +10,8 @@ use crate::{
         rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
         transmit::Source,
     },
-    collections::OrdMap,
     connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Hold, InboundLimits, Io, Verdict, report_loss},
+    machine::{InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
     requests::setup::{CHUNKS_PER_TURN, Setup},
     stream_id::StreamId,
@@ -35,6 +34,11 @@ impl Server {
     pub(in crate::requests) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
         if self.is_draining {
             return io.transport.release(stream, Some(NOT_HANDLED));
+        }
+        if let Some([_, shared]) = &setup.sharing
+            && matches!(io.transport.poll_protocol(stream), Poll::Ready(Ok(agreed)) if agreed == *shared)
+        {
+            return self.accept_shared(io, setup, peer, stream);
         }
 
         // The further exchanges of a peer take turns in its slots.
@@ -75,6 +79,7 @@ impl Server {
 
     /// Gives each stream that is due one turn.
     pub(in crate::requests) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
+        self.has_urgent_answer = false;
         for (from, fault) in self.faults.drain(..) {
             fault.report(io, from, &setup.protocol);
         }
@@ -88,14 +93,15 @@ impl Server {
             let Some(stream) = self.due.pop() else { break };
             if self.parked.remove(&stream) {
                 io.transport.release(stream, Some(NOT_HANDLED));
-            } else if let Some(ending) = self.carry(io, stream) {
+            } else if let Some(ending) = self.carry(io, setup, stream) {
                 self.end(io, setup, stream, ending);
             }
             if let Some(inbound) = self.streams.get_mut(&stream) {
-                inbound.has_response &= inbound.requests.wants_transmit();
-                inbound.hold.set(io.transport, stream, inbound.has_response);
+                inbound.has_response &= inbound.has_output();
+                // A close also waits until the peer is told which of its requests are not handled.
+                inbound.hold.set(io.transport, stream, inbound.has_response || inbound.requests.takes_more());
                 count_messages(io, &mut inbound.requests, stream);
-                if self.mode == Mode::Multiplexed {
+                if self.mode == Mode::Multiplexed || inbound.shared.is_some() {
                     io.transport.set_idle(stream, inbound.awaited.is_empty() && inbound.requests.stats().waiting == 0);
                 }
             }
@@ -113,7 +119,9 @@ impl Server {
         }
         for stream in self.streams.keys().copied().collect::<Vec<_>>() {
             // Without a length, the peer would take the part that was written for the whole response.
-            if setup.has_length_prefix || self.streams.get(&stream).is_some_and(|to| !to.requests.wants_transmit()) {
+            if setup.has_length_prefix
+                || self.streams.get(&stream).is_some_and(|to| to.shared.is_some() || !to.has_output())
+            {
                 io.transport.finish(stream);
             }
             self.remove(io, setup, stream, None, UndeliveredCause::Stopped);
@@ -127,18 +135,7 @@ impl Server {
                 requests.accept_contexts();
             }
 
-            self.streams.insert(
-                stream,
-                Box::new(Inbound {
-                    requests,
-                    awaited: OrdMap::new(),
-                    flush_until: None,
-                    not_before,
-                    hold: Hold::default(),
-                    has_response: false,
-                    refusal_code: NO_ERROR,
-                }),
-            );
+            self.streams.insert(stream, Box::new(Inbound::new(requests, not_before)));
             stream
         };
 
@@ -154,9 +151,15 @@ impl Server {
     }
 
     /// Writes responses and reads requests. Returns how the stream ends, once it does.
-    fn carry(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<Ending> {
+    fn carry(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<Ending> {
+        if self.streams.get(&stream)?.requests.takes_more() && io.transport.is_closing(stream) {
+            self.with(stream, |requests, wake| requests.go_away(wake));
+        }
+        self.write_parts(io, setup, stream);
+
         let inbound = self.streams.get(&stream)?;
-        if self.scheduler.is_closed() && inbound.awaited.is_empty() && !inbound.has_response {
+        let is_leaving = self.scheduler.is_closed() || inbound.requests.is_going_away();
+        if is_leaving && inbound.awaited.is_empty() && !inbound.has_response {
             // Only refusals follow. A dead peer that misses them must neither delay a shutdown nor count as a loss.
             io.transport.excuse_output(stream);
         }
@@ -176,9 +179,11 @@ impl Server {
                 Poll::Ready(Ok(None)) => self.with(stream, |requests, _| requests.handle_eof()),
                 Poll::Ready(Err(_)) => return Some(Ending::Lost),
                 Poll::Pending => {
-                    let deadline = self.streams.get(&stream)?.requests.poll_timeout();
+                    let inbound = self.streams.get(&stream)?;
+                    let deadline = inbound.requests.poll_timeout();
                     if deadline.is_none_or(|deadline| io.now < deadline) {
-                        self.deadlines.update(stream, earlier(deadline, not_before));
+                        let of_parts = inbound.shared.as_ref().and_then(|shared| shared.deadline);
+                        self.deadlines.update(stream, earlier(deadline.or(of_parts), not_before));
                         return None;
                     }
                     self.with(stream, |requests, _| requests.handle_timeout(io.now))
@@ -255,7 +260,7 @@ impl Server {
         if let Some(mut inbound) = self.streams.remove(&stream) {
             count_messages(io, &mut inbound.requests, stream);
             self.scheduler.remove(&inbound.requests.key());
-            if inbound.has_response && inbound.requests.wants_transmit() {
+            if inbound.has_response && inbound.has_output() {
                 report_loss(io.transport, Some(inbound.requests.key().peer()), Some(&setup.protocol), 0, cause);
             }
         }

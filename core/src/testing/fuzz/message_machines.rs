@@ -35,6 +35,11 @@ pub(super) fn channel(mut input: Input<'_>) {
             let pushed = channel.try_send(peer_id(usize::from(to % 5)), body.repeat(40));
             queued += u64::from(pushed == Ok(Pushed::Queued));
         }
+        // Rejects most messages.
+        #[cfg(feature = "typed")]
+        [64..96, ..] => _ = channel.recv_as::<u8>(crate::Format::Cbor),
+        #[cfg(feature = "typed")]
+        [60..64, ..] => channel.declare_format(crate::Format::Json),
         _ => _ = from_fn(|| channel.recv()).take(bytes.len()).count(),
     });
     let (sent, _) = stopped.machine().totals();
@@ -60,7 +65,14 @@ pub(super) fn requests(mut input: Input<'_>) {
         max_waiting_streams: 1,
         ..RequestOptions::default()
     };
-    let machine = match input.below(3) {
+    let kind = input.below(12);
+    let is_typed = kind >= 9;
+    let response_scale = if is_typed { 4000 } else { 60 };
+    let machine = match kind % 3 {
+        _ if is_typed => {
+            let config = rpc::Config { max_message_len: rpc::PART_LEN, ..options.config };
+            Requests::typed_with(peer_id(9), PROBE.as_str(), RequestOptions { config, ..options })
+        }
         0 => Requests::named(peer_id(9), "fuzz", options),
         1 => Requests::exchanges(peer_id(9), PROBE, options),
         _ => Requests::unprefixed_exchanges(peer_id(9), PROBE, options),
@@ -74,7 +86,9 @@ pub(super) fn requests(mut input: Input<'_>) {
                 asked.extend(requests.request(now, peer_id(usize::from(to % 5)), body.repeat(40), timeout));
             }
             [144..160, ..] => asked.pop().into_iter().for_each(|id| requests.cancel(id)),
-            [112..144, body @ ..] => taken.pop().into_iter().for_each(|id| _ = requests.respond(id, body.repeat(60))),
+            [112..144, body @ ..] => {
+                taken.pop().into_iter().for_each(|id| _ = requests.respond(id, body.repeat(response_scale)))
+            }
             [96..112, ..] => taken.pop().into_iter().for_each(|id| _ = requests.refuse(id, "no")),
             _ => taken.extend(requests.next_request().map(|request| request.id)),
         }

@@ -1,4 +1,4 @@
-//! Python speaks Rust's typed requests and streams, with its own libraries for JSON and CBOR.
+//! Python and C speak Rust's typed requests and streams, with their own code for JSON and CBOR.
 
 use std::{collections::BTreeSet, future::ready, process::Stdio};
 
@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{ANSWER, Listener, python, run};
+use super::{ANSWER, Listener, installed, python, run};
 use crate::cli::program;
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
@@ -71,4 +71,28 @@ async fn the_job_of_an_allowed_client_outlasts_ctrl_c_of_the_example() {
     assert_eq!(last, "100 %");
     assert!(timeout(ANSWER, job.wait()).await.unwrap().unwrap().success());
     assert!(timeout(ANSWER, server.process.wait()).await.unwrap().unwrap().success());
+}
+
+#[tokio::test]
+async fn c_calls_and_serves_the_requests_of_the_guide() {
+    #[derive(Serialize, Deserialize)]
+    struct Add {
+        a: u32,
+        b: u32,
+    }
+
+    let node = septa_tokio::start().await.unwrap();
+    let requests = node.typed_requests::<Add, Option<u32>>("/add/1", Format::Json).unwrap();
+    let mut program = installed("c/add", "capi/check");
+    program.arg(node.bind("127.0.0.1:0").await.unwrap().to_string());
+
+    let server = async {
+        let (Add { a, b }, responder) = requests.next().await.unwrap();
+        // Enough to move to a shared stream.
+        for a in 0..100 {
+            assert_eq!(requests.request(responder.peer(), &Add { a, b: 1 }).await.unwrap(), Some(a + 1));
+        }
+        responder.respond(&a.checked_add(b));
+    };
+    assert_eq!(tokio::join!(run(&mut program), server).0, "2 + 3 = 5\n");
 }

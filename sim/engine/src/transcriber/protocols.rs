@@ -5,6 +5,9 @@ use septa_core::{protobuf, varint};
 use super::content::{Content, Formatter};
 
 const GROUP: &str = "/septa/group/1.0.0";
+const SHARED: &str = "/septa/shared/1.0.0";
+/// The length of a channel's rejection, which tells it from a receipt.
+const REJECTION_LEN: usize = 32;
 /// The length of the proof that each end sends first in a closed group.
 const PROOF_LEN: usize = 96;
 const BUILT_IN: [&str; 4] = ["/ipfs/", "/libp2p/", "/septa/", "/perf/"];
@@ -53,6 +56,10 @@ enum Kind {
 
 impl Protocol {
     pub(super) fn new(id: &str) -> Self {
+        if let Some(name) = id.strip_prefix(SHARED) {
+            return Self { name: name.to_owned(), kind: Kind::Requests, is_in_group: false };
+        }
+
         let name = id.strip_prefix(GROUP).unwrap_or(id);
         let kind = if name.starts_with("/septa/channel/") {
             Kind::Channel { has_greeting: name.contains("/2.0.0") }
@@ -88,6 +95,9 @@ impl Protocol {
         let first = u64::from(self.is_in_group);
         let payload = match self.kind {
             _ if index < first && content.len == PROOF_LEN => self.housekeeping("proof"),
+            Kind::Channel { .. } if !is_opener && content.len == REJECTION_LEN => {
+                self.signal("(cannot decode a message)")
+            }
             Kind::Channel { .. } if !is_opener => self.housekeeping("receipt"),
             Kind::Channel { has_greeting: true } if index == first => self.housekeeping("greeting"),
             Kind::Requests => self.request(content).unwrap_or_else(|| self.housekeeping("control")),
@@ -99,7 +109,14 @@ impl Protocol {
 
     fn request(&self, mut content: Content) -> Option<Payload> {
         let (kind, rest) = content.kept.split_first()?;
-        let kind = *["request", "response", "error", "cancel"].get(usize::from(*kind))?;
+        let kind = match kind {
+            0 => "request",
+            1 => "response",
+            2 => "error",
+            3 => "cancel",
+            5 => "part of response",
+            _ => return None,
+        };
         let (number, len) = varint::decode(rest, varint::MAX_VALUE).ok()??;
         content.skip(1 + len);
         Some(self.payload(format!("{kind} {number}"), (kind != "cancel").then_some(content)))

@@ -91,7 +91,12 @@ fn messages_are_found_however_a_stream_is_cut() {
     Writer::new(&mut rpc).bytes(2, &published);
 
     type Frames<'f> = &'f [&'f [u8]];
-    let cases: [(&str, Frames<'_>, &[&str]); 3] = [
+    let cases: [(&str, Frames<'_>, &[&str]); 4] = [
+        (
+            "/septa/shared/1.0.0/a/1\n",
+            &[b"", b"\x05\0he", b"\x01\0llo"],
+            &["part of response 0: he", "response 0: llo"],
+        ),
         ("/septa/channel/a/2.0.0\n", &[&[0; 8], b"hello", b""], &["hello", "(empty)"]),
         ("/septa/rpc/a/1.0.0\n", &[b"\0\0hello", b"\x03\0"], &["request 0: hello", "cancel 0"]),
         ("/septa/group/1.0.0/meshsub/1.2.0\n", &[&[0; 96], &rpc], &["topic news: hello"]),

@@ -39,6 +39,9 @@ const CLEAN: &str = "a shutdown in a deployment reports no loss";
 const MAX_JOB_MILLIS: u64 = 2500;
 const MAX_DOWNTIME_MILLIS: u64 = 1500;
 const DEADLINE: Duration = Duration::from_secs(30);
+/// Enough typed calls at once to move the later ones to a shared stream.
+const BURST_LEN: usize = 48;
+const BURST_RARITY: u64 = 40;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -178,8 +181,11 @@ impl<'a> Application<'a> {
             self.is_shutting_down = true;
             self.node.shutdown(deadline);
         } else if let Some(server) = self.servers.get(draw(&mut self.rng, self.servers.len() as u64) as usize) {
-            let call = self.world.ledger.begin(phase == Phase::Deploying);
-            self.node.request(*server, call);
+            let is_burst = !self.world.shares_stream && draw(&mut self.rng, BURST_RARITY) == 0;
+            for _ in 0..if is_burst { BURST_LEN } else { 1 } {
+                let call = self.world.ledger.begin(phase == Phase::Deploying);
+                self.node.request(*server, call);
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{PeerId, node::Intent};
+use septa_core::{Format, PeerId, node::Intent};
 use septa_driver::{
     Node,
     requests::{Request, RequestOptions, Requests},
@@ -30,7 +30,7 @@ impl OnDriver {
         let node = Node::builder(setup.identity).connection_config(setup.connection).build(setup.runtime)?;
         let requests = match setup.shares_stream {
             true => node.requests(NAME, RequestOptions::default())?,
-            false => node.unprefixed_exchanges(PROTOCOL, RequestOptions::default())?,
+            false => node.typed_requests::<usize, usize>(PROTOCOL, Format::Json)?.untyped().clone(),
         };
         for (peer, addr) in setup.servers {
             node.add_peer(peer, &[addr], Intent::Dormant)?;

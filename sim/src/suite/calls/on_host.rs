@@ -36,7 +36,7 @@ impl OnHost {
         let Setup { runtime, identity, listen, connection, shares_stream, servers } = setup;
         let requests = match shares_stream {
             true => Requests::named(identity.peer_id(), NAME, RequestOptions::default())?,
-            false => Requests::unprefixed_exchanges(identity.peer_id(), PROTOCOL, RequestOptions::default())?,
+            false => Requests::typed_with(identity.peer_id(), PROTOCOL, RequestOptions::default())?,
         };
         let (mut host, sockets) = hosted::start(&runtime, identity, listen, connection).await?;
         let requests = host.run(runtime.now(), requests)?;

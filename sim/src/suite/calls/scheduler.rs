@@ -10,15 +10,14 @@ use std::{
 };
 
 use septa_core::{
-    Identity, Multiaddr, PeerId, ProtocolId, connection, multiaddr::Transport, node::Undelivered,
-    requests::RequestError,
+    Identity, Multiaddr, PeerId, connection, multiaddr::Transport, node::Undelivered, requests::RequestError,
 };
 use septa_driver::runtime::Runtime;
 
 /// The name of requests that share a stream.
 pub(super) const NAME: &str = "sim";
-/// The protocol of requests that have a stream each.
-pub(super) const PROTOCOL: ProtocolId = ProtocolId::from_static("/sim/job/1");
+/// The protocol of typed requests, which have a stream each until they become frequent.
+pub(super) const PROTOCOL: &str = "/sim/job/1";
 /// The default of typed requests.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 

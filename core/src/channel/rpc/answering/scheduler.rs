@@ -59,6 +59,8 @@ struct Peer<S, P> {
 struct Entry<S> {
     stream: S,
     connection: ConnectionId,
+    /// A stream of another mode than the scheduler's takes no slot.
+    mode: Mode,
     /// The number of its latest entry among the stalled streams; 0 before the first.
     stalled: u64,
 }
@@ -160,18 +162,43 @@ impl<S: Clone, P> Scheduler<S, P> {
         now: Instant,
         store: impl FnOnce(RequestStream) -> S,
     ) -> Option<Admitted<S>> {
-        let peer = self.peers.get_mut(&permit.0).filter(|_| !self.is_closed)?;
+        self.add(self.mode, permit.0, connection, now, store)
+    }
+
+    /// Admits a multiplexed stream beside the exchanges of a peer.
+    pub(crate) fn admit_multiplexed(
+        &mut self,
+        id: PeerId,
+        connection: ConnectionId,
+        now: Instant,
+        store: impl FnOnce(RequestStream) -> S,
+    ) -> Option<Admitted<S>> {
+        self.peers.entry(id).or_insert_with(Peer::new);
+        self.add(Mode::Multiplexed, id, connection, now, store)
+    }
+
+    fn add(
+        &mut self,
+        mode: Mode,
+        id: PeerId,
+        connection: ConnectionId,
+        now: Instant,
+        store: impl FnOnce(RequestStream) -> S,
+    ) -> Option<Admitted<S>> {
+        let peer = self.peers.get_mut(&id).filter(|_| !self.is_closed)?;
         let new_budget = || Budget::new(self.limits.max_received_bytes);
-        let (budget, replaced) = match self.mode {
+        let is_alike = |entry: &&Entry<S>| entry.connection == connection && entry.mode == mode;
+        let (budget, replaced) = match mode {
             // Any earlier streams of the connection were replaced already.
-            Mode::Multiplexed => (new_budget(), peer.streams.values().rfind(|entry| entry.connection == connection)),
+            Mode::Multiplexed => (new_budget(), peer.streams.values().rfind(is_alike)),
             Mode::Exchange => (peer.budget.get_or_insert_with(new_budget).clone(), None),
         };
         let replaced = replaced.map(|entry| entry.stream.clone());
-        let key = StreamKey { number: increment(&mut self.last_number), peer: permit.0 };
-        let wire = Wire::new(self.mode, self.has_length_prefix, &self.config, now, self.limits.read_timeout);
+
+        let key = StreamKey { number: increment(&mut self.last_number), peer: id };
+        let wire = Wire::new(mode, self.has_length_prefix, &self.config, now, self.limits.read_timeout);
         let stream = store(RequestStream::new(key, wire, Reservation::new(self.budget.clone(), budget)));
-        peer.streams.insert(key.number, Entry { stream: stream.clone(), connection, stalled: 0 });
+        peer.streams.insert(key.number, Entry { stream: stream.clone(), connection, mode, stalled: 0 });
         Some(Admitted { stream, replaced })
     }
 
@@ -181,6 +208,11 @@ impl<S: Clone, P> Scheduler<S, P> {
         let Some(entry) = peer.streams.remove(&key.number) else { return false };
         self.stalled.remove(&entry.stalled);
         peer.ready.retain(|(number, _)| *number != key.number);
+        if entry.mode != self.mode {
+            self.update_turn(&key.peer);
+            return false;
+        }
+
         let unparks = !peer.parked.is_empty();
         match peer.parked.pop_front() {
             Some(parked) => self.unparked.push_back((Permit(key.peer), parked)),
@@ -297,7 +329,7 @@ impl<S: Clone, P> Scheduler<S, P> {
         if is_due && peer.turn.is_none() {
             self.turns.insert(*peer.turn.insert(increment(&mut self.last_number)), *id);
         }
-        if peer.slots == 0 && peer.answering == 0 {
+        if peer.slots == 0 && peer.answering == 0 && peer.streams.is_empty() {
             self.peers.remove(id);
         }
     }

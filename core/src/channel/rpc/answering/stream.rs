@@ -227,6 +227,10 @@ impl RequestStream {
     /// Stops reading and answering: drops waiting requests and cancels taken ones. The first call sets the ending.
     pub fn end(&mut self, ending: Ending, wake: &mut dyn FnMut(Wake)) {
         self.ending.get_or_insert(ending);
+        // No short response will have to pass them.
+        while self.has_parts() {
+            self.queue_part();
+        }
         for id in mem::take(&mut self.taken) {
             wake(Wake::Cancelled(id));
         }
@@ -276,6 +280,15 @@ impl RequestStream {
             // Fails only if the stream has.
             let _ = self.wire.refuse(id, CLOSED);
         }
+    }
+
+    /// Whether the peer can send further requests, and has not been told to stop.
+    pub(crate) fn takes_more(&self) -> bool {
+        matches!(self.wire, Wire::Multiplexed(_)) && !self.is_going_away && self.ending.is_none()
+    }
+
+    pub(crate) fn is_going_away(&self) -> bool {
+        self.is_going_away
     }
 
     /// Whether [`go_away`](Self::go_away) came before the application took any request of the stream.
@@ -355,6 +368,27 @@ impl RequestStream {
         if let Some(id) = self.remove_waiting(self.checked()) {
             let _ = self.wire.refuse(id, reason);
         }
+    }
+
+    pub(crate) fn use_parts(&mut self, max_response_len: usize) {
+        if let Wire::Multiplexed(server) = &mut self.wire {
+            server.use_parts(max_response_len);
+        }
+    }
+
+    pub(crate) fn has_parts(&self) -> bool {
+        matches!(&self.wire, Wire::Multiplexed(server) if server.long_responses() > 0)
+    }
+
+    pub(crate) fn queue_part(&mut self) {
+        if let Wire::Multiplexed(server) = &mut self.wire {
+            server.queue_part();
+        }
+    }
+
+    /// Gives up the responses of which more than `len` bytes are left. Returns their number.
+    pub(crate) fn drop_parts(&mut self, len: usize) -> usize {
+        if let Wire::Multiplexed(server) = &mut self.wire { server.drop_parts(len) } else { 0 }
     }
 
     pub(crate) fn accept_contexts(&mut self) {

@@ -315,3 +315,19 @@ fn responses_are_looked_at_only_when_they_are_asked_for() {
     client.handle_chunk(&mut part.clone());
     assert_eq!((client.poll_answer(), part.is_unique()), (None, true), "no chunk is kept");
 }
+
+#[test]
+fn a_response_whose_parts_exceed_the_limit_fails_alone() {
+    const PART: u8 = 5;
+    let mut client = Client::new(&Config::default()).with_parts(4);
+    for _ in 0..2 {
+        client.request(Instant::EPOCH, b"", Duration::MAX).unwrap();
+    }
+
+    let parts = [0, 1, 0, 0, 0, 9].map(|number| frame(PART, number, b"ab"));
+    client.handle_chunk(&mut [parts.concat(), frame(RESPONSE, 0, b""), frame(RESPONSE, 1, b"cd")].concat().into());
+    assert!(matches!(client.poll_answer().unwrap().outcome, Outcome::Refused(_)));
+    assert_eq!(client.poll_answer().unwrap().outcome, Outcome::Response("abcd".into()));
+    assert!(client.peek_transmit().ends_with(&frame(CANCEL, 0, b"")));
+    assert_eq!(client.long_responses(), 0);
+}
