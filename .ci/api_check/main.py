@@ -7,7 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import header, npm, program, rust, self_test, semver
+from . import header, nameable, npm, program, rust, self_test, semver
 from .listing import Listing, breaks
 from .package import Package
 
@@ -87,6 +87,8 @@ def check(committed: Listings, *, is_full: bool) -> None:
     print(
         f"the tree keeps the API of {RELEASE}:", ", ".join(f"{len(committed[part])} lines of {part}" for part in PARTS)
     )
+    if unnamed := nameable.missing_types(current.docs, "septa"):
+        raise SystemExit("\n".join([*unnamed, "error: export these types from `septa`, or hide their methods"]))
     if not is_full:
         return
     release = released_tree()

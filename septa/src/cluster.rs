@@ -13,3 +13,16 @@ pub use septa_core::group::Key;
 pub use septa_driver::cluster::{Cache, Cluster, SnapshotDir, State, Value};
 #[cfg(feature = "s3")]
 pub use septa_tokio::SnapshotBucket;
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    pub use septa_cluster::{
+        Closed, Cluster as HostCluster, Config, Error, Instance, InvalidConfig, LeaveError, LoadError, Member,
+        MetaTooLarge, Problem, StartError, Stats, Status, SubscriptionId, TopicError, View,
+        cache::{Bucket, Command, Error as CacheError, Outcome, RequestId},
+        snapshots::{Flush, NotSaved, StoreCall, StoreReply},
+        state::{Error as StateError, State as LocalState, Stats as StateStats},
+    };
+    #[cfg(feature = "async")]
+    pub use septa_driver::cluster::{Events, JoinError, Subscription, Topic};
+}

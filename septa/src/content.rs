@@ -7,3 +7,17 @@ pub use septa_driver::content::{Content, ContentBuilder};
 #[cfg(all(feature = "async", feature = "packages"))]
 pub use septa_driver::registry::{Package, Registry};
 pub use septa_mesh::hash::ContentId;
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    #[cfg(feature = "async")]
+    pub use septa_driver::content::{Add, ContentError, Fetch, Info, Progress};
+    #[cfg(all(feature = "async", feature = "packages"))]
+    pub use septa_driver::registry::{Notice, RegistryBuilder, RegistryError, Subscription};
+    #[cfg(feature = "packages")]
+    pub use septa_mesh::registry::{
+        Catalogue, Config as RegistryConfig, Conflict, Filter, FullName, Label, Major, Name, Need, PublishError,
+        Record, Release, ResolveError, Spec,
+    };
+    pub use septa_mesh::{content::Config, hash::Kind};
+}

@@ -5,3 +5,13 @@
 #[cfg(feature = "async")]
 pub use septa_driver::dht::Dht;
 pub use septa_mesh::kad::{Config, Key, Mode, Record, Store, StoreId, Validator, Values};
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    #[cfg(feature = "async")]
+    pub use septa_driver::dht::JoinError;
+    pub use septa_mesh::kad::{
+        Contact, Distance, Error, InvalidKey, InvalidNetwork, Kademlia, NotStored, Provided, QueryError, QueryId,
+        Target,
+    };
+}

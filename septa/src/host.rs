@@ -40,15 +40,15 @@
 pub use septa_core::crypto::AwsLc;
 pub use septa_core::{
     Connection, ConnectionId, ExpectedPeer, Link,
-    channel::{Channel, Event as ChannelEvent},
-    connection::{Event as ConnectionEvent, TRANSMIT_BUFFER},
+    channel::{Channel, Event as ChannelEvent, Flush},
+    connection::{Event as ConnectionEvent, Stream, TRANSMIT_BUFFER},
     crypto::RustCrypto,
     host::{Action, Datagrams, Event, Host, HostBuilder, Output, Running, StreamId},
     node::{DialFailure, Endpoints, Snapshot, WallTime},
     noise::Credentials,
     opener::{OpenFailure, OpenId, OpenOutcome, Opener},
     protocol::identify::Info,
-    requests::{Event as RequestsEvent, InboundId, OutboundId, Requests},
+    requests::{Event as RequestsEvent, InboundId, OutboundId, Request, Requests},
     sync::Arc,
 };
 #[cfg(feature = "async")]
@@ -57,3 +57,20 @@ pub use septa_driver::adapter::{new_seed, set_congestion};
 pub use septa_quic::Quic;
 #[cfg(feature = "tls")]
 pub use septa_tls::Tls;
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    #[cfg(feature = "tls")]
+    pub use septa_core::tls::Certificate;
+    pub use septa_core::{
+        host::{MachineId, Parts},
+        link::{ToConnection, ToNode},
+        machine::Carrier,
+        node::{
+            Action as NodeAction, AttemptId, Book, BookLimits, Changes, DialId, LimitNear, Node, Punch, Restored,
+            Route, book::AddrAdded,
+        },
+        noise::StaticKey,
+        protocol::identify::Omitted,
+    };
+}

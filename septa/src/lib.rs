@@ -67,8 +67,8 @@
 //!
 //! # The crates behind this one
 //!
-//! The types here are those of `septa-core`, `septa-driver` and the other crates of Septa, so code can mix them. Add one of
-//! those crates if you must name a type that this one leaves out.
+//! The types here are those of `septa-core`, `septa-driver` and the other crates of Septa, so code can mix them. Every type that
+//! a method takes or returns has a name here: look in [`error`] and [`types`], or in the `types` of its module.
 #![no_std]
 #![forbid(unsafe_code)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -93,6 +93,7 @@ pub mod cluster;
 pub mod content;
 #[cfg(feature = "dht")]
 pub mod dht;
+pub mod error;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod host;
@@ -107,6 +108,7 @@ pub mod sim;
 pub mod smol;
 #[cfg(feature = "gossip")]
 pub mod topics;
+pub mod types;
 
 pub use bytes::Bytes;
 #[doc(hidden)]

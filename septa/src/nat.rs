@@ -7,3 +7,11 @@
 
 pub use septa_core::node::Path;
 pub use septa_nat::{Config as NatConfig, Nat, Reachability, RelayConfig, port_map};
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    pub use septa_core::node::Circuit;
+    #[cfg(feature = "async")]
+    pub use septa_driver::nat::NoRelay;
+    pub use septa_nat::{CircuitId, DialBackId, DialBackOutcome, InvalidRelay, RelayError};
+}

@@ -20,8 +20,8 @@ pub use septa_core::{
     Role,
     connection::Priority,
     machine::{
-        Arrival, Dialogue, DialogueId, Exchange, Failure, Inquiry, Limits, Machine, Opening, Out, Peer, Protocol,
-        Question, Reply, Step, Violation, Wish,
+        Arrival, Dialogue, DialogueId, Exchange, Failure, Handover, Inquiry, Limits, Machine, Opening, Out, Peer,
+        Protocol, Question, Reply, Step, Violation, Wish,
     },
     metrics::Metrics,
     node::{Dialed, FailedAttempt},

@@ -64,4 +64,12 @@ pub use septa_sim_engine::{
     plan::{FaultKind, Plan},
     plan_of, play,
 };
-pub use septa_sim_tokio::{Context, Isolated, Test};
+pub use septa_sim_tokio::{Context, Isolated, Task, Test};
+
+/// Further types that the methods of this module take or return.
+pub mod types {
+    pub use septa_sim_engine::{
+        Boot, Broken, Exported, Order, Outcome, Panicked, Referee, Router, Stalled, Stats, TraceHash, Unplayable,
+        plan::Timed, report::Report,
+    };
+}

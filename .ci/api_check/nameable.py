@@ -1,0 +1,51 @@
+"""Finds the types that the crate `septa` uses in its functions and does not export."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+from .rust_names import name_items
+from .rust_types import Crate, Json, is_hidden, tagged
+
+
+def missing_types(files: dict[str, Path], root: str) -> list[str]:
+    """Describe each type of the workspace that a visible function takes or returns, and that has no path in `root`."""
+    crates = [Crate(json.loads(file.read_bytes())) for file in files.values()]
+    definitions = {key: (crate, item) for crate in crates for key, item in crate.definitions()}
+    exported, _ = name_items([root], definitions, set())
+
+    missing = {}
+    # A missing type is searched too, so that one run names all.
+    owners = sorted(exported.keys() & definitions.keys())
+    for owner in owners:
+        crate, item = definitions[owner]
+        for function in _functions(crate, item):
+            for key in map(crate.key, _types(function["inner"])):
+                if key and key in definitions and key not in exported and key not in missing:
+                    missing[key] = f"{'::'.join(key[1:])}, in `{function['name']}` of {item['name']}"
+                    owners.append(key)
+    return sorted(missing.values())
+
+
+def _functions(crate: Crate, item: Json) -> list[Json]:
+    """Return a function itself, or the visible methods of a type or a trait."""
+    kind, inner = tagged(item["inner"])
+    members = [item]
+    if kind == "trait":
+        members = crate.items(inner["items"])
+    elif kind in {"struct", "enum"}:
+        blocks = [each["inner"]["impl"] for each in crate.items(inner["impls"]) if not is_hidden(each)]
+        inherent = [each for block in blocks if not block["trait"] for each in crate.items(block["items"])]
+        members = [each for each in inherent if each["visibility"] == "public"]
+    return [each for each in members if "function" in each["inner"] and not is_hidden(each)]
+
+
+def _types(value: Json) -> Iterator[int]:
+    """Yield the id of each named type in a signature."""
+    if isinstance(value, dict):
+        if "resolved_path" in value:
+            yield value["resolved_path"]["id"]
+        value = list(value.values())
+    if isinstance(value, list):
+        for part in value:
+            yield from _types(part)

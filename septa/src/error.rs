@@ -1,0 +1,35 @@
+//! The errors of nodes and hosts, for code that matches on them. `?` turns each into an [`Error`](crate::Error).
+//!
+//! The most common ones are at the root of the crate. Those of topics, the DHT and the other protocols are in their modules.
+
+pub use septa_core::{
+    InvalidPeerId, InvalidProtocolId,
+    channel::{ChannelError, handshake::Rejection},
+    connection::{
+        ConfigError, ConfigErrors, DenyReason, HandshakeError, NoRoom, OpenError as HostOpenError, TransmitError,
+    },
+    group::{InvalidKey as InvalidGroupKey, Refusal as GroupRefusal},
+    host::{BuildError as HostBuildError, PingError as HostPingError},
+    identity::{BadSignature, Error as KeyError},
+    machine::AcceptError,
+    multiaddr::Error as MultiaddrError,
+    node::{
+        BansFull, BookError, DialError, InvalidPrefix, InvalidValue, InvalidValues, KeepError, SetBackoffError,
+        book_file::Error as BookFileError,
+    },
+    noise::Error as NoiseError,
+    peer_record::{Error as PeerRecordError, SealError},
+    pnet::InvalidSwarmKey,
+    protobuf::Error as ProtobufError,
+    protocol::identify::EncodeError as InfoError,
+    requests::{Refusal, RequestsError, RespondError},
+};
+pub use septa_core::{channel::SendError, requests::RequestError};
+#[cfg(feature = "async")]
+pub use septa_driver::{
+    IdentifyError, OpenStreamError, PerfError, PingError,
+    adapter::{BuildError as StartError, IdentityError},
+    node::{BanError, BuildError, PeerError, ShutDown},
+    runtime::Elapsed,
+    storage::StorageError,
+};

@@ -1,0 +1,30 @@
+//! Further types that the methods of nodes and hosts take or return. Most programs need not name them.
+
+pub use septa_core::{
+    ProtocolSet, SeedStream, SignedPeerRecord,
+    channel::{
+        InboxStats, OutboxStats, Pushed,
+        rpc::{ClientStats, ServerStats},
+    },
+    connection::{ProtocolStats, Security, Stats as ConnectionStats, StreamId as StreamNumber},
+    identity::Signature,
+    metrics::{Family as MetricFamily, Value as MetricValue},
+    multiaddr::{Location, Protocol as AddressPart, Protocols as AddressParts, Transport},
+    node::{
+        Backoff, Ban, BanSubject, DebugSnapshot, EventKind, KnownPeer, NodeStats, PeerInfo, PeerTotals, Prefix,
+        Provenance, Scope,
+    },
+    peer_record::Format as PeerRecordFormat,
+    protocol::{
+        identify::Received as Identified,
+        perf::{Progress as PerfProgress, Report as PerfReport},
+    },
+    trace::TraceContext,
+};
+#[cfg(feature = "inspect")]
+pub use septa_driver::inspect::InspectionSocket;
+#[cfg(feature = "async")]
+pub use septa_driver::{
+    node::{EventFilter, Health, InboundStream, IncomingStreams, NodeGuard, NodeLimits, Recollection},
+    runtime::{BoxFuture, InterfaceAddr, Socket, UdpBind},
+};
