@@ -15,6 +15,9 @@ pub const YAMUX: ProtocolId = ProtocolId::from_static("/yamux/1.0.0");
 /// connection from a slow one, or learn what the other runs.
 pub(super) const BASIC: [ProtocolId; 3] = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL];
 
+/// Asks which streams the peer still reads. Every connection answers it, without the application.
+pub(super) const READS: &ProtocolId = &ProtocolId::from_static("/septa/reads/1.0.0");
+
 /// Enough for a header and the longest proposal or reply.
 const STEP: usize = 320;
 
@@ -46,7 +49,7 @@ impl Negotiation {
     }
 
     pub(super) fn of_inbound_stream(served: ProtocolSet) -> Self {
-        Self::Listener(Listener::new(served).with_builtin(super::peer_reads::PROTOCOL))
+        Self::Listener(Listener::new(served).with_builtin(READS))
     }
 
     /// Negotiates an inbound stream, and holds proposals outside `served` until [`release`](Self::release).

@@ -5,11 +5,9 @@
 use alloc::vec::Vec;
 use core::{mem, slice, time::Duration};
 
-use super::{Connection, ReadError, StreamId, codes::stream::NO_ERROR};
-use crate::{Instant, ProtocolId};
+use super::{Connection, ReadError, StreamId, codes::stream::NO_ERROR, negotiation::READS};
+use crate::Instant;
 
-/// Every connection answers it, without the application.
-pub(super) const PROTOCOL: &ProtocolId = &ProtocolId::from_static("/septa/reads/1.0.0");
 /// Longest response in bytes, which is 256 stream ids. Stops either end from filling the other's memory.
 pub(super) const MAX_RESPONSE_LEN: usize = 1024;
 /// Time between two queries.
@@ -40,7 +38,7 @@ impl PeerReads {
         let can_answer = connection.secured.as_ref().is_some_and(|secured| secured.takes_receipts);
         if can_answer && self.asked_at.is_none_or(|at| at.saturating_add(INTERVAL) <= now) {
             self.asked_at = Some(now);
-            self.query = connection.open(now, slice::from_ref(PROTOCOL)).ok();
+            self.query = connection.open(now, slice::from_ref(READS)).ok();
         }
     }
 

@@ -6,7 +6,10 @@ use super::{Context, Entry, EntryState, Stage, Streams, has_something_to_read, p
 use crate::{
     ProtocolId,
     channel::handshake,
-    connection::{Event, RefuseReason, codes, negotiation::Negotiation, peer_reads},
+    connection::{
+        Event, RefuseReason, codes,
+        negotiation::{Negotiation, READS},
+    },
     logging::or_unknown,
     node::UndeliveredCause,
     trace::Span,
@@ -55,7 +58,7 @@ impl Streams {
 
     pub(super) fn agree(&mut self, id: StreamId, protocol: ProtocolId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        if entry.unaccepted && protocol == *peer_reads::PROTOCOL {
+        if entry.unaccepted && protocol == *READS {
             return self.tell_reads(id, cx.role);
         }
 
