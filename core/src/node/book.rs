@@ -2,6 +2,7 @@
 
 mod addrs;
 mod entry;
+mod learning;
 mod limits;
 mod restore;
 #[cfg(test)]
@@ -14,7 +15,7 @@ pub use self::{
     limits::{ADDR_COST, BookLimits, METADATA_COST, PEER_COST},
     restore::Restored,
 };
-use super::{Backoff, Intent, KnownPeer, WallTime, changed::Changed};
+use super::{Backoff, Intent, KnownPeer, WallTime, store::dirty::Changed};
 use crate::{
     Instant, Multiaddr, PeerId,
     collections::{OrdMap, OrdSet},

@@ -1,13 +1,15 @@
 //! Commands that the application gives to a node.
 
 use super::{
-    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Peer, Provenance,
+    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Provenance, Stage,
     book::AddrAdded,
-    transition::{DialState, Input, Presence, Refusal},
+    peers::{
+        record::Peer,
+        transition::{DialState, Input, Presence, Refusal},
+    },
 };
 use crate::{
-    AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr,
-    link::{ConnectionMessage, ToConnection},
+    AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr, link::ConnectionMessage,
 };
 
 /// Why a peer's backoff could not be set. The state is unchanged.
@@ -72,7 +74,7 @@ impl Node {
             return Ok(id);
         }
         self.check(id)?;
-        if !(self.is_dialable)(&addr) || !self.transports.allows(&addr) {
+        if !self.capabilities.passes_filter(&addr) || !self.capabilities.transports.allows(&addr) {
             return Err(BookError::NoTransport { addr }.into());
         }
 
@@ -111,7 +113,7 @@ impl Node {
     /// Sets the intent for a peer in the book. `has_new` tells whether the peer has just gained an address.
     fn apply_intent(&mut self, id: PeerId, intent: Intent, has_new: bool) {
         let _ = self.book.set_intent(&id, intent);
-        if intent != Intent::Dormant || self.peers.contains_key(&id) {
+        if intent != Intent::Dormant || self.peers.contains(&id) {
             self.peer_entry(id).intent = intent;
         }
         if intent == Intent::Persistent {
@@ -230,7 +232,7 @@ impl Node {
     #[doc(hidden)]
     pub fn redial(&mut self, now: Instant, id: PeerId) -> bool {
         // When two nodes stop together, the slower one would wait for the other until its deadline.
-        if self.is_leaving && self.book.has_shut_down(&id) {
+        if self.stage.refuses_application() && self.book.has_shut_down(&id) {
             return false;
         }
         match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
@@ -321,17 +323,15 @@ impl Node {
     /// Refuses inbound connections and the application's dials, while machines deliver their last messages.
     #[doc(hidden)]
     pub fn prepare_shutdown(&mut self) {
-        self.is_draining = true;
-        self.is_leaving = true;
+        self.stage = self.stage.max(Stage::Delivering);
     }
 
     /// Shuts the node down: aborts every dial, drains every connection and refuses new ones. The shutdown is complete
     /// once [`is_idle`](Self::is_idle) returns true.
     pub fn shutdown(&mut self, now: Instant) {
         self.advance(now);
-        self.prepare_shutdown();
-        self.shutting_down = true;
-        self.dial_queue.clear();
+        self.stage = Stage::Closing;
+        self.dialer.clear_queue();
         for id in self.addr_dial_ids() {
             self.end_addr_dial(id);
         }
@@ -362,9 +362,8 @@ impl Node {
 
     /// Sends a connection the protocols that it can serve.
     pub(super) fn send_policy(&mut self, id: ConnectionId) {
-        if let (Some(entry), Some(served)) = (self.connections.get_mut(&id), &self.served) {
-            entry.outbox.put(ToConnection(ConnectionMessage::Policy(served.clone())));
-            self.pending_outboxes.insert(id);
+        if let Some(served) = &self.served {
+            self.connections.send(id, ConnectionMessage::Policy(served.clone()));
         }
     }
 
@@ -379,7 +378,7 @@ impl Node {
 
     /// Whether the node has no connections and no dial attempts in progress.
     pub fn is_idle(&self) -> bool {
-        self.connections.is_empty() && self.attempts.is_empty()
+        self.connections.is_empty() && self.dialer.attempts().is_empty()
     }
 
     fn command(&mut self, now: Instant, id: PeerId, input: Input) {
@@ -389,11 +388,11 @@ impl Node {
     }
 
     fn check_running(&self) -> Result<(), DialError> {
-        if self.is_leaving { Err(DialError::ShuttingDown) } else { Ok(()) }
+        if self.stage.refuses_application() { Err(DialError::ShuttingDown) } else { Ok(()) }
     }
 
     fn check(&self, id: PeerId) -> Result<(), DialError> {
-        if self.shutting_down {
+        if self.stage.is_closing() {
             Err(DialError::ShuttingDown)
         } else if id == self.local {
             Err(DialError::SelfDial)
@@ -406,7 +405,7 @@ impl Node {
 
     /// Returns the state of the peer. While it exists, the book cannot evict the peer.
     pub(super) fn peer_entry(&mut self, id: PeerId) -> &mut Peer {
-        self.peers.entry(id).or_insert_with(|| {
+        self.peers.get_or_insert_with(id, || {
             self.book.pin(id);
             Peer::new(self.book.intent(&id).unwrap_or(Intent::Dormant))
         })

@@ -4,7 +4,8 @@ use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use super::{
-    Backoff, BanConfig, BookLimits, InvalidValue, InvalidValues, RateLimits, ScoreConfig, duplicates::MIN_PROBE_TIMEOUT,
+    Backoff, BanConfig, BookLimits, InvalidValue, InvalidValues, RateLimits, ScoreConfig,
+    paths::decisions::MIN_PROBE_TIMEOUT,
 };
 use crate::PeerId;
 

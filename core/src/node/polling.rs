@@ -1,13 +1,7 @@
 //! The outputs of a node, and its deadlines.
 
-use super::{Action, Event, Node, dial::Target, logging, stats, transition::Input};
+use super::{Action, Event, Node, dial::race::Target, peers::transition::Input};
 use crate::{Instant, PeerId, room::GiveBack};
-
-/// Maximum number of events queued for the application.
-///
-/// At the limit, the oldest event is dropped and [counted](Node::lost_events). The latest state of each peer is kept
-/// separately and is never lost.
-pub const MAX_EVENTS: usize = 4096;
 
 impl Node {
     /// Returns the next action for the driver.
@@ -16,11 +10,8 @@ impl Node {
         if let Some(action) = self.actions.pop_front() {
             return Some(action);
         }
-        while let Some(to) = self.pending_outboxes.first().copied() {
-            if let Some(message) = self.connections.get_mut(&to).and_then(|entry| entry.outbox.take()) {
-                return Some(Action::Send { to, message });
-            }
-            self.pending_outboxes.pop_first();
+        if let Some((to, message)) = self.connections.poll_message() {
+            return Some(Action::Send { to, message });
         }
         self.release_memory();
         None
@@ -28,7 +19,7 @@ impl Node {
 
     /// Emits [`Event::HandshakeFailed`] from now on. Async nodes and hosts that are not bare call this.
     pub fn report_failed_handshakes(&mut self) {
-        self.reports_handshakes = true;
+        self.reports.includes_handshakes = true;
     }
 
     /// Returns the next event for the application.
@@ -36,42 +27,36 @@ impl Node {
     /// State changes come after all other events and are coalesced: each peer gets one event with its current state.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.events.pop_front().or_else(|| {
-            let Some(peer) = self.changed.pop_first() else {
-                self.events.give_back_if_empty();
-                self.changed.give_back_if_empty();
-                return None;
-            };
-            Some(Event::State { peer, state: self.state(&peer) })
-        })
+        if let Some(event) = self.reports.pop_event() {
+            return Some(event);
+        }
+        let peer = self.reports.pop_changed()?;
+        Some(Event::State { peer, state: self.state(&peer) })
     }
 
     /// Frees unused memory once no action is left. The queues of the application are freed in
     /// [`poll_event`](Self::poll_event).
     fn release_memory(&mut self) {
         self.actions.give_back_if_empty();
-        self.pending_outboxes.give_back_if_empty();
-        self.pending.give_back_if_empty();
-        self.attempts.give_back_if_empty();
-        self.dial_queue.give_back_if_empty();
-        self.timers.give_back_if_empty();
-        self.cooling.give_back_if_empty();
+        self.connections.release_memory();
+        self.dialer.release_memory();
+        self.peers.release_memory();
     }
 
     /// Number of events that wait for [`poll_event`](Self::poll_event), without changes of state.
     pub(crate) fn queued_events(&self) -> usize {
-        self.events.len()
+        self.reports.queued_events()
     }
 
-    /// Number of events that were dropped because [`MAX_EVENTS`] were queued.
+    /// Number of events that were dropped because [`MAX_EVENTS`](crate::node::MAX_EVENTS) were queued.
     pub fn lost_events(&self) -> u64 {
-        self.counters.lost_events
+        self.reports.counters.lost_events
     }
 
     /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let peers = self.timers.first().map(|(deadline, _)| *deadline);
+        let peers = self.peers.timers().first().map(|(deadline, _)| *deadline);
         let addrs = self.next_addr_deadline().map(|(deadline, _)| deadline);
         peers
             .into_iter()
@@ -79,7 +64,7 @@ impl Node {
             .chain(self.bans.next_expiry())
             .chain(self.next_certificate_check())
             .chain(self.next_trim())
-            .chain(self.next_turn())
+            .chain(self.dialer.next_turn(self.pace()))
             .chain(self.next_punch_deadline())
             .min()
     }
@@ -92,7 +77,7 @@ impl Node {
         self.check_certificate();
         self.expire_punches();
         self.forget_rates();
-        while let Some((_, peer)) = self.timers.first().copied().filter(|(deadline, _)| *deadline <= self.now) {
+        while let Some((_, peer)) = self.peers.timers().first().copied().filter(|(deadline, _)| *deadline <= self.now) {
             self.expire(peer);
             // Everything due is done, so this removes the deadline.
             self.settle_peer(peer);
@@ -106,8 +91,7 @@ impl Node {
     /// Drops rate-limit buckets that have refilled, if the node has no connections.
     pub(super) fn forget_rates(&mut self) {
         if self.connections.is_empty() {
-            self.connects.drop_full(self.now);
-            self.handshakes.drop_full(self.now);
+            self.gate.forget_rates(self.now);
         }
     }
 
@@ -128,12 +112,6 @@ impl Node {
     }
 
     pub(crate) fn tell(&mut self, event: Event) {
-        self.counters.count(&event);
-        logging::log_event(&event);
-        if self.events.len() >= MAX_EVENTS {
-            self.events.pop_front();
-            stats::increase(&mut self.counters.lost_events);
-        }
-        self.events.push_back(event);
+        self.reports.push_event(event);
     }
 }

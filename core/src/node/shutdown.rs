@@ -25,6 +25,21 @@ pub enum Stage {
     Stopping,
 }
 
+impl Stage {
+    pub(super) fn refuses_inbound(self) -> bool {
+        self >= Self::Draining
+    }
+
+    /// Whether only machines can still dial.
+    pub(super) fn refuses_application(self) -> bool {
+        self >= Self::Delivering
+    }
+
+    pub(super) fn is_closing(self) -> bool {
+        self >= Self::Closing
+    }
+}
+
 /// The shutdown of one node.
 #[derive(Default, Debug)]
 pub struct Shutdown {
@@ -39,7 +54,7 @@ impl Shutdown {
     /// Begins the shutdown, or gives it an earlier deadline.
     pub fn begin(&mut self, deadline: Option<Instant>, node: &mut Node) {
         self.stage = self.stage.max(Stage::Draining);
-        node.is_draining = true;
+        node.stage = node.stage.max(Stage::Draining);
 
         if let Some(deadline) = deadline {
             let deadline = self.deadline.map_or(deadline, |other| other.min(deadline));

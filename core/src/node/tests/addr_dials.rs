@@ -51,7 +51,7 @@ fn each_ip_of_a_name_can_be_another_peer_a_stranger_or_the_node_itself() {
     assert_eq!(outcome.reached, [peer(3), peer(4)]);
     assert_eq!(failures(&outcome), [DenyReason::Banned, DenyReason::SelfDial].map(DialFailure::Denied));
     assert!(driver.node.book().dial_addrs(&peer(3)).eq(&[addr(3), addr(5)]));
-    assert!(driver.node.book().len() == 2 && driver.node.addr_dials.is_none());
+    assert!(driver.node.book().len() == 2 && driver.node.dialer.addr_dials().next().is_none());
 }
 
 #[test]

@@ -142,9 +142,9 @@ fn a_connection_counts_for_its_peer_until_it_is_over_however_it_ends() {
     driver.open(first, other);
     let second = driver.incoming(1);
     driver.open(second, other);
-    assert!(driver.node.connections[&first].is_leaving(), "this node decides, and one gives way");
+    assert!(driver.node.connections.get(&first).unwrap().is_leaving(), "this node decides, and one gives way");
     driver.call(|node, now| node.disconnect(now, other));
-    assert!(driver.node.connections[&second].is_leaving());
+    assert!(driver.node.connections.get(&second).unwrap().is_leaving());
     let third = driver.incoming(1);
     driver.open(third, other);
 
@@ -200,10 +200,16 @@ fn a_crowd_that_fails_the_handshake_is_remembered_up_to_a_limit() {
     assert!(driver.take_events().contains(&Event::State { peer: peer(10), state: PeerState::Disconnected }));
     (14..20).for_each(|number| fail(&mut driver, number));
     assert_eq!(cooling(&driver), [9, 17, 18, 19]);
-    assert_eq!((driver.node.peers.len(), driver.node.timers.len(), driver.node.cooling.len()), (4, 4, 3));
+    assert_eq!(
+        (driver.node.peers.len(), driver.node.peers.timers().len(), driver.node.peers.cooling().len()),
+        (4, 4, 3)
+    );
     driver.call(|node, now| node.remove_peer(now, peer(9)));
     driver.wait(60 * SECOND);
-    assert_eq!((driver.node.peers.len(), driver.node.timers.len(), driver.node.cooling.len()), (0, 0, 0));
+    assert_eq!(
+        (driver.node.peers.len(), driver.node.peers.timers().len(), driver.node.peers.cooling().len()),
+        (0, 0, 0)
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@ use std::string::ToString;
 
 use proptest::prelude::*;
 
-use crate::node::Backoff;
+use crate::node::{Backoff, dial::backoff::doubled};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -94,6 +94,6 @@ proptest! {
         if next.1 < max.as_nanos().min(u64::MAX.into()) {
             prop_assert!(backoff.delay(failures, random) <= backoff.delay(failures + 1, random), "{now:?} {next:?}");
         }
-        prop_assert!(super::super::backoff::doubled(initial, failures, max) <= super::super::backoff::doubled(initial, failures + 1, max));
+        prop_assert!(doubled(initial, failures, max) <= doubled(initial, failures + 1, max));
     }
 }

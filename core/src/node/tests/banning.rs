@@ -7,7 +7,9 @@ use super::driver::{Driver, addr, endpoints, ordered, peer};
 use crate::{
     connection::{CloseReason, DenyReason, ProtocolError},
     link::ConnectionMessage,
-    node::{BanConfig, BanSubject, Config, DialError, Event, Intent, PeerState, ScoreConfig, banning::MAX_SCORES},
+    node::{
+        BanConfig, BanSubject, Config, DialError, Event, Intent, PeerState, ScoreConfig, reputation::scores::MAX_SCORES,
+    },
     yamux::Violation,
 };
 

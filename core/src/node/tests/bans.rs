@@ -10,7 +10,7 @@ use crate::{
     Instant, PeerId,
     node::{
         Ban, BanConfig, BanPhase, BanReason, BanRecord, BanSubject, BansFull, WallTime,
-        bans::{Banned, Bans},
+        reputation::bans::{Banned, Bans},
     },
 };
 

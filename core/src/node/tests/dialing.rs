@@ -467,7 +467,7 @@ fn a_peer_may_have_delays_of_its_own_as_long_as_the_book_knows_it() {
     let quick = Backoff { initial: SECOND / 100, max: SECOND / 100, reset_after: SECOND };
     driver.call(|node, now| node.set_backoff(now, other, Some(quick))).unwrap();
     // Nothing is to be done with the peer, so that only the book remembers it.
-    assert!(driver.node.peers.is_empty());
+    assert_eq!(driver.node.peers.len(), 0);
     let delay = |driver: &mut Driver| {
         driver.call(|node, now| node.add_peer(now, other, &[addr(1)], Intent::Persistent)).unwrap();
         let attempt = driver.only_dial();

@@ -6,7 +6,7 @@ use crate::{
     ConnectionId, Instant, Link, Multiaddr, PeerId, Seed,
     connection::CloseReason,
     link::{ConnectionMessage, NodeMessage, ToConnection, ToNode},
-    node::{Action, AttemptId, Config, DialFailure, Endpoints, Event, Intent, Node, dial::Target},
+    node::{Action, AttemptId, Config, DialFailure, Endpoints, Event, Intent, Node, dial::race::Target},
     testing::identity,
 };
 

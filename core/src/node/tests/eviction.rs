@@ -85,7 +85,9 @@ fn a_network_that_has_its_share_replaces_its_own() {
     assert_eq!(gone(&mut driver), []);
     driver.incoming(3);
     assert_eq!(gone(&mut driver).len(), 1);
-    assert!(driver.node.pending.contains(&honest[1]) && driver.node.pending.contains(&third));
+    assert!(
+        driver.node.connections.pending().contains(&honest[1]) && driver.node.connections.pending().contains(&third)
+    );
 }
 
 /// A node that strangers fill, and their connections.
@@ -135,7 +137,7 @@ fn a_stranger_is_refused_by_a_full_node_and_costs_nobody_a_place() {
     driver.secure(id, peer(99));
     assert_eq!(gone(&mut driver), []);
     assert_eq!(driver.node.stats().counters.refused.limit, 1);
-    assert!(driver.node.connections[&id].is_leaving());
+    assert!(driver.node.connections.get(&id).unwrap().is_leaving());
 }
 
 #[test]
@@ -161,7 +163,7 @@ fn strangers_that_are_being_denied_do_not_hold_the_reserve() {
     for number in 30..35 {
         let id = driver.incoming(number);
         driver.secure(id, peer(number));
-        assert!(driver.node.connections[&id].is_leaving());
+        assert!(driver.node.connections.get(&id).unwrap().is_leaving());
     }
     let id = driver.incoming(1);
     driver.open(id, friend);

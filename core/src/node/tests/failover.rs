@@ -7,7 +7,7 @@ use crate::{
     ConnectionId,
     connection::CloseReason,
     link::{ConnectionMessage, NodeMessage, Query, Report, Silence},
-    node::{Config, Intent, PeerState, Scope, failover::MAX_INBOUND_FAILOVERS},
+    node::{Config, Intent, PeerState, Scope, paths::failover::MAX_INBOUND_FAILOVERS},
 };
 
 fn report(driver: &mut Driver, id: ConnectionId, silence: Option<Silence>) {

@@ -21,8 +21,8 @@ use crate::{
     connection::{CloseReason, ProtocolError},
     link::{ConnectionMessage, Mailbox, NodeMessage, Query, Report, SLOTS, ToConnection, ToNode},
     node::{
-        AttemptId, BanSubject, DialError, DialFailure, Endpoints, Event, Intent, Node, connections,
-        transition::DialState as RealEffort,
+        AttemptId, BanSubject, DialError, DialFailure, Endpoints, Event, Intent, Node, connections::entry,
+        peers::transition::DialState as RealEffort,
     },
     yamux::Violation,
 };
@@ -170,7 +170,7 @@ impl World {
 
     /// The attempts to reach a peer, in the order in which they began.
     fn attempts(&self, peer: usize) -> Vec<AttemptId> {
-        let attempts = self.driver.node.attempts.iter().filter(|(_, id)| id.peer() == id_of(peer));
+        let attempts = self.driver.node.dialer.attempts().iter().filter(|(_, id)| id.peer() == id_of(peer));
         attempts.map(|(attempt, _)| *attempt).collect()
     }
 
@@ -348,10 +348,10 @@ impl World {
         let connections: Vec<_> = node.connections.keys().map(|id| self.number(*id)).collect();
         assert_eq!(connections, reference.connections.keys().copied().collect::<Vec<_>>());
         for (number, connection) in &reference.connections {
-            let entry = &node.connections[&self.tasks[*number].id];
+            let entry = node.connections.get(&self.tasks[*number].id).unwrap();
             assert_eq!(phase_of(entry), connection.phase, "the phase of connection {number}");
         }
-        let queue: Vec<usize> = node.dial_queue.values().map(|id| number_of(id.peer())).collect();
+        let queue: Vec<usize> = node.dialer.queue().values().map(|id| number_of(id.peer())).collect();
         assert_eq!(queue, reference.queue);
     }
 
@@ -362,24 +362,29 @@ impl World {
     fn check_limits(&self) {
         let (node, config) = (&self.driver.node, &self.driver.node.config);
         let upgrading = node.connections.values().filter(|entry| entry.attempt.is_some()).count();
-        assert_eq!(node.attempts.len(), upgrading + self.driver.dials.len() + self.driver.resolves.len());
-        assert!(node.attempts.len() <= config.max_dials);
+        assert_eq!(node.dialer.attempts().len(), upgrading + self.driver.dials.len() + self.driver.resolves.len());
+        assert!(node.dialer.attempts().len() <= config.max_dials);
         let reserve = config.reserved_connections;
-        let leaving =
-            node.connections.values().filter(|entry| matches!(entry.phase, connections::Phase::Leaving { .. }));
+        let leaving = node.connections.values().filter(|entry| matches!(entry.phase, entry::Phase::Leaving { .. }));
         let reserve = reserve + leaving.count().min(config.max_pending_inbound);
         assert!(node.connections.len() <= config.max_connections + reserve);
         let inbound = node.connections.iter().filter(|(_, entry)| entry.role == Role::Listener);
         let pending: Vec<_> = inbound.clone().filter(|(_, entry)| entry.is_arriving()).map(|(id, _)| *id).collect();
-        assert_eq!((node.inbound, Vec::from_iter(node.pending.iter().copied())), (inbound.count(), pending));
-        assert!(node.inbound <= config.max_inbound + reserve && node.pending.len() <= config.max_pending_inbound);
-        assert_eq!(node.open, node.connections.values().filter(|entry| entry.counts_as_open()).count());
-        for (id, peer) in &node.peers {
-            let entries = || peer.connections.iter().map(|id| &node.connections[id]);
+        assert_eq!(
+            (node.connections.inbound(), Vec::from_iter(node.connections.pending().iter().copied())),
+            (inbound.count(), pending)
+        );
+        assert!(
+            node.connections.inbound() <= config.max_inbound + reserve
+                && node.connections.pending().len() <= config.max_pending_inbound
+        );
+        assert_eq!(node.connections.open(), node.connections.values().filter(|entry| entry.counts_as_open()).count());
+        for (id, peer) in node.peers.iter() {
+            let entries = || peer.connections.iter().map(|id| node.connections.get(id).unwrap());
             assert!(entries().all(|entry| entry.peer == Some(*id)));
             assert!(entries().filter(|entry| entry.is_admitted).count() <= config.max_per_peer);
             let may_be_left_out =
-                |entry: &connections::Entry| entry.since().is_none() && entry.phase != connections::Phase::Admitted;
+                |entry: &entry::Entry| entry.since().is_none() && entry.phase != entry::Phase::Admitted;
             assert!(entries().all(|entry| entry.is_admitted || may_be_left_out(entry)));
             let attempts = peer.dial.as_ref().map_or(&[][..], |dial| dial.attempts());
             assert!(attempts.len() <= config.max_dials_per_peer);
@@ -389,18 +394,18 @@ impl World {
     /// Tables that say the same say the same.
     fn check_tables(&self) {
         let node = &self.driver.node;
-        for (id, peer) in &node.peers {
+        for (id, peer) in node.peers.iter() {
             assert_eq!(peer.dial.is_some(), peer.dial_state == RealEffort::Dialing);
             assert!(peer.dial.as_ref().is_none_or(|dial| !dial.has_failed()));
             assert_eq!(peer.until.is_some(), matches!(peer.dial_state, RealEffort::Waiting | RealEffort::Cooldown));
             assert_eq!(peer.announced, node.state(id), "the application was not told");
             assert_eq!(peer.armed, peer.poll_timeout(node.config.max_dials_per_peer), "{id}");
             assert_eq!(peer.cooling, node.cools_until(id, peer), "{id}");
-            assert!(peer.queued.is_none_or(|place| node.dial_queue[&place].peer() == *id));
+            assert!(peer.queued.is_none_or(|place| node.dialer.queue()[&place].peer() == *id));
         }
         let armed: Vec<_> = node.peers.iter().filter_map(|(id, peer)| Some((peer.armed?, *id))).collect();
-        assert_eq!(node.timers.len(), armed.len());
-        assert!(armed.iter().all(|timer| node.timers.contains(timer)));
+        assert_eq!(node.peers.timers().len(), armed.len());
+        assert!(armed.iter().all(|timer| node.peers.timers().contains(timer)));
         assert_eq!(node.book.pins(), node.peers.len());
     }
 
@@ -432,16 +437,12 @@ impl World {
 impl Node {
     /// Entries of all tables, besides the book, the bans and the scores, which are to outlive connections.
     fn entries(&self) -> usize {
-        let counts = self.inbound + self.pending.len() + self.open + self.prefixes.len();
-        let rates = self.connects.len() + self.handshakes.len();
-        let peers = self.peers.len()
-            + self.timers.len()
-            + self.cooling.len()
-            + self.dial_queue.len()
-            + self.book.pins()
-            + self.changed.len();
-        let tables = self.attempts.len() + self.connections.len() + self.pending_outboxes.len();
-        counts + rates + peers + tables + self.actions.len() + self.events.len()
+        let Self { connections, peers, dialer, reports, .. } = self;
+        let counts = connections.inbound() + connections.pending().len() + connections.open() + self.gate.entries();
+        let peers = peers.len() + peers.timers().len() + peers.cooling().len() + self.book.pins();
+        let tables = dialer.attempts().len() + dialer.queue().len() + connections.len();
+        let outputs = connections.pending_outboxes().len() + reports.changed().len() + reports.queued_events();
+        counts + peers + tables + outputs + self.actions.len()
     }
 }
 
@@ -453,13 +454,13 @@ fn matches((real, expected): (Option<Instant>, Option<Window>)) -> bool {
     }
 }
 
-fn phase_of(entry: &connections::Entry) -> Phase {
+fn phase_of(entry: &entry::Entry) -> Phase {
     match entry.phase {
-        connections::Phase::Upgrading => Phase::Upgrading,
-        connections::Phase::Admitted => Phase::Admitted,
-        connections::Phase::Open { since, is_ready } => Phase::Open { since, is_ready },
-        connections::Phase::Retiring { since } => Phase::Leaving { since: Some(since) },
-        connections::Phase::Leaving { since } => Phase::Leaving { since },
+        entry::Phase::Upgrading => Phase::Upgrading,
+        entry::Phase::Admitted => Phase::Admitted,
+        entry::Phase::Open { since, is_ready } => Phase::Open { since, is_ready },
+        entry::Phase::Retiring { since } => Phase::Leaving { since: Some(since) },
+        entry::Phase::Leaving { since } => Phase::Leaving { since },
     }
 }
 

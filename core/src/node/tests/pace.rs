@@ -83,7 +83,7 @@ impl Crowd {
         if !answer {
             return self.node.handle_dial_failed(self.now, id, DialFailure::Refused);
         }
-        let peer = self.node.attempts[&id].peer();
+        let peer = self.node.dialer.attempts()[&id].peer();
         let endpoints = Endpoints { local: addr(200), remote: addr(1) };
         let connection = self.node.handle_dialed(self.now, id, endpoints).unwrap().id().unwrap();
         for message in [NodeMessage::Secured { peer }, NodeMessage::Opened { is_ready: true }] {

@@ -3,7 +3,7 @@ use core::net::{IpAddr, Ipv4Addr};
 
 use proptest::prelude::*;
 
-use crate::node::{Prefix, PrefixFull, prefix_count::PrefixCounts};
+use crate::node::{Prefix, PrefixFull, admission::prefix_count::PrefixCounts};
 
 #[test]
 fn a_network_holds_as_many_connections_as_its_limit() {

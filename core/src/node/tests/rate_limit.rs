@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::{
     Instant,
-    node::{Limited, Prefix, Rate, RateLimits, rate_limit::RateLimiter},
+    node::{Limited, Prefix, Rate, RateLimits, admission::rate_limit::RateLimiter},
 };
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -221,7 +221,11 @@ fn before_during_and_after_the_end_every_command_has_an_answer_and_nothing_is_le
     driver.open(cooling, peer(21));
     driver.close(cooling, CloseReason::HandshakeTimeout);
     let arriving = driver.incoming(3);
-    assert!(!driver.node.dial_queue.is_empty() && !driver.node.timers.is_empty() && !driver.node.cooling.is_empty());
+    assert!(
+        !driver.node.dialer.queue().is_empty()
+            && !driver.node.peers.timers().is_empty()
+            && !driver.node.peers.cooling().is_empty()
+    );
 
     // During: as often as somebody likes.
     let late = driver.only_dial();
@@ -258,12 +262,28 @@ fn before_during_and_after_the_end_every_command_has_an_answer_and_nothing_is_le
     refused(&mut driver);
     let node = &driver.node;
     assert_eq!(node.poll_timeout(), None);
-    assert_eq!((node.peers.len(), node.timers.len(), node.cooling.len(), node.dial_queue.len()), (0, 0, 0, 0));
     assert_eq!(
-        (node.connections.len(), node.attempts.len(), node.pending_outboxes.len(), node.changed.len()),
+        (node.peers.len(), node.peers.timers().len(), node.peers.cooling().len(), node.dialer.queue().len()),
         (0, 0, 0, 0)
     );
-    assert_eq!((node.inbound, node.pending.len(), node.open, node.prefixes.len()), (0, 0, 0, 0));
+    assert_eq!(
+        (
+            node.connections.len(),
+            node.dialer.attempts().len(),
+            node.connections.pending_outboxes().len(),
+            node.reports.changed().len()
+        ),
+        (0, 0, 0, 0)
+    );
+    assert_eq!(
+        (
+            node.connections.inbound(),
+            node.connections.pending().len(),
+            node.connections.open(),
+            node.gate.prefixes().len()
+        ),
+        (0, 0, 0, 0)
+    );
 }
 
 // Ages that are measured with a clock on the wall, which anybody may set.

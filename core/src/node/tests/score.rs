@@ -7,7 +7,7 @@ use crate::{
     channel::handshake::{self, Party},
     connection::{CloseReason, DenyReason, HandshakeRefusal, Layer, ProtocolError, RefuseReason},
     identity, multistream,
-    node::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold, score::Score},
+    node::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold, reputation::score::Score},
     noise, yamux,
 };
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use crate::{
     Instant,
-    node::{InvalidValues, MAX_FILL_TIME, Rate, token_bucket::TokenBucket},
+    node::{InvalidValues, MAX_FILL_TIME, Rate, admission::token_bucket::TokenBucket},
 };
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use crate::{
     metrics::{Metrics, Value},
     node::{
         Config, MessageCounts,
-        traffic::{MAX_PAST_PEERS, MAX_PROTOCOLS},
+        report::traffic::{MAX_PAST_PEERS, MAX_PROTOCOLS},
     },
     noise,
     testing::swarm::peer_id,

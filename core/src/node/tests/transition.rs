@@ -4,8 +4,10 @@ use std::{string::String, vec::Vec};
 
 use crate::node::{
     Config, Intent,
-    peer::Peer,
-    transition::{Cell, DialState, Effect, Input, Presence, State, step},
+    peers::{
+        record::Peer,
+        transition::{Cell, DialState, Effect, Input, Presence, State, step},
+    },
 };
 
 const DIAL_STATES: [DialState; 4] = [DialState::Idle, DialState::Waiting, DialState::Dialing, DialState::Cooldown];

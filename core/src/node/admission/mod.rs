@@ -1,0 +1,13 @@
+//! Decides which connections a node takes, and which it closes to make room.
+
+mod admitting;
+mod eviction;
+pub(super) mod gate;
+pub(super) mod listeners;
+pub(super) mod prefix;
+pub(super) mod prefix_count;
+pub(super) mod rate_limit;
+pub(super) mod scope;
+pub(super) mod token_bucket;
+pub(super) mod trimming;
+mod websocket;

@@ -1,0 +1,7 @@
+//! The connections of a node, from their admission until they have closed.
+
+pub(super) mod endpoints;
+pub(super) mod entry;
+mod lifecycle;
+pub(super) mod loss;
+pub(super) mod table;

@@ -1,0 +1,318 @@
+//! One dial of a peer: its addresses are tried in order, a short delay apart (RFC 8305, Happy Eyeballs).
+//!
+//! This file decides when a dial has failed. [`retry`](crate::node::dial::retry) decides whether another one follows.
+
+use alloc::{collections::VecDeque, vec::Vec};
+use core::time::Duration;
+
+use crate::{
+    ConnectionId, Instant, Multiaddr, PeerId,
+    node::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip},
+    trace::Span,
+};
+
+/// How long an attempt can keep further addresses waiting, when traffic waits for the dial.
+pub(crate) const DIAL_TURN: Duration = Duration::from_secs(1);
+/// Attempts of a reconnect that keep their full time, for a slow line. They are usually the best of TCP and of QUIC.
+const LASTING_ATTEMPTS: usize = 2;
+/// The time for a fallback once all other addresses have failed. QUIC cannot tell a closed port from a slow one.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(1);
+const LOOPBACK_FALLBACK_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
+///
+/// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger
+/// delay, or as soon as an attempt fails. The race has failed when no address is queued and no attempt is in progress.
+#[derive(Debug)]
+pub struct Race<A, T> {
+    waiting: VecDeque<A>,
+    /// The oldest first.
+    attempts: Vec<T>,
+    /// When the next address can start.
+    next: Instant,
+    /// When the oldest attempt must give its slot to the next address, if no other slot becomes free.
+    evict_at: Option<Instant>,
+}
+
+impl<A, T> Race<A, T> {
+    /// Creates a race whose first address can start at `now`.
+    pub fn new(now: Instant, waiting: VecDeque<A>) -> Self {
+        Self { waiting, attempts: Vec::new(), next: now, evict_at: None }
+    }
+
+    /// Whether no address is queued and none is being tried.
+    pub fn has_failed(&self) -> bool {
+        self.waiting.is_empty() && self.attempts.is_empty()
+    }
+
+    /// The running attempts, the oldest first.
+    pub fn attempts_mut(&mut self) -> &mut [T] {
+        &mut self.attempts
+    }
+
+    /// When the next address can start; `None` if none is queued.
+    pub fn next_start(&self) -> Option<Instant> {
+        (!self.waiting.is_empty()).then_some(self.next)
+    }
+
+    /// Takes the next address, if there is one and it can start now.
+    pub fn take_next(&mut self, now: Instant) -> Option<A> {
+        if self.next > now { None } else { self.waiting.pop_front() }
+    }
+
+    /// Adds an attempt. The next address can start at `next`.
+    pub fn begin(&mut self, attempt: T, next: Instant) {
+        self.attempts.push(attempt);
+        self.next = next;
+    }
+
+    /// Holds the next address back until `next`.
+    pub fn postpone(&mut self, next: Instant) {
+        self.next = next;
+    }
+
+    /// Ends an attempt. The next address can then start at once.
+    pub fn end(&mut self, index: usize, now: Instant) -> Option<T> {
+        self.next = self.next.min(now);
+        self.evict_at = None;
+        if index < self.attempts.len() { Some(self.attempts.remove(index)) } else { None }
+    }
+
+    /// Handles the lack of a slot for the next address: postpones it, or ends and returns the oldest attempt.
+    ///
+    /// Each address gets an equal share of the time until `deadline`, so that a silent one cannot use up all of it.
+    pub fn make_room(&mut self, now: Instant, deadline: Instant) -> Option<T> {
+        let shares = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX).saturating_add(1);
+        let share = deadline.saturating_duration_since(now).checked_div(shares).unwrap_or_default();
+        self.next = *self.evict_at.get_or_insert(now.saturating_add(share));
+        if self.next > now { None } else { self.end(0, now) }
+    }
+}
+
+/// The owner of a [`Dial`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Target {
+    Peer(PeerId),
+    /// A dial of [`Node::dial_addr`](crate::node::Node::dial_addr).
+    Addr(DialId),
+}
+
+/// A node's [`Race`] for one target. The addresses that a name resolves to replace it at the front of the queue.
+#[derive(Debug)]
+pub(crate) struct Dial {
+    pub(crate) id: DialId,
+    pub(crate) started: Instant,
+    /// Lasts until the first connection opens.
+    pub(crate) span: Span,
+    /// Set for the dial of a [failover](crate::node::paths::failover): how long an attempt can keep further addresses waiting.
+    pub(crate) turn: Option<Duration>,
+    /// Whether the first address has worked when it was last dialed.
+    pub(crate) is_reconnect: bool,
+    has_repeated_circuit: bool,
+    race: Race<Candidate, Attempt>,
+    /// Number of addresses queued so far, including resolved ones.
+    taken: usize,
+    /// The failed addresses, at most [`MAX_ADDRS`](Self::MAX_ADDRS).
+    failed: Vec<FailedAttempt>,
+}
+
+/// An address to try.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Candidate {
+    pub(crate) addr: Multiaddr,
+    /// The name that the address was resolved from, as stored in the book.
+    pub(crate) origin: Multiaddr,
+    /// Whether it is only a [guess](crate::node::Node::set_transport_fallback).
+    pub(crate) is_fallback: bool,
+}
+
+impl Candidate {
+    fn fallback_timeout(&self) -> Duration {
+        let is_loopback = leading_ip(&self.addr).is_some_and(|ip| ip.is_loopback());
+        if is_loopback { LOOPBACK_FALLBACK_TIMEOUT } else { FALLBACK_TIMEOUT }
+    }
+}
+
+/// An address that is being tried.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) id: AttemptId,
+    pub(crate) candidate: Candidate,
+    pub(crate) step: DialStep,
+    /// When the attempt times out.
+    pub(crate) deadline: Instant,
+    /// Whether that is a [short timeout](Dial::short_timeout).
+    pub(crate) is_hurried: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum DialStep {
+    Resolving,
+    Connecting,
+    /// The transport is connected, and the connection runs its handshake under its own deadline.
+    Upgrading(ConnectionId),
+}
+
+impl Dial {
+    /// Maximum number of addresses of one dial, including those that names resolve to. Stops a name server, or a peer
+    /// that announces names, from making this node dial forever.
+    pub(crate) const MAX_ADDRS: usize = 32;
+
+    pub(crate) fn new(id: DialId, now: Instant, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr, is_fallback: false });
+        let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
+        let taken = waiting.len();
+        Self {
+            id,
+            started: now,
+            span: Span::default(),
+            turn: None,
+            is_reconnect: false,
+            has_repeated_circuit: false,
+            race: Race::new(now, waiting),
+            taken,
+            failed: Vec::new(),
+        }
+    }
+
+    /// Queues a fallback last, unless that address is queued already.
+    pub(crate) fn add_fallback(&mut self, addr: Multiaddr) {
+        if self.taken < Self::MAX_ADDRS && self.race.waiting.iter().all(|queued| queued.addr != addr) {
+            self.taken = self.taken.saturating_add(1);
+            self.race.waiting.push_back(Candidate { origin: addr.clone(), addr, is_fallback: true });
+        }
+    }
+
+    /// Whether every address has ended, except for fallbacks.
+    pub(crate) fn has_only_fallbacks(&self) -> bool {
+        self.race.waiting.iter().all(|queued| queued.is_fallback)
+            && self.race.attempts.iter().all(|attempt| attempt.candidate.is_fallback)
+    }
+
+    /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
+    pub(crate) fn note_failure(&mut self, now: Instant, candidate: Candidate, why: DialFailure) {
+        if candidate.is_fallback {
+            return;
+        }
+
+        if self.has_only_fallbacks() {
+            // A peer that has responded would do the same over the other transport.
+            if matches!(why, DialFailure::Closed(_) | DialFailure::Denied(_) | DialFailure::ResolveFailed) {
+                self.race.waiting.clear();
+            }
+            for attempt in &mut self.race.attempts {
+                attempt.deadline = attempt.deadline.min(now.saturating_add(attempt.candidate.fallback_timeout()));
+                attempt.is_hurried = true;
+            }
+        }
+        if self.failed.len() < Self::MAX_ADDRS {
+            self.failed.push(FailedAttempt { addr: candidate.addr, why });
+        }
+    }
+
+    /// Returns the recorded failures.
+    pub(crate) fn into_failed(mut self) -> Vec<FailedAttempt> {
+        self.span.end(Err(self.failed.last().map_or("no_address", |last| last.why.code())));
+        self.failed
+    }
+
+    /// Whether no address is queued and none is being tried.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.race.has_failed()
+    }
+
+    pub(crate) fn attempts(&self) -> &[Attempt] {
+        &self.race.attempts
+    }
+
+    pub(crate) fn attempt_mut(&mut self, id: AttemptId) -> Option<&mut Attempt> {
+        self.race.attempts.iter_mut().find(|attempt| attempt.id == id)
+    }
+
+    /// Takes the next address, if there is one and it can start now.
+    pub(crate) fn take_next(&mut self, now: Instant) -> Option<Candidate> {
+        self.race.take_next(now)
+    }
+
+    /// The time for an attempt that begins now, if it delays a failure, or queued addresses need one of the `slots`.
+    pub(crate) fn short_timeout(&self, candidate: &Candidate, slots: usize) -> Option<Duration> {
+        if candidate.is_fallback && self.has_only_fallbacks() {
+            return Some(candidate.fallback_timeout());
+        }
+
+        let lasting = self.race.attempts.iter().filter(|attempt| !attempt.is_hurried).count();
+        let waiting = self.race.waiting.len();
+        if waiting == 0 || waiting.saturating_add(lasting) < slots {
+            return None;
+        }
+        // If this dial fails, the next one hurries none.
+        self.turn.or((self.is_reconnect && lasting >= LASTING_ATTEMPTS).then_some(DIAL_TURN))
+    }
+
+    pub(crate) fn is_fallback_next(&self) -> bool {
+        self.race.waiting.front().is_some_and(|next| next.is_fallback)
+    }
+
+    /// Whether the next address leads through a relay.
+    pub(crate) fn is_circuit_next(&self) -> bool {
+        self.race.waiting.front().is_some_and(|next| next.addr.is_circuit())
+    }
+
+    /// Starts an attempt for an address that was [taken](Self::take_next). The next one can start at `next`.
+    pub(crate) fn begin(&mut self, attempt: Attempt, next: Instant) {
+        self.race.begin(attempt, next);
+    }
+
+    /// Queues the first failed circuit of a failover again. Returns false for any other address.
+    ///
+    /// A circuit fails when either end replaces its connection to the relay, and then works. The next dial would wait
+    /// for the timeouts of the dead addresses.
+    pub(crate) fn repeat_circuit(&mut self, failed: &Candidate) -> bool {
+        if self.turn.is_none() || self.has_repeated_circuit || !failed.addr.is_circuit() {
+            return false;
+        }
+        self.has_repeated_circuit = true;
+        self.put_back(failed.clone());
+        true
+    }
+
+    /// Puts back an address that could not be tried now, as the first in the queue.
+    pub(crate) fn put_back(&mut self, candidate: Candidate) {
+        self.race.waiting.push_front(candidate);
+    }
+
+    /// Ends an attempt. The next address can then start at once.
+    pub(crate) fn end(&mut self, id: AttemptId, now: Instant) -> Option<Attempt> {
+        let index = self.race.attempts.iter().position(|attempt| attempt.id == id)?;
+        self.race.end(index, now)
+    }
+
+    /// Ends an attempt whose name was resolved, and queues its addresses first, alternating IPv6 and IPv4.
+    pub(crate) fn resolved(&mut self, id: AttemptId, now: Instant, addrs: &[Multiaddr]) -> Option<Attempt> {
+        let attempt = self.end(id, now)?;
+        let room = Self::MAX_ADDRS.saturating_sub(self.taken);
+        let addrs = alternate_families(addrs.iter().collect(), |addr| leading_ip(addr).is_some_and(|ip| ip.is_ipv6()));
+        for addr in addrs.into_iter().take(room).rev() {
+            self.taken = self.taken.saturating_add(1);
+            // A resolver knows only IPs and ports.
+            let name = Some(&attempt.candidate.addr).filter(|name| name.transport() != addr.transport());
+            let addr = name.and_then(|name| name.with_socket(addr.socket()?.1)).unwrap_or_else(|| addr.clone());
+            self.race.waiting.push_front(Candidate { addr, ..attempt.candidate.clone() });
+        }
+        Some(attempt)
+    }
+
+    /// The time of the next timeout of an attempt, or of the next address if there is `room` for it.
+    pub(crate) fn poll_timeout(&self, room: bool) -> Option<Instant> {
+        let timeout =
+            self.race.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
+        let next = self.race.next_start().filter(|_| room);
+        timeout.into_iter().chain(next).min()
+    }
+
+    /// Returns an attempt that has timed out. The caller must [end](Self::end) it.
+    pub(crate) fn overdue(&self, now: Instant) -> Option<AttemptId> {
+        let is_over = |attempt: &&Attempt| attempt.deadline <= now && attempt.deadline != Instant::NEVER;
+        self.race.attempts.iter().find(is_over).map(|attempt| attempt.id)
+    }
+}

@@ -1,0 +1,213 @@
+//! Resolves duplicate connections to one peer.
+
+use core::time::Duration;
+
+use super::decisions::{Asked, MIN_PROBE_TIMEOUT, Settling};
+use crate::{
+    ConnectionId, Instant, PeerId, Role,
+    collections::sort_by_key,
+    connection::codes,
+    link::{ConnectionMessage, Query},
+    node::{
+        Node,
+        connections::entry::{Entry, Phase},
+    },
+};
+
+/// Number of round trips to wait for the answer to a liveness probe.
+const PROBE_TIMEOUT_RTTS: u32 = 4;
+
+impl Node {
+    /// Returns the connection on which to open new streams to a peer.
+    ///
+    /// Prefers a connection that is ready, then a direct one, and among duplicates the one that will be kept. Never
+    /// returns a connection that is closing.
+    pub fn connection_to(&self, peer: &PeerId) -> Option<ConnectionId> {
+        self.present(peer).into_iter().reduce(|old, new| {
+            let is_ready = |id: ConnectionId| self.connections.get(&id).is_some_and(Entry::is_ready);
+            if self.is_relayed(old) != self.is_relayed(new) {
+                let (direct, relayed) = if self.is_relayed(old) { (new, old) } else { (old, new) };
+                return if is_ready(direct) || !is_ready(relayed) { direct } else { relayed };
+            }
+            // A side that dialed twice has abandoned the older connection.
+            if self.role(old) == self.role(new) && is_ready(old) == is_ready(new) { new } else { self.better(old, new) }
+        })
+    }
+
+    /// Checks for duplicate connections to a peer and takes the next step towards resolving them.
+    ///
+    /// Only the side with the larger peer id decides, so that both sides keep the same connection. It keeps the newest
+    /// if the old one does not answer a probe, or if one side dialed both and has therefore abandoned the old one.
+    /// Otherwise it prefers a connection that is ready, and then the one that it dialed itself.
+    pub(in crate::node) fn settle_duplicates(&mut self, id: PeerId) {
+        if self.settle_paths(id) {
+            return;
+        }
+        let Some((old, new)) = self.oldest_and_newest(&id) else {
+            if let Some(peer) = self.peers.get_mut(&id) {
+                peer.settling = None;
+            }
+            return;
+        };
+        let decides = self.local > id;
+        let settling = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied());
+        match settling.map(|settling| settling.asked) {
+            _ if decides && self.role(old) == self.role(new) => self.keep_only(id, new),
+            Some(Asked::Alive { old: asked, probe }) if decides && asked == old => {
+                if self.connections.get(&old).is_some_and(|entry| entry.has_answered(probe)) {
+                    let kept = self.better(old, new);
+                    self.keep_only(id, kept);
+                }
+            }
+            _ if decides => self.send_probe(id, old, MIN_PROBE_TIMEOUT, |probe| Asked::Alive { old, probe }),
+            Some(Asked::Peer) => {}
+            _ => {
+                let deadline = self.now.saturating_add(self.config.settle_timeout);
+                self.set_settling(id, Settling { deadline, asked: Asked::Peer });
+            }
+        }
+    }
+
+    /// Takes the next step if a peer has both direct and relayed connections. Returns true while it has.
+    ///
+    /// The direct one is probed first, because a peer comes through a relay if it has lost the direct path.
+    fn settle_paths(&mut self, id: PeerId) -> bool {
+        if self.relaying.is_none() {
+            return false;
+        }
+        let present = self.present(&id);
+        let Some(direct) = present.iter().copied().rfind(|other| !self.is_relayed(*other)) else { return false };
+        if !present.iter().any(|other| self.is_relayed(*other)) {
+            return false;
+        }
+        match self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()).map(|settling| settling.asked) {
+            Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
+                if self.connections.get(&direct).is_some_and(|entry| entry.is_ready() && entry.has_answered(probe)) {
+                    self.retire_all(id, |node, other| node.is_relayed(other));
+                    return false;
+                }
+            }
+            _ => {
+                // A connection that has just opened has no round-trip time yet, and is hardly dead.
+                let min_timeout =
+                    if present.last() == Some(&direct) { self.config.settle_timeout } else { MIN_PROBE_TIMEOUT };
+                self.send_probe(id, direct, min_timeout, |probe| Asked::Direct { direct, probe });
+            }
+        }
+        true
+    }
+
+    /// Decides after a timeout: either the probe went unanswered, or the peer did not decide.
+    pub(in crate::node) fn expire_settling(&mut self, id: PeerId) {
+        let Some(settling) = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()) else { return };
+        if settling.deadline > self.now {
+            return;
+        }
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.settling = None;
+        }
+        let Some((old, new)) = self.oldest_and_newest(&id) else { return };
+        let kept = match settling.asked {
+            Asked::Direct { direct, probe } => {
+                // One that has answered is still in the application's handshake, which has its own deadline.
+                if self.connections.get(&direct).is_some_and(|entry| !entry.has_answered(probe)) {
+                    self.retire_connection(direct, codes::connection::SUPPLANTED);
+                }
+                return self.settle_duplicates(id);
+            }
+            Asked::Alive { .. } => new,
+            // Keep the connection that the peer would have chosen if the old one had answered its probe.
+            Asked::Peer if self.role(old) == self.role(new) => new,
+            Asked::Peer => self.better(new, old),
+        };
+        self.keep_only(id, kept);
+    }
+
+    fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
+        if let Some((probe, deadline)) = self.probe(to, min_timeout) {
+            self.set_settling(id, Settling { deadline, asked: asked(probe) });
+        }
+    }
+
+    /// Asks a connection for a sign of life. Returns the number of the probe, and the deadline for its answer.
+    pub(in crate::node) fn probe(&mut self, to: ConnectionId, min_timeout: Duration) -> Option<(u32, Instant)> {
+        self.ask(to, Query::Probe, min_timeout)
+    }
+
+    /// Works like [`probe`](Self::probe), with any kind of query.
+    pub(in crate::node) fn ask(
+        &mut self,
+        to: ConnectionId,
+        query: fn(u32) -> Query,
+        min_timeout: Duration,
+    ) -> Option<(u32, Instant)> {
+        let probe = self.new_id() as u32;
+        let entry = self.connections.get_mut(&to)?;
+        let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
+        self.connections.send(to, ConnectionMessage::Query(query(probe)));
+        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout);
+        Some((probe, self.now.saturating_add(timeout)))
+    }
+
+    /// Prefers the connection that is ready, and on a tie the one that the deciding side dialed.
+    fn better(&self, old: ConnectionId, new: ConnectionId) -> ConnectionId {
+        let is_ready = |id: ConnectionId| self.connections.get(&id).is_some_and(Entry::is_ready);
+        let dialed_by_decider = |id: ConnectionId| {
+            let ours = self.role(id) == Some(Role::Dialer);
+            let decides = self.connections.get(&id).and_then(|entry| entry.peer).is_some_and(|peer| self.local > peer);
+            ours == decides
+        };
+        match (is_ready(old), is_ready(new)) {
+            (true, false) => old,
+            (false, true) => new,
+            _ if dialed_by_decider(old) => old,
+            _ => new,
+        }
+    }
+
+    /// Retires every open connection to a peer except `kept`.
+    fn keep_only(&mut self, id: PeerId, kept: ConnectionId) {
+        self.retire_all(id, |_, other| other != kept);
+    }
+
+    /// Retires the open connections to a peer that `is_replaced` selects.
+    fn retire_all(&mut self, id: PeerId, is_replaced: impl Fn(&Self, ConnectionId) -> bool) {
+        for other in self.present(&id) {
+            if is_replaced(self, other) {
+                self.retire_connection(other, codes::connection::SUPPLANTED);
+            }
+        }
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.settling = None;
+        }
+    }
+
+    fn set_settling(&mut self, id: PeerId, settling: Settling) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.settling = Some(settling.into());
+        }
+    }
+
+    /// The open connections, in the order in which they opened.
+    pub(in crate::node) fn present(&self, id: &PeerId) -> alloc::vec::Vec<ConnectionId> {
+        let connections = self.peers.get(id).map(|peer| peer.connections.as_slice()).unwrap_or_default();
+        let opened = |id: &ConnectionId| match self.connections.get(id)?.phase {
+            Phase::Open { since, .. } => Some((since, *id)),
+            _ => None,
+        };
+        let mut present: alloc::vec::Vec<_> = connections.iter().filter_map(opened).collect();
+        sort_by_key(&mut present, |opened| *opened);
+        present.into_iter().map(|(_, id)| id).collect()
+    }
+
+    fn oldest_and_newest(&self, id: &PeerId) -> Option<(ConnectionId, ConnectionId)> {
+        match self.present(id).as_slice() {
+            [old, .., new] => Some((*old, *new)),
+            _ => None,
+        }
+    }
+
+    fn role(&self, id: ConnectionId) -> Option<Role> {
+        self.connections.get(&id).map(|entry| entry.role)
+    }
+}
