@@ -56,6 +56,13 @@ impl Host {
         }
     }
 
+    /// Whether a shutdown has begun, so that no further connection is accepted.
+    #[doc(hidden)]
+    #[inline]
+    pub fn refuses_inbound(&self) -> bool {
+        self.ending.is_some()
+    }
+
     /// Whether a shutdown is waiting for requests or streams that the application has taken.
     #[doc(hidden)]
     pub fn has_work(&mut self) -> bool {

@@ -96,7 +96,7 @@ impl Pump {
         }
     }
 
-    /// Accepts connections from `acceptor` until the host has shut down.
+    /// Accepts connections from `acceptor` until the host begins to shut down.
     pub fn add_listener(&mut self, acceptor: Box<dyn Acceptor>) {
         self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None, is_failing: false })));
     }
@@ -152,6 +152,11 @@ impl Pump {
 
         self.stage = Stage::Idle;
         self.resume(host);
+        // The next process can bind the ports while this one drains.
+        if host.refuses_inbound() {
+            self.sockets.close_listeners();
+        }
+
         let deadline = host.poll_timeout().into_iter().chain(hooks.deadline()).chain(self.accept_at).min();
         if self.arm(cx, now, deadline) || scratch.batch.peek(0).is_some() {
             cx.waker().wake_by_ref();

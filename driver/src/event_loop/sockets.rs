@@ -117,6 +117,14 @@ impl Sockets {
         }
     }
 
+    pub(super) fn close_listeners(&mut self) {
+        for index in 0..self.bound_end {
+            if matches!(self.table[index].1, Slot::Listening(_)) {
+                self.remove(index);
+            }
+        }
+    }
+
     /// Closes all sockets, and gives up all lookups.
     pub(super) fn clear(&mut self) {
         for index in 0..self.table.len() {

@@ -3,7 +3,7 @@
 
 use std::{
     io,
-    net::{SocketAddr, UdpSocket},
+    net::{SocketAddr, TcpListener, UdpSocket},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -114,6 +114,18 @@ fn a_wait_ends_at_its_timeout_at_an_earlier_wake_and_after_the_shutdown() {
     wait_for(&mut host, &mut sockets, |_, event| (event == Event::ShutDown).then_some(()));
     assert!(sockets.wait(&mut host, None).is_err());
     assert_eq!(sockets.bind(&mut host, &address), Err(ListenError::ShutDown));
+}
+
+#[test]
+fn a_host_that_drains_has_freed_its_tcp_port() {
+    let (mut host, mut sockets) = start(identity(1)).unwrap();
+    let address = sockets.bind(&mut host, "127.0.0.1:0").unwrap().without_peer().unwrap();
+    let address = address.socket_addr().unwrap();
+    assert!(TcpListener::bind(address).is_err());
+
+    host.drain(sockets.now());
+    assert!(!frame(&mut host, &mut sockets).contains(&Event::ShutDown));
+    TcpListener::bind(address).unwrap();
 }
 
 #[test]
