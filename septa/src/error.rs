@@ -1,6 +1,6 @@
 //! The errors of nodes and hosts, for code that matches on them. `?` turns each into an [`Error`](crate::Error).
 //!
-//! The most common ones are at the root of the crate. Those of topics, the DHT and the other protocols are in their modules.
+//! The most common ones are also at the root of the crate. Those of topics, the DHT and the other protocols are in their modules.
 
 pub use septa_core::{
     InvalidPeerId, InvalidProtocolId,
@@ -33,3 +33,9 @@ pub use septa_driver::{
     runtime::Elapsed,
     storage::StorageError,
 };
+
+#[doc(no_inline)]
+pub use crate::{AddressError, FormatError, ReadError, TrySendError, WriteError};
+#[cfg(feature = "async")]
+#[doc(no_inline)]
+pub use crate::{ListenError, OpenError, ReachError, ShutdownError, TypedStreamError};

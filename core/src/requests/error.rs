@@ -279,7 +279,7 @@ impl fmt::Display for Refusal {
             Self::Reason(reason) => write!(f, "{reason:?}"),
             Self::Reset(NO_ERROR) => write!(
                 f,
-                "{}, as after a panic or a shutdown, and may have acted on the request",
+                "{}, as after a refusal, a panic or a shutdown, and may have acted on the request",
                 ReadError::Reset(NO_ERROR)
             ),
             Self::Reset(code) => ReadError::Reset(*code).fmt(f),
