@@ -302,6 +302,7 @@ impl From<RequestError> for Error {
             RequestError::Unsupported { .. } => {
                 return Self { call, ..ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED) };
             }
+            RequestError::Refused { .. } => ErrorKind::Refused,
             RequestError::TooLong { .. } | RequestError::ToSelf { .. } => ErrorKind::Invalid,
             RequestError::TooManyWaiting { .. } | RequestError::TooManyPeers { .. } => ErrorKind::Limit,
             // Not `Lost`, which means that the peer may have acted.

@@ -233,6 +233,23 @@ async def test_a_handler_ends_with_its_caller_or_its_node() -> None:
             await calls[1]
 
 
+async def test_a_typed_request_is_refused_and_not_lost_if_its_handler_has_no_response() -> None:
+    async def handler(request: septa.Message) -> bytes:
+        if request.data == b"0":
+            return b""
+        raise septa.RequestRefusedError("no")
+
+    reported: list[str] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: reported.append(str(context["exception"])))
+    async with pair() as (near, far):
+        far.requests("/fail/1").serve(handler)
+        for data in b"0", b"1":
+            with pytest.raises(septa.RequestRefusedError):
+                await near.requests("/fail/1").request(far.peer_id, data)
+        assert len(reported) == 1
+        assert "cannot be empty" in reported[0]
+
+
 async def test_a_long_reason_is_cut_between_two_characters() -> None:
     async def handler(_: septa.Message) -> bytes:
         raise septa.RequestRefusedError("€" * 400)

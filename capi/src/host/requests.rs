@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::{
     channel::rpc::MAX_REASON_LEN,
     host,
-    requests::{Event, InboundId, RequestOptions, Requests, RequestsError, RespondError},
+    requests::{Event, InboundId, RequestOptions, Requests, RequestsError},
 };
 
 use super::{
@@ -68,24 +68,28 @@ impl Host {
 
     /// Answers the request of a peer. Its handle is closed, even if this fails.
     pub fn respond(&mut self, request: u64, data: &[u8]) -> Result<()> {
-        self.answer(request, |requests, id| requests.respond(id, data))
+        self.answer(request, |requests, id| {
+            if data.is_empty() && !requests.carries_empty_responses() {
+                requests.refuse(id, "")?;
+                return Err(
+                    ErrorKind::Invalid.because("a typed response cannot be empty; send an encoded value, such as null")
+                );
+            }
+            Ok(requests.respond(id, data)?)
+        })
     }
 
     /// Refuses the request of a peer, and tells it why in up to 1,024 bytes. Its handle is closed, even if this fails.
     pub fn refuse(&mut self, request: u64, reason: &str) -> Result<()> {
         let end = (0..=MAX_REASON_LEN).rfind(|end| reason.is_char_boundary(*end)).unwrap_or(0);
-        self.answer(request, |requests, id| requests.refuse(id, &reason[..end]))
+        self.answer(request, |requests, id| Ok(requests.refuse(id, &reason[..end])?))
     }
 
-    fn answer(
-        &mut self,
-        request: u64,
-        answer: impl FnOnce(&mut Requests, InboundId) -> std::result::Result<(), RespondError>,
-    ) -> Result<()> {
+    fn answer(&mut self, request: u64, answer: impl FnOnce(&mut Requests, InboundId) -> Result<()>) -> Result<()> {
         let running = self.running()?;
         let Some(Kind::Inbound(requests, id)) = running.kind(request) else { return Err(unknown("request of a peer")) };
         running.mailboxes.remove(request);
-        Ok(answer(&mut running.core[requests], id)?)
+        answer(&mut running.core[requests], id)
     }
 }
 

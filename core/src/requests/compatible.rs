@@ -25,4 +25,10 @@ impl Requests {
         requests.setup.sharing = sharing::protocols(&requests.setup);
         Ok(requests)
     }
+
+    /// Whether the wire can tell an empty response from none.
+    #[doc(hidden)]
+    pub fn carries_empty_responses(&self) -> bool {
+        self.setup.has_length_prefix
+    }
 }
