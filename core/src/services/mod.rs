@@ -9,6 +9,8 @@ mod perf;
 mod ping;
 mod profile;
 mod task;
+#[cfg(test)]
+mod tests;
 
 use alloc::{boxed::Box, collections::VecDeque};
 use core::{mem, time::Duration};
@@ -21,7 +23,7 @@ pub use crate::protocol::identify::{Info, RemoteInfo};
 use crate::{
     Connection, Instant, ProtocolId, Role, Seed,
     collections::OrdMap,
-    connection::{self, OpenError, ReadError, StreamId, WriteError, codes},
+    connection::{self, OpenError, ReadError, RefuseReason, StreamId, WriteError, codes},
     protocol::{
         self,
         identify::{Listener, PushSchedule, Received, Ticket},
@@ -42,6 +44,9 @@ pub const PROTOCOLS: [ProtocolId; 3] =
 /// that opens many from making this node hold a response for each.
 const MAX_IDENTIFY_STREAMS: usize = 10;
 
+/// First and longest pause before a failed identify query is repeated. Stops a peer that fails each from causing a flood.
+const IDENTIFY_PAUSE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(600));
+
 /// Ping and identify on one connection: answers the peer, and asks it.
 ///
 /// Offer it every inbound stream, and every event that [concerns](Self::concerns) it. After any call, take its
@@ -52,7 +57,7 @@ pub struct Services {
     work: Option<Box<Work>>,
     remote: Option<Box<RemoteInfo>>,
     push: PushSchedule,
-    has_identify_failed: bool,
+    identify_failures: u8,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +68,8 @@ struct Work {
     unopened: VecDeque<Task>,
     /// At most one for each task that there was after the last was taken.
     events: VecDeque<Event>,
+    /// When a failed identify query is repeated.
+    identify_at: Option<Instant>,
 }
 
 /// An output of [`Services`].
@@ -100,7 +107,7 @@ impl Services {
 
     /// Whether the peer has refused a query or failed to respond, while the connection was open.
     pub fn has_identify_failed(&self) -> bool {
-        self.has_identify_failed
+        self.identify_failures > 0
     }
 
     /// Takes over an accepted stream of one of the [`PROTOCOLS`], unless the peer has too many: then it waits or is reset.
@@ -157,8 +164,10 @@ impl Services {
 
     /// Asks the peer to identify itself, unless that is under way. [`Event::Identified`] follows.
     ///
-    /// There is one query at a time, because js-libp2p resets a second stream.
+    /// There is one query at a time, because js-libp2p resets a second stream. Until the peer has identified itself, a
+    /// failed query is repeated with backoff, unless the peer lacks the protocol.
     pub fn identify(&mut self, connection: &mut Connection, now: Instant) {
+        self.cancel_retry();
         if !self.tasks().any(|task| matches!(task, Task::Ask(_))) {
             // Drawn before the query is sent, so that pushes from here on count as newer than the response.
             let task = Task::Ask(Hear::new(self.ticket()));
@@ -222,6 +231,7 @@ impl Services {
                 self.end(connection, now, task.fail(OpenError::ConnectionLost(reason.clone())));
             }
             self.push = PushSchedule::default();
+            self.cancel_retry();
         }
         self.tidy();
     }
@@ -242,6 +252,9 @@ impl Services {
         if self.push.start(now) {
             self.open_or_fail(connection, now, Task::Push(Tell::default()));
         }
+        if self.work.as_ref().and_then(|work| work.identify_at).is_some_and(|at| at <= now) {
+            self.identify(connection, now);
+        }
     }
 
     /// Returns the next event, if any.
@@ -261,6 +274,12 @@ impl Services {
         {
             remote.mark_observation_stale();
             self.identify(connection, now);
+        }
+    }
+
+    fn cancel_retry(&mut self) {
+        if let Some(work) = &mut self.work {
+            work.identify_at = None;
         }
     }
 
@@ -319,7 +338,8 @@ impl Services {
                 match &outcome {
                     Ok(received) => self.remote.get_or_insert_default().identified(ticket, received),
                     // A query also fails when the connection ends, and then the peer must not arrive.
-                    Err(_) => self.has_identify_failed |= connection.is_open(),
+                    Err(_) if !connection.is_open() => {}
+                    Err(failure) => self.handle_failed_query(now, failure),
                 }
                 self.report(Event::Identified(outcome));
             }
@@ -334,13 +354,27 @@ impl Services {
         }
     }
 
+    /// Schedules another query while the peer is unknown, because without its addresses it cannot be found or redialed.
+    fn handle_failed_query(&mut self, now: Instant, failure: &Failure<protocol::identify::Error>) {
+        let (first, longest) = IDENTIFY_PAUSE;
+        let pause = first.saturating_mul(2_u32.saturating_pow(self.identify_failures.into())).min(longest);
+        self.identify_failures = self.identify_failures.saturating_add(1);
+
+        let is_unsupported = matches!(failure, Failure::Read(ReadError::Refused(RefuseReason::Unsupported)));
+        if !is_unsupported && self.remote().is_none() {
+            self.work.get_or_insert_default().identify_at = Some(now.saturating_add(pause));
+        }
+    }
+
     fn report(&mut self, event: Event) {
         room::push_back(&mut self.work.get_or_insert_default().events, event);
     }
 
     #[inline(never)]
     fn tidy(&mut self) {
-        self.work.take_if(|work| work.tasks.is_empty() && work.unopened.is_empty() && work.events.is_empty());
+        self.work.take_if(|work| {
+            work.tasks.is_empty() && work.unopened.is_empty() && work.events.is_empty() && work.identify_at.is_none()
+        });
     }
 }
 
@@ -355,6 +389,6 @@ fn open(connection: &mut Connection, now: Instant, protocol: ProtocolId) -> Resu
 impl Work {
     #[inline(never)]
     fn poll_timeout(&self) -> Option<Instant> {
-        self.tasks.values().filter_map(Task::poll_timeout).min()
+        self.tasks.values().filter_map(Task::poll_timeout).chain(self.identify_at).min()
     }
 }
