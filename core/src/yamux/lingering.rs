@@ -20,6 +20,8 @@ pub const MAX_DISCARDED: u64 = 16 * 1024 * 1024;
 /// For how many [linger timeouts](super::Config::linger_timeout) the application's unsent data waits for a reader that
 /// pauses. Stops a peer that never reads from filling the connection with such streams.
 pub(crate) const MAX_PAUSED_CHECKS: u8 = 15;
+/// The same for a stream of the peer, if the peer needs its place for a new one.
+const MIN_PAUSED_CHECKS: u8 = 2;
 
 /// When each lingering stream is checked next. Bounded by [`Config::max_streams`](super::Config::max_streams), as they
 /// are live streams. Takes one word while there are none, which is the usual case.
@@ -72,6 +74,16 @@ impl Lingering {
             .as_ref()
             .and_then(|table| table.streams.get(&id))
             .is_some_and(|stream| bytes_received > stream.max_received)
+    }
+
+    /// Returns a stream of the end that has opened `new`, if that end has stopped reading it.
+    pub(super) fn find_unread(&self, new: StreamId, streams: &Streams) -> Option<StreamId> {
+        let is_unread = |id: &StreamId, stream: &Lingerer| {
+            id.is_dialer_initiated() == new.is_dialer_initiated()
+                && stream.paused_checks >= MIN_PAUSED_CHECKS
+                && streams.get(id).is_some_and(|live| live.stats.frames_sent == stream.frames_sent)
+        };
+        self.0.as_ref()?.streams.iter().find(|(id, stream)| is_unread(id, stream)).map(|(id, _)| *id)
     }
 
     /// Removes and returns the streams that have made no progress for `timeout` after the remote received what they

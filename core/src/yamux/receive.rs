@@ -256,6 +256,14 @@ impl Session {
             return Err(Violation::RapidReset);
         }
 
+        // go-libp2p can close a stream without reading the response, and then grants no more credit for it.
+        if self.has_max_streams()
+            && self.refusing.is_none()
+            && let Some(unread) = self.lingering.find_unread(id, &self.streams)
+        {
+            self.abort(unread, 0);
+        }
+
         if let Some(code) = self.refusal(body) {
             self.owe_reset(id, code);
             self.stats.streams_refused = self.stats.streams_refused.saturating_add(1);

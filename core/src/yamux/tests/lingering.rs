@@ -6,8 +6,9 @@ use std::{vec, vec::Vec};
 use super::support::*;
 use crate::{
     Instant,
+    node::UndeliveredCause,
     yamux::{
-        Config, KeepAlive, MAX_DISCARDED, Session,
+        Config, KeepAlive, MAX_DISCARDED, Purpose, Session,
         header::Kind::{Data, Ping, WindowUpdate},
     },
 };
@@ -152,4 +153,27 @@ fn the_end_of_the_session_takes_them_along() {
     session.end();
     assert!(session.is_idle());
     assert_eq!(session.poll_timeout(), None);
+}
+
+#[test]
+fn a_response_that_is_not_read_gives_its_place_to_a_new_stream() {
+    let mut session = listener(Config { max_streams: 1, accept_backlog: 1, ack_backlog: 1, ..quiet() });
+    recv(&mut session, &[update(SYN, 1, 0), data(FIN, 1, b"")]).unwrap();
+    let stream = session.accept().unwrap();
+    while session.write(stream, &[0; 10_000]).is_ok() {
+        sent(&mut session);
+    }
+    session.finish(stream).unwrap();
+    session.track(stream, Purpose::Expected);
+    session.release(stream);
+
+    session.handle_timeout(at(5)).unwrap();
+    session.handle_recv(at(5), &update(SYN, 3, 0)).unwrap();
+    assert_eq!(session.accept(), None, "the reader may only pause");
+
+    session.handle_timeout(at(10)).unwrap();
+    assert_eq!(session.loss, None, "no place is needed");
+    session.handle_recv(at(10), &update(SYN, 5, 0)).unwrap();
+    assert_eq!(session.accept(), Some(id(5)));
+    assert_eq!(session.loss, Some(UndeliveredCause::NotTaken));
 }
