@@ -109,6 +109,10 @@ impl Transport for Host {
         self.node_mut().dial_successor(now, peer);
     }
 
+    fn is_kept(&mut self, peer: &PeerId) -> bool {
+        self.node().is_kept(peer)
+    }
+
     fn is_expected(&mut self, peer: &PeerId) -> bool {
         self.node().is_expected(peer)
     }

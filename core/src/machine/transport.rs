@@ -93,6 +93,12 @@ pub trait Transport {
     #[doc(hidden)]
     fn dial_successor(&mut self, _now: Instant, _peer: PeerId) {}
 
+    /// Calls [`Node::is_kept`].
+    #[doc(hidden)]
+    fn is_kept(&mut self, _peer: &PeerId) -> bool {
+        true
+    }
+
     /// Calls [`Node::is_expected`].
     #[doc(hidden)]
     fn is_expected(&mut self, _peer: &PeerId) -> bool {

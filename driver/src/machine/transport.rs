@@ -183,6 +183,10 @@ impl Transport for NodeTransport {
         let _ = self.node.command_core(|core, now| core.dial_successor(now, peer));
     }
 
+    fn is_kept(&mut self, peer: &PeerId) -> bool {
+        self.node.with_core(|core| core.is_kept(peer))
+    }
+
     fn is_expected(&mut self, peer: &PeerId) -> bool {
         self.node.with_core(|core| core.is_expected(peer))
     }

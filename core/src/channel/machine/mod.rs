@@ -171,7 +171,7 @@ impl Channel {
     /// # Errors
     /// Those of `try_send`. After `Full`, [`Event::Ready`] follows.
     pub fn check_ready(&mut self, peer: PeerId) -> Result<(), TrySendError> {
-        self.senders.check_ready(&self.setup, peer)
+        self.senders.check_ready(&self.setup, &mut self.reports, peer)
     }
 
     /// Takes the next message or loss, from each peer in turn. After `None`, [`Event::Readable`] follows.
@@ -252,7 +252,7 @@ impl Channel {
         message: &Encoded<'_>,
         place: Option<&mut Option<Place>>,
     ) -> Result<Pushed, TrySendError> {
-        self.senders.push(&self.setup, peer, message, place)
+        self.senders.push(&self.setup, &mut self.reports, peer, message, place)
     }
 
     /// Adds messages to the queue that a peer has, until one is refused. Only for a plain channel.

@@ -34,6 +34,8 @@ const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 const MAX_RETRY_WHEN_CLOSED: Duration = Duration::from_secs(4);
 /// How long after a reset another stream of the peer counts as opened at the same time. Such a stream was on its way.
 const CROSSING: Duration = Duration::from_secs(1);
+/// How long a peer must be away before its queue can give way to another. Leaves time for a dial or a restart.
+const MIN_ABSENCE: Duration = Duration::from_secs(10);
 
 /// The queue for one peer, and the stream that takes its messages.
 pub(super) struct Sender {
@@ -80,6 +82,7 @@ enum State {
     /// Between two streams. The sender ends here if it has nothing to send.
     Start,
     Connecting {
+        since: Instant,
         until: Instant,
     },
     /// The connection has too many streams for another, or an earlier channel of this name still sends to the peer.
@@ -171,11 +174,22 @@ impl Sender {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self.state {
-            State::Connecting { until } => earlier(Some(until), self.redial.next),
+            State::Connecting { until, .. } => earlier(Some(until), self.redial.next),
             State::Paused { until, .. } => Some(until),
             State::Sending(_) => self.link.deadline(),
             State::Start | State::Blocked | State::Opening(_) => None,
         }
+    }
+
+    /// From when the queue can give way to another, unless its peer is kept.
+    pub(super) fn evictable_from(&self) -> Option<Instant> {
+        let State::Connecting { since, .. } = self.state else { return None };
+        Some(since.saturating_add(MIN_ABSENCE))
+    }
+
+    /// Whether the application waits for room in the queue, or for a flush.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.flush_target.is_some() || self.outbox.stats().waiting > 0
     }
 
     /// Accepts no more messages. The backlog is still delivered.
@@ -226,14 +240,14 @@ impl Sender {
                 State::Start => {
                     // Before the peer is connected, so that the line has the order of the channels.
                     turn.io.transport.join_line(&turn.setup.protocol, self.peer, None);
-                    State::Connecting { until: now.saturating_add(turn.setup.options.keep) }
+                    State::Connecting { since: now, until: now.saturating_add(turn.setup.options.keep) }
                 }
                 State::Connecting { .. } | State::Blocked => match (turn.io.connection_to(self.peer), self.state) {
                     (Some(connection), _) => {
                         self.state = State::Blocked;
                         self.begin(turn, connection)?
                     }
-                    (None, State::Connecting { until }) if until <= now => return Some(Gone::GivenUp),
+                    (None, State::Connecting { until, .. }) if until <= now => return Some(Gone::GivenUp),
                     (None, State::Connecting { .. }) => return self.await_connection(turn, is_closed),
                     (None, _) => State::Start,
                 },

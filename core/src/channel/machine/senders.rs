@@ -1,6 +1,6 @@
 //! The queues of a channel, one for each peer: admits messages, and schedules the queues.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use core::{mem, task::Poll};
 
 use super::{
@@ -18,6 +18,7 @@ use crate::{
     machine::{Deadlines, UniqueQueue},
     metrics::Stopwatch,
     node::{Undelivered, UndeliveredCause},
+    time::earlier,
 };
 
 /// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
@@ -30,6 +31,10 @@ pub(super) struct Senders {
     past: OutboxStats,
     due: UniqueQueue<PeerId>,
     deadlines: Deadlines<PeerId>,
+    /// The queues that give way to a new one, by the time since which they do.
+    evictable: Deadlines<PeerId>,
+    /// Peers whose queues have given way since the last round.
+    evicted: Vec<PeerId>,
     /// At most three for each peer that the application has sent to, and one for each waiting sender.
     pub(super) events: OrdSet<Event>,
     /// The number of queues whose stream takes no more, and the time for which there has been any.
@@ -76,6 +81,7 @@ impl Senders {
     pub(super) fn push(
         &mut self,
         setup: &Setup,
+        reports: &mut Reports,
         peer: PeerId,
         message: &Encoded<'_>,
         mut place: Option<&mut Option<Place>>,
@@ -93,7 +99,7 @@ impl Senders {
             return Err(SendError::PeerGone { peer, channel: channel(), kept: setup.options.keep }.into());
         }
 
-        self.check(setup, peer)?;
+        self.admit(setup, reports, peer)?;
         let sender = match self.of.entry(peer) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
@@ -148,15 +154,20 @@ impl Senders {
         }
     }
 
-    pub(super) fn check_ready(&mut self, setup: &Setup, peer: PeerId) -> Result<(), TrySendError> {
-        self.check(setup, peer)?;
+    pub(super) fn check_ready(
+        &mut self,
+        setup: &Setup,
+        reports: &mut Reports,
+        peer: PeerId,
+    ) -> Result<(), TrySendError> {
+        self.admit(setup, reports, peer)?;
         let Some(sender) = self.of.get_mut(&peer).filter(|sender| !sender.outbox.is_ready()) else { return Ok(()) };
         sender.is_watched = true;
         Err(TrySendError::Full { peer, channel: setup.protocol.clone() })
     }
 
-    /// Whether the peer has a queue or can get one.
-    fn check(&self, setup: &Setup, peer: PeerId) -> Result<(), SendError> {
+    /// Makes sure that the peer has a queue or can get one.
+    fn admit(&mut self, setup: &Setup, reports: &mut Reports, peer: PeerId) -> Result<(), SendError> {
         let channel = || setup.protocol.clone();
         if self.is_closed {
             return Err(SendError::Closed { channel: channel() });
@@ -164,10 +175,24 @@ impl Senders {
         if peer == setup.local {
             return Err(SendError::ToSelf { channel: channel() });
         }
-        if !setup.options.limits().admits_peer(self.of.len()) && !self.of.contains_key(&peer) {
-            return Err(SendError::TooManyPeers { channel: channel(), max: setup.options.max_peers });
+        while !setup.options.limits().admits_peer(self.of.len()) && !self.of.contains_key(&peer) {
+            let Some(absent) = self.evictable.pop_due(Instant::NEVER) else {
+                return Err(SendError::TooManyPeers { channel: channel(), max: setup.options.max_peers });
+            };
+            self.evict(setup, reports, absent);
         }
         Ok(())
+    }
+
+    /// Gives up the queue of an absent peer early, unless the application waits for it.
+    fn evict(&mut self, setup: &Setup, reports: &mut Reports, peer: PeerId) {
+        let Some(sender) = self.of.get_mut(&peer).filter(|sender| !sender.is_awaited()) else { return };
+        sender.give_up(setup, reports, DropReason::PeerGone, UndeliveredCause::NotConnected);
+        self.events.insert(Event::PeerGone(peer));
+        self.evicted.push(peer);
+        self.remove(peer);
+        // The report needs a round.
+        self.due.push(peer);
     }
 
     /// Schedules a turn for the queue of a peer, and returns it.
@@ -187,6 +212,9 @@ impl Senders {
 
     /// Gives each queue that is due one turn.
     pub(super) fn drive(&mut self, turn: &mut Turn<'_, '_>) {
+        while let Some(peer) = self.evicted.pop() {
+            turn.io.transport.leave_line(peer);
+        }
         while let Some(peer) = self.deadlines.pop_due(turn.io.now) {
             self.due.push(peer);
         }
@@ -208,7 +236,10 @@ impl Senders {
 
             match gone {
                 None => {
-                    self.deadlines.update(peer, sender.deadline());
+                    let now = turn.io.now;
+                    let evictable_from = sender.evictable_from().filter(|_| !turn.io.transport.is_kept(&peer));
+                    self.evictable.update(peer, evictable_from.filter(|from| *from <= now));
+                    self.deadlines.update(peer, earlier(sender.deadline(), evictable_from.filter(|from| *from > now)));
                     continue;
                 }
                 Some(Gone::Done) => {}
@@ -286,6 +317,7 @@ impl Senders {
     fn remove(&mut self, peer: PeerId) {
         let Some(mut sender) = self.of.remove(&peer) else { return };
         self.deadlines.stop(peer);
+        self.evictable.stop(peer);
         report_room(&mut sender, &mut self.events);
         self.events.extend(sender.is_watched.then_some(Event::Ready(peer)));
         self.events.extend(sender.flush_target.map(|_| Event::Flushed(peer)));

@@ -417,3 +417,26 @@ fn a_rejected_message_is_in_doubt_if_an_earlier_receiver_may_have_taken_it() {
     assert_eq!(pair.flush(), Poll::Ready(Err((3, Cause::Rejected))));
     assert_eq!(pair.returned(), [(0, true), (1, true), (2, false)]);
 }
+
+#[test]
+fn the_queue_of_an_absent_peer_gives_way_unless_that_peer_is_kept() {
+    let mut net = dialed(1, &connection::Config::default());
+    let sender = open(&mut net, 0, ChannelOptions { max_peers: 2, ..ChannelOptions::default() });
+    let receiver = open(&mut net, 1, ChannelOptions::default());
+    let [kept, absent, stranger] = [7, 8, 9].map(peer);
+    net.hosts[0].node_mut().add_peer(net.now, kept, &[], Intent::Persistent).unwrap();
+    for to in [kept, absent] {
+        net.hosts[0][sender].try_send(to, "reply").unwrap();
+        net.wait(SECOND);
+    }
+    assert!(net.hosts[0][sender].try_send(peer(1), numbered(1, 4)).is_err(), "a first dial may still be running");
+
+    net.wait(10 * SECOND);
+    net.hosts[0][sender].try_send(peer(1), numbered(1, 4)).unwrap();
+    net.wait(60 * SECOND);
+    assert_eq!(reports(&mut net), [(1, Cause::NotConnected, false)]);
+    assert_eq!(net.hosts[0][sender].take_returned().unwrap().peer, absent);
+
+    assert!(net.hosts[0][sender].try_send(stranger, "reply").is_err());
+    assert_eq!(take(&mut net.hosts[1][receiver], 9), [1]);
+}

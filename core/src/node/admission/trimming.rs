@@ -97,7 +97,8 @@ impl Node {
     }
 
     /// Whether the application keeps the peer: its connections are not closed to make room for others.
-    pub(in crate::node) fn is_kept(&self, peer: &PeerId) -> bool {
+    #[doc(hidden)]
+    pub fn is_kept(&self, peer: &PeerId) -> bool {
         self.peers.get(peer).is_some_and(|known| known.intent == Intent::Persistent) || self.book.is_protected(peer)
     }
 
