@@ -185,6 +185,12 @@ impl<M: Machine> Machine for Gate<M> {
         }
     }
 
+    fn handle_foreign_stream(&mut self, now: Instant, peer: Peer) {
+        if self.admits(peer) {
+            self.inner.handle_foreign_stream(now, peer);
+        }
+    }
+
     fn handle_gone(&mut self, now: Instant, peer: Peer) {
         if self.admits(peer) {
             self.inner.handle_gone(now, peer);

@@ -29,6 +29,12 @@ pub trait Machine: Protocol {
     /// Messages may be lost, and the peer's machine may have restarted: send again what a new peer needs.
     fn handle_reopened(&mut self, now: Instant, peer: Peer);
 
+    /// Handles a stream that another implementation has opened after this machine may have written to it.
+    #[doc(hidden)]
+    fn handle_foreign_stream(&mut self, now: Instant, peer: Peer) {
+        let _ = (now, peer);
+    }
+
     /// Handles a peer that has disconnected or stopped speaking the protocol. Messages in transit may be lost.
     ///
     /// Messages that have arrived come first. If the machine takes none for about 5 seconds, or the peer has a new

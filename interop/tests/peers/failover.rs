@@ -10,7 +10,7 @@ use tokio::{
 
 use crate::{
     gossip::steps::{TOPIC, both_ways, connect, publish, subscriber},
-    peer::Program,
+    peer::{Peer, Program},
 };
 
 /// Messages a second apart. Keep-alive alone would take longer to end the dead connection.
@@ -47,10 +47,21 @@ async fn gossip_resumes(program: Program) {
         () = talk => {}
     }
 
+    publish_until_heard(&mut septa, &mut stock).await;
+
+    // go-libp2p forgets a peer's topics when its stream on the old connection fails.
+    drop(far);
+    sleep(Duration::from_secs(1)).await;
+    publish_until_heard(&mut stock, &mut septa).await;
+}
+
+async fn publish_until_heard(author: &mut Peer, receiver: &mut Peer) {
+    let mut sent = Vec::new();
     for number in 0..MESSAGES {
-        publish(&mut septa, TOPIC, &format!("after-{number}:20")).await;
+        sent.extend(publish(author, TOPIC, &format!("after-{number}:20")).await);
         sleep(Duration::from_secs(1)).await;
-        if stock.ask(&format!("received {TOPIC}")).await.contains("after-") {
+        let received = receiver.ask(&format!("received {TOPIC}")).await;
+        if sent.iter().any(|message| received.contains(message)) {
             return;
         }
     }

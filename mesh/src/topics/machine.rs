@@ -65,6 +65,10 @@ impl Machine for Mesh {
         self.gate.handle_reopened(now, peer);
     }
 
+    fn handle_foreign_stream(&mut self, now: Instant, peer: Peer) {
+        self.gate.handle_foreign_stream(now, peer);
+    }
+
     fn handle_gone(&mut self, now: Instant, peer: Peer) {
         self.gate.handle_gone(now, peer);
     }

@@ -209,7 +209,13 @@ impl Lanes {
         }
     }
 
-    fn add<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, connection: ConnectionId) {
+    fn add<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        id: PeerId,
+        connection: ConnectionId,
+    ) {
         let peer = self.free.pop().unwrap_or(Peer(self.lanes.len()));
         let lane = Some(Lane::new(peer, id, connection, cx.now));
         match self.lanes.get_mut(peer.index()) {
@@ -280,7 +286,7 @@ impl Lanes {
     }
 
     /// Takes a stream that the peer has opened. It replaces an earlier one on its connection.
-    fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, stream: StreamId) {
+    fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId, stream: StreamId) {
         let known = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer));
         let Some(lane) = known.filter(|lane| lane.connection == stream.connection) else {
             self.parked_until.set(stream.connection, cx.after(PARKING_TIMEOUT));
@@ -298,6 +304,9 @@ impl Lanes {
         if let Some(earlier) = lane.inbound.replace(inbound) {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
+        }
+        if lane.protocol.is_some() && !cx.transport.takes_rejections(stream) {
+            machine.handle_foreign_stream(cx.now, peer);
         }
 
         self.by_stream.insert(stream, peer);

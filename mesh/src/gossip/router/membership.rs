@@ -133,6 +133,16 @@ impl Gossip {
         }
     }
 
+    /// go-libp2p forgets a peer's topics when its own stream fails, even one on an old connection, and then opens another.
+    pub(super) fn repeat_subscriptions(&mut self, slot: Slot) {
+        for topic in self.topics.values() {
+            self.peers.send(slot, |control| control.announce(&topic.name, Announcement::Repeated));
+            if topic.mesh.contains(slot) {
+                self.peers.send(slot, |control| control.change(&topic.name, MeshChange::Graft));
+            }
+        }
+    }
+
     /// Repeats all that a reset stream may have lost. Messages are repeated by offering them.
     pub(super) fn start_over(&mut self, slot: Slot) {
         let Some(id) = self.peers.get(slot).map(|peer| peer.id) else { return };

@@ -369,6 +369,11 @@ impl Machine for Gossip {
         self.start_over(peer.index());
     }
 
+    fn handle_foreign_stream(&mut self, now: Instant, peer: Peer) {
+        self.advance(now);
+        self.repeat_subscriptions(peer.index());
+    }
+
     fn handle_gone(&mut self, now: Instant, peer: Peer) {
         self.advance(now);
         self.remove_peer(peer.index());
