@@ -1,8 +1,11 @@
 //! Commands that the application gives to a node.
 
+use core::time::Duration;
+
 use super::{
     Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Provenance, Stage,
     book::AddrAdded,
+    dial::race::Priority,
     peers::{
         record::Peer,
         transition::{DialState, Input, Presence, Refusal},
@@ -11,6 +14,9 @@ use super::{
 use crate::{
     AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr, link::ConnectionMessage,
 };
+
+/// The longest backoff that a backlog waits out. It is the longest pause between the dials of a peer without a backoff.
+const MAX_BACKLOG_WAIT: Duration = Duration::from_secs(5);
 
 /// Why a peer's backoff could not be set. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -118,6 +124,7 @@ impl Node {
         }
         if intent == Intent::Persistent {
             self.book.end_dismissal(&id);
+            self.set_priority(id, Priority::Normal);
             // In this order, a dial that fails at once is not followed immediately by another one.
             if has_new {
                 let _ = self.step(id, Input::NewAddr);
@@ -199,6 +206,10 @@ impl Node {
     /// Works like [`connect`](Self::connect), and also in the first phase of a shutdown.
     pub(crate) fn connect_for_machine(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
         self.advance(now);
+        self.connect_with(id, Priority::Normal)
+    }
+
+    fn connect_with(&mut self, id: PeerId, priority: Priority) -> Result<DialId, DialError> {
         self.check(id)?;
         let is_dialing = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
         let is_present = self.presence(&id) == Presence::Present;
@@ -211,6 +222,7 @@ impl Node {
             return Err(DialError::NoAddresses);
         }
         let _ = self.peer_entry(id);
+        self.set_priority(id, priority);
         let outcome = self.step(id, Input::Connect);
         self.settle_peer(id);
         match outcome {
@@ -226,22 +238,33 @@ impl Node {
         }
     }
 
-    /// Dials a peer whose connection was lost, unless the application has disconnected it or a backoff is running.
+    /// Dials a peer for a backlog, unless the application has disconnected it. A long backoff is cut short.
     ///
-    /// Returns whether a dial is running or scheduled.
+    /// The caller paces these dials. Returns whether a dial is running or scheduled.
     #[doc(hidden)]
     pub fn redial(&mut self, now: Instant, id: PeerId) -> bool {
         // When two nodes stop together, the slower one would wait for the other until its deadline.
         if self.stage.refuses_application() && self.book.has_shut_down(&id) {
             return false;
         }
-        match self.peers.get(&id).map_or(DialState::Idle, |peer| peer.dial_state) {
+
+        self.advance(now);
+        let peer = self.peers.get(&id);
+        let is_due_soon = peer.and_then(|peer| peer.until) <= Some(self.now.saturating_add(MAX_BACKLOG_WAIT));
+        let priority = if self.is_kept(&id) { Priority::Normal } else { Priority::Background };
+        match peer.map_or(DialState::Idle, |peer| peer.dial_state) {
             DialState::Idle if !self.book.is_redialable(&id) => false,
-            // The loop's only socket is in use. The caller asks again after a pause.
-            DialState::Idle if !self.is_idle() && !self.can_add_socket(&id) => true,
-            DialState::Idle => self.connect_for_machine(now, id).is_ok(),
-            DialState::Waiting | DialState::Dialing => true,
             DialState::Cooldown => false,
+            DialState::Dialing => true,
+            // The loop's only socket is in use. The caller asks again after a pause.
+            _ if !self.is_idle() && !self.can_add_socket(&id) => true,
+            DialState::Idle => self.connect_with(id, priority).is_ok(),
+            DialState::Waiting if is_due_soon => true,
+            DialState::Waiting => {
+                self.excuse_early_dial(id);
+                let _ = self.connect_with(id, priority);
+                true
+            }
         }
     }
 
@@ -262,13 +285,17 @@ impl Node {
             return Ok(());
         }
 
-        // These dials would use up the attempts of a transient peer within seconds.
+        self.excuse_early_dial(id);
+        self.connect(now, id).map(drop)
+    }
+
+    /// Dials that cut a backoff short would use up the attempts of a transient peer within seconds.
+    fn excuse_early_dial(&mut self, id: PeerId) {
         if let Some(peer) = self.peers.get_mut(&id)
             && (peer.intent, peer.dial_state) == (Intent::Transient, DialState::Waiting)
         {
             peer.failures = peer.failures.saturating_sub(1);
         }
-        self.connect(now, id).map(drop)
     }
 
     /// Whether a peer that is away is likely to return: it is kept or has been connected, and was not disconnected.
@@ -332,6 +359,7 @@ impl Node {
         self.advance(now);
         self.stage = Stage::Closing;
         self.dialer.clear_queue();
+        self.idle_search = None;
         for id in self.addr_dial_ids() {
             self.end_addr_dial(id);
         }

@@ -18,6 +18,9 @@ pub struct Config {
     pub max_connections: usize,
     /// Maximum number of inbound connections, out of `max_connections`. Keeps room for connections that this node
     /// makes, so that a flood from outside cannot cut it off. Default: 768.
+    ///
+    /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes only connections that
+    /// then carry no stream for [`trim_grace`](Self::trim_grace), and none of a persistent or protected peer.
     pub max_inbound: usize,
     /// Connections allowed beyond `max_connections` and `max_inbound`, for persistent and protected peers. Stops
     /// unknown peers that fill the node from locking out the peers that the application keeps. An inbound connection

@@ -84,7 +84,7 @@ pub use store::{
 };
 
 use crate::{Instant, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
-use admission::{gate::Gate, listeners::WebSockets};
+use admission::{gate::Gate, idle_search::IdleSearch, listeners::WebSockets};
 use connections::table::Connections;
 use dial::{capabilities::Capabilities, dialer::Dialer};
 use paths::{local_ips::Interfaces, relaying::Relaying};
@@ -155,6 +155,8 @@ pub struct Node {
     gate: Gate,
     /// When to [trim](Self::trim) again, if there are still too many connections.
     trim_at: Option<Instant>,
+    /// Set for a while after a newcomer has found no place.
+    idle_search: Option<Box<IdleSearch>>,
     bans: Bans,
     ban_age: BanAge,
     scores: Scores,
@@ -195,6 +197,7 @@ impl Node {
             capabilities: Capabilities::default(),
             gate: Gate::new(&config),
             trim_at: None,
+            idle_search: None,
             bans: Bans::new(config.bans),
             ban_age: BanAge::new(now),
             scores: Scores::default(),

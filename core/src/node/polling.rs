@@ -64,6 +64,7 @@ impl Node {
             .chain(self.bans.next_expiry())
             .chain(self.next_certificate_check())
             .chain(self.next_trim())
+            .chain(self.idle_search.as_ref().map(|search| search.deadline()).filter(|at| *at != Instant::NEVER))
             .chain(self.dialer.next_turn(self.pace()))
             .chain(self.next_punch_deadline())
             .min()
@@ -86,6 +87,7 @@ impl Node {
             self.expire_dial(Target::Addr(id));
         }
         self.trim();
+        self.expire_idle_search();
     }
 
     /// Drops rate-limit buckets that have refilled, if the node has no connections.

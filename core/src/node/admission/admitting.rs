@@ -90,6 +90,9 @@ impl Node {
             return Err(DenyReason::Banned);
         }
         let full = self.full();
+        if full.is_some() {
+            self.search_idle();
+        }
         if let Some(name) = full.filter(|_| !self.has_reserve()) {
             self.limit_reached(name);
             return Err(DenyReason::Limit);

@@ -1,7 +1,7 @@
 //! Makes room for new connections when the node is full.
 //!
 //! Connections that have not finished their handshake give way to new ones. Ordinary peers give way to *kept* peers,
-//! which are those that are persistent or protected. No other connection is evicted.
+//! which are those that are persistent or protected. Idle connections are [trimmed](super::trimming) instead.
 
 use crate::{
     ConnectionId, Multiaddr, PeerId, Role,

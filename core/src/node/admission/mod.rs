@@ -3,6 +3,7 @@
 mod admitting;
 mod eviction;
 pub(super) mod gate;
+pub(super) mod idle_search;
 pub(super) mod listeners;
 pub(super) mod prefix;
 pub(super) mod prefix_count;

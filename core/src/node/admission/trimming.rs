@@ -1,14 +1,20 @@
 //! Closes connections when there are too many.
 
-use alloc::vec::Vec;
-use core::cmp::Reverse;
+use alloc::{boxed::Box, vec::Vec};
+use core::{cmp::Reverse, time::Duration};
 
+use super::idle_search::IdleSearch;
 use crate::{
-    ConnectionId, Instant, PeerId,
+    ConnectionId, Instant, PeerId, Role,
     collections::sort_by_key,
     connection::codes,
     node::{Intent, Node, connections::entry::Phase, peers::transition::Presence, report::stats},
 };
+
+/// A search for idle connections frees one in this many inbound places, so that not each newcomer has to wait for one.
+const IDLE_SHARE: usize = 10;
+/// The shortest round of that search. Stops a flood of refused connections from causing a flood of probes.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// Whether the peer behaves well, and when the connection opened. The smallest rank is closed first.
 pub(crate) type TrimRank = (bool, Reverse<Instant>);
@@ -63,6 +69,55 @@ impl Node {
     /// When the next attempt is due.
     pub(in crate::node) fn next_trim(&self) -> Option<Instant> {
         self.trim_at.filter(|at| self.is_crowded() && *at != Instant::NEVER)
+    }
+
+    /// Begins to look for idle inbound connections, because a newcomer has found no place.
+    pub(super) fn search_idle(&mut self) {
+        let wanted = self.config.max_inbound / IDLE_SHARE;
+        if wanted == 0 || self.idle_search.is_some() {
+            return;
+        }
+
+        self.idle_search = Some(Box::new(IdleSearch::new(self.idle_round_end(), wanted)));
+        let candidates: Vec<_> = self.connections.keys().copied().filter(|id| self.can_close_if_idle(*id)).collect();
+        for id in candidates {
+            self.probe(id, Duration::ZERO);
+        }
+    }
+
+    pub(in crate::node) fn expire_idle_search(&mut self) {
+        let round_end = self.idle_round_end();
+        let Some(search) = self.idle_search.as_mut().filter(|search| search.deadline() <= self.now) else { return };
+        let candidates = search.next_round(round_end);
+
+        let free = self.config.max_inbound.saturating_sub(self.connections.inbound());
+        let free = free.min(self.config.max_connections.saturating_sub(self.connections.len()));
+        if candidates.is_empty() || free >= self.config.max_inbound / IDLE_SHARE {
+            self.idle_search = None;
+            return;
+        }
+        for id in candidates {
+            self.probe(id, Duration::ZERO);
+        }
+    }
+
+    /// Drains a connection if a search is running, and its latest report shows that it is idle.
+    pub(in crate::node) fn trim_if_idle(&mut self, id: ConnectionId) {
+        if self.can_close_if_idle(id)
+            && let Some(search) = &mut self.idle_search
+            && let Some(report) = self.connections.get(&id).and_then(|entry| entry.report.as_ref())
+            && search.handle_report(id, &report.stats)
+        {
+            self.trim_connection(id);
+        }
+    }
+
+    fn can_close_if_idle(&self, id: ConnectionId) -> bool {
+        self.connections.get(&id).is_some_and(|entry| entry.role == Role::Listener) && self.grace_end(id).is_some()
+    }
+
+    fn idle_round_end(&self) -> Instant {
+        self.now.saturating_add(self.config.trim_grace.max(MIN_IDLE_TIME))
     }
 
     fn is_crowded(&self) -> bool {

@@ -90,6 +90,33 @@ impl Book {
         removed.unwrap_or(false)
     }
 
+    /// Removes the failed addresses that a peer no longer announces. A past success would rank them first for ever.
+    pub(in crate::node) fn remove_superseded(&mut self, peer: &PeerId, announced: &[Multiaddr]) {
+        let is_announced =
+            |known: &Address| announced.iter().any(|addr| addr.without_peer().as_ref() == Some(&known.addr));
+        let is_superseded = |known: &Address| known.is_dead() && !is_announced(known);
+        // An edit would count as a change to store.
+        if self.peers.get(peer).is_some_and(|entry| entry.addrs.iter().any(is_superseded)) {
+            self.edit(peer, |entry| entry.addrs.retain(|known| !is_superseded(known)));
+        }
+    }
+
+    /// Removes a failed address if `new` needs its place, whatever their sources.
+    ///
+    /// The better half stays, or a stranger could replace all addresses of a peer during an outage.
+    pub(in crate::node) fn make_room_for_addr(&mut self, peer: &PeerId, new: &Multiaddr) {
+        let max = self.limits.max_addrs;
+        let Some(entry) = self.peers.get(peer).filter(|entry| entry.addrs.len() >= max) else { return };
+        if !without_peer(new, peer).is_ok_and(|new| entry.addrs.iter().all(|known| known.addr != new)) {
+            return;
+        }
+
+        let worst = entry.ranked().into_iter().skip(max.div_ceil(2)).rfind(|known| known.is_dead());
+        if let Some(worst) = worst.map(|known| known.addr.clone()) {
+            self.remove_addr(peer, &worst);
+        }
+    }
+
     /// Removes an address that is only hearsay, and its peer if nothing else is known about it.
     pub(in crate::node) fn withdraw_addr(&mut self, peer: &PeerId, addr: &Multiaddr) {
         let (Some(entry), Ok(addr)) = (self.peers.get(peer), without_peer(addr, peer)) else { return };

@@ -75,6 +75,11 @@ impl Address {
         self.provenance == Provenance::Manual
     }
 
+    /// Whether its last dial has failed, and the user has not given it.
+    pub(super) fn is_dead(&self) -> bool {
+        self.failures > 0 && !self.is_manual()
+    }
+
     /// Whether neither the peer, the user nor a dial has confirmed it.
     pub(super) fn is_hearsay(&self) -> bool {
         self.provenance < Provenance::Identify && self.last_success.is_none()

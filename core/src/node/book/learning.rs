@@ -17,6 +17,8 @@ impl Node {
     /// scope than the connection's remote address are dropped, so that a peer cannot make this node dial into its own
     /// machine or private network.
     ///
+    /// An address whose last dial has failed is removed if the peer no longer announces it, unless the user has given it.
+    ///
     /// Does nothing if `connection` is closing, because the peer may have been removed or banned since it was asked.
     pub fn identified(&mut self, now: Instant, connection: ConnectionId, received: &Received) {
         self.advance(now);
@@ -27,6 +29,11 @@ impl Node {
             ClaimedRecord::Valid(record) => (record.addrs(), Provenance::PeerRecord),
             _ => (received.info.listen_addrs.as_slice(), Provenance::Identify),
         };
+        // A push can leave the addresses out, and a peer behind a NAT may announce none that this node can use.
+        if addrs.iter().any(|addr| self.is_plausible(addr, scope)) {
+            self.book.remove_superseded(&peer, addrs);
+        }
+
         let was_known = self.book.contains(&peer);
         for addr in addrs {
             if self.is_plausible(addr, scope) {

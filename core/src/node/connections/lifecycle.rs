@@ -10,7 +10,11 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     connection::{CloseReason, DenyReason, codes},
     link::{ConnectionMessage, NodeMessage, Report, ToConnection, ToNode},
-    node::{Action, DialFailure, Event, Misbehaviour, Node, Undelivered, dial::race::Target, peers::transition::Input},
+    node::{
+        Action, DialFailure, Event, Misbehaviour, Node, Undelivered,
+        dial::race::{Priority, Target},
+        peers::transition::Input,
+    },
     span,
     trace::Span,
 };
@@ -97,6 +101,7 @@ impl Node {
 
         if let Some(known) = self.peers.get_mut(&peer) {
             known.is_lost = false;
+            known.priority = Priority::Normal;
         }
 
         let _ = self.step(peer, Input::Opened);
@@ -127,6 +132,7 @@ impl Node {
             self.retire_connection(id, codes::connection::NO_ERROR);
         }
         self.store_report(id, report);
+        self.trim_if_idle(id);
         if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
             self.settle_duplicates(peer);
             self.settle_failover(peer);

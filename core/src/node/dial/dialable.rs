@@ -90,6 +90,7 @@ impl Node {
         if self.capabilities.can_dial(addr)
             || (provenance == Provenance::Manual && self.capabilities.passes_filter(addr))
         {
+            self.book.make_room_for_addr(&id, addr);
             let added = self.book.add_addr(id, addr, provenance, self.now);
             return self.noted(added).map(drop);
         }

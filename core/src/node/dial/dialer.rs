@@ -2,7 +2,10 @@
 
 use core::time::Duration;
 
-use super::{addr_dial::AddrDial, race::Target};
+use super::{
+    addr_dial::AddrDial,
+    race::{Priority, Target},
+};
 use crate::{
     Instant,
     collections::OrdMap,
@@ -39,6 +42,8 @@ pub(crate) struct Dialer {
     attempts: OrdMap<AttemptId, Target>,
     /// Dials that wait for a slot or for their turn, in order of arrival.
     queue: OrdMap<u64, Target>,
+    /// The same for dials with [`Priority::Background`].
+    background_queue: OrdMap<u64, Target>,
     last_attempt: Option<Instant>,
     /// The dials of peers are kept with their peers instead.
     addr_dials: OrdMap<DialId, AddrDial>,
@@ -64,13 +69,34 @@ impl Dialer {
     }
 
     /// Whether another attempt can start now.
-    pub(super) fn has_room(&self, now: Instant, pace: Pace) -> bool {
-        self.attempts.len() < pace.max_attempts && self.turn(pace).is_none_or(|turn| turn <= now)
+    pub(super) fn has_room(&self, now: Instant, pace: Pace, priority: Priority) -> bool {
+        self.has_slot(pace, priority) && self.turn(pace).is_none_or(|turn| turn <= now)
+    }
+
+    fn has_slot(&self, pace: Pace, priority: Priority) -> bool {
+        match priority {
+            Priority::Normal => self.attempts.len() < pace.max_attempts,
+            Priority::Background => self.attempts.len() < pace.max_attempts.div_ceil(2),
+        }
+    }
+
+    /// The priority of the dial that leaves the queue next.
+    fn first_priority(&self) -> Option<Priority> {
+        if self.queue.is_empty() {
+            (!self.background_queue.is_empty()).then_some(Priority::Background)
+        } else {
+            Some(Priority::Normal)
+        }
+    }
+
+    /// Whether no queued dial goes before a new one.
+    pub(super) fn is_first(&self, priority: Priority) -> bool {
+        self.queue.is_empty() && (priority == Priority::Normal || self.background_queue.is_empty())
     }
 
     /// When pacing lets the next queued dial start. One that waits for a slot needs no timer.
     pub(crate) fn next_turn(&self, pace: Pace) -> Option<Instant> {
-        let waits = !self.queue.is_empty() && self.attempts.len() < pace.max_attempts;
+        let waits = self.has_slot(pace, self.first_priority()?);
         self.turn(pace).filter(|turn| waits && *turn != Instant::NEVER)
     }
 
@@ -78,24 +104,41 @@ impl Dialer {
         Some(self.last_attempt?.saturating_add(pace.interval))
     }
 
+    /// The queued dials of normal priority.
     pub(crate) fn queue(&self) -> &OrdMap<u64, Target> {
         &self.queue
     }
 
-    pub(super) fn enqueue(&mut self, place: u64, target: Target) {
-        self.queue.insert(place, target);
+    /// Number of queued dials of any priority.
+    pub(crate) fn queued(&self) -> usize {
+        self.queue.len().saturating_add(self.background_queue.len())
+    }
+
+    pub(super) fn enqueue(&mut self, place: u64, target: Target, priority: Priority) {
+        self.queue_mut(priority).insert(place, target);
     }
 
     pub(super) fn leave_queue(&mut self, place: u64) {
         self.queue.remove(&place);
+        self.background_queue.remove(&place);
     }
 
-    pub(super) fn pop_queued(&mut self) -> Option<Target> {
-        self.queue.pop_first().map(|(_, target)| target)
+    /// Takes the first dial from the queue, if it can start now.
+    pub(super) fn pop_queued(&mut self, now: Instant, pace: Pace) -> Option<Target> {
+        let priority = self.first_priority().filter(|priority| self.has_room(now, pace, *priority))?;
+        self.queue_mut(priority).pop_first().map(|(_, target)| target)
     }
 
     pub(crate) fn clear_queue(&mut self) {
         self.queue.clear();
+        self.background_queue.clear();
+    }
+
+    fn queue_mut(&mut self, priority: Priority) -> &mut OrdMap<u64, Target> {
+        match priority {
+            Priority::Normal => &mut self.queue,
+            Priority::Background => &mut self.background_queue,
+        }
     }
 
     pub(crate) fn addr_dials(&self) -> impl Iterator<Item = &AddrDial> {
@@ -117,6 +160,7 @@ impl Dialer {
     pub(crate) fn release_memory(&mut self) {
         self.attempts.give_back_if_empty();
         self.queue.give_back_if_empty();
+        self.background_queue.give_back_if_empty();
         self.addr_dials.give_back_if_empty();
     }
 }

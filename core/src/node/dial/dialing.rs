@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::{
     dialer::Pace,
     order::circuits_last,
-    race::{Attempt, Candidate, Dial, DialStep, Target},
+    race::{Attempt, Candidate, Dial, DialStep, Priority, Target},
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
@@ -256,7 +256,9 @@ impl Node {
     fn begin_next(&mut self, id: Target, is_first: bool) -> bool {
         let now = self.now;
         let config = self.config.clone();
-        let may_begin = self.dialer.has_room(self.now, self.pace()) && (is_first || self.dialer.queue().is_empty());
+        let priority = self.priority(id);
+        let may_begin =
+            self.dialer.has_room(now, self.pace(), priority) && (is_first || self.dialer.is_first(priority));
         let Some(dial) = self.dial_of(&id) else { return false };
         if dial.attempts().len() >= config.max_dials_per_peer {
             return false;
@@ -326,11 +328,28 @@ impl Node {
         }
     }
 
+    fn priority(&self, target: Target) -> Priority {
+        match target {
+            Target::Peer(id) => self.peers.get(&id).map_or(Priority::Normal, |peer| peer.priority),
+            Target::Addr(_) => Priority::Normal,
+        }
+    }
+
+    /// Sets the priority of a peer's dials, including the one that is running.
+    pub(in crate::node) fn set_priority(&mut self, id: PeerId, priority: Priority) {
+        let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.priority != priority) else { return };
+        peer.priority = priority;
+        if peer.queued.is_some() {
+            self.leave_queue(Target::Peer(id));
+            self.advance_dial(Target::Peer(id));
+        }
+    }
+
     fn queue(&mut self, id: Target) {
         let place = self.new_id();
         if let Some(queued @ None) = self.place_in_queue(id) {
             *queued = Some(place);
-            self.dialer.enqueue(place, id);
+            self.dialer.enqueue(place, id, self.priority(id));
         }
     }
 
@@ -343,8 +362,7 @@ impl Node {
     /// Starts queued dials while there are free slots, the longest waiting first.
     pub(in crate::node) fn start_queued_dials(&mut self) {
         while !self.stage.is_closing()
-            && self.dialer.has_room(self.now, self.pace())
-            && let Some(id) = self.dialer.pop_queued()
+            && let Some(id) = self.dialer.pop_queued(self.now, self.pace())
         {
             self.leave_queue(id);
             self.begin_next(id, true);

@@ -19,6 +19,14 @@ const LASTING_ATTEMPTS: usize = 2;
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOPBACK_FALLBACK_TIMEOUT: Duration = Duration::from_millis(250);
 
+/// How a dial competes for slots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Priority {
+    Normal,
+    /// It waits for all others, and leaves half of the slots free. Stops departed peers from delaying live ones.
+    Background,
+}
+
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
 /// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger

@@ -7,7 +7,7 @@ use crate::{
     ConnectionId, Instant,
     node::{
         Intent, PeerState,
-        dial::race::Dial,
+        dial::race::{Dial, Priority},
         paths::decisions::{Failover, Settling, Suspect},
     },
 };
@@ -19,6 +19,8 @@ pub(crate) struct Peer {
     pub(crate) dial_state: DialState,
     /// Set during [`DialState::Dialing`]. Boxed, because a peer is rarely in that state.
     pub(crate) dial: Option<Box<Dial>>,
+    /// Lowered by a dial that only a backlog has asked for, until the peer connects or the application asks.
+    pub(crate) priority: Priority,
     /// When [`DialState::Waiting`] or [`DialState::Cooldown`] ends.
     pub(crate) until: Option<Instant>,
     /// Number of consecutive failures, counting failed dials and short-lived connections.
@@ -55,6 +57,7 @@ impl Peer {
             intent,
             dial_state: DialState::Idle,
             dial: None,
+            priority: Priority::Normal,
             until: None,
             failures: 0,
             waits: 0,

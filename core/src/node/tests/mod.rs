@@ -1,6 +1,7 @@
 mod addr_dials;
 mod addresses;
 mod admission;
+mod ageing;
 mod backoff;
 mod banning;
 mod bans;

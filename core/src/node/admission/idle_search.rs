@@ -1,0 +1,58 @@
+//! Finds the idle connections of a full node, by comparing two reports of each.
+//!
+//! Connections report only when they are asked, so a node that has room pays nothing for this.
+
+use alloc::vec::Vec;
+
+use crate::{ConnectionId, Instant, collections::OrdMap, connection::Stats};
+
+/// One search, with at most one entry for each connection.
+#[derive(Debug)]
+pub(crate) struct IdleSearch {
+    /// The end of the current round.
+    deadline: Instant,
+    is_second_round: bool,
+    /// The connections that had no stream in the first round, with the number of streams that they had carried.
+    unused: OrdMap<ConnectionId, u64>,
+    /// Number of connections that are still to be found.
+    wanted: usize,
+}
+
+impl IdleSearch {
+    pub(super) fn new(deadline: Instant, wanted: usize) -> Self {
+        Self { deadline, is_second_round: false, unused: OrdMap::new(), wanted }
+    }
+
+    pub(crate) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// Ends a round. Returns the connections to ask again; none if the search is over.
+    pub(super) fn next_round(&mut self, deadline: Instant) -> Vec<ConnectionId> {
+        if self.is_second_round {
+            return Vec::new();
+        }
+        self.is_second_round = true;
+        self.deadline = deadline;
+        self.unused.keys().copied().collect()
+    }
+
+    /// Returns true if the connection has had no stream since the first round, and is to be closed.
+    pub(super) fn handle_report(&mut self, id: ConnectionId, stats: &Stats) -> bool {
+        let carried = stats.streams_opened.saturating_add(stats.streams_accepted);
+        if stats.streams > 0 {
+            self.unused.remove(&id);
+            return false;
+        }
+        if !self.is_second_round {
+            self.unused.entry(id).or_insert(carried);
+            return false;
+        }
+
+        let is_found = self.unused.remove(&id) == Some(carried) && self.wanted > 0;
+        if is_found {
+            self.wanted = self.wanted.saturating_sub(1);
+        }
+        is_found
+    }
+}
