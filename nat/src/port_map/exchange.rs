@@ -12,6 +12,8 @@ use super::{error::PortMapError, http};
 
 /// Time for a search or a request.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for a UPnP request that changes a mapping. Some routers reload their firewall before they respond.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time before datagrams are sent again. It doubles each time (RFC 6886, section 3.1).
 const FIRST_RESEND: Duration = Duration::from_millis(250);
 
@@ -67,6 +69,11 @@ impl Exchange {
 
     pub(super) fn end(&mut self) {
         *self = Self { must_close: self.must_close || self.deadline.is_some(), ..Self::default() };
+    }
+
+    /// Gives the request that has just begun the time to change a mapping.
+    pub(super) fn extend_timeout(&mut self, now: Instant) {
+        self.deadline = Some(now.saturating_add(CHANGE_TIMEOUT));
     }
 
     /// Whether input belongs to the current request.

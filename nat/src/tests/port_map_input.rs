@@ -60,6 +60,25 @@ fn a_url_cannot_lead_elsewhere_or_add_headers() {
 }
 
 #[test]
+fn a_router_has_ten_seconds_to_add_a_mapping() {
+    for (seconds, mapped) in [(9, 1), (10, 0)] {
+        let mut home = Home::new(true);
+        home.listen(&["/ip4/0.0.0.0/tcp/4001"]);
+        let mut has_external_ip = false;
+        while !has_external_ip {
+            home.step(|response| has_external_ip = response.ends_with(b"</NewExternalIPAddress></s:Envelope>"));
+        }
+        while home.mapper.poll_action().is_some() {}
+
+        home.router.has_upnp = false;
+        home.pass(seconds);
+        home.mapper.handle_recv(home.now, b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+        home.pass(0);
+        assert_eq!(home.mapped.len(), mapped);
+    }
+}
+
+#[test]
 fn a_response_that_never_ends_is_given_up() {
     for (len, cause) in
         [(MAX_RESPONSE_LEN, "it did not respond in time"), (MAX_RESPONSE_LEN + 1, "its response is too long")]

@@ -63,6 +63,9 @@ impl PortMapper {
             self.remember(mapping);
         }
         self.begin_step(Step::Request(request), &[action]);
+        if let (Some(Router::Upnp(_)), Request::Add(_) | Request::Remove(_)) = (&self.router, request) {
+            self.exchange.extend_timeout(self.now);
+        }
     }
 
     pub(super) fn handle_response(&mut self, request: Request, response: Response) {
