@@ -95,6 +95,20 @@ fn a_response_that_never_ends_is_given_up() {
 }
 
 #[test]
+fn a_round_tries_four_root_devices_of_a_responder_and_then_another_responder() {
+    let mut home = searching(None);
+    for (device, expected) in [(1, true), (1, false), (2, true), (3, true), (4, true), (5, false)] {
+        let is_tried = connects(&mut home, [10, 0, 0, 3], &format!("http://10.0.0.3/{device}.xml"));
+        assert_eq!(is_tried, expected, "device {device}");
+        if is_tried {
+            home.mapper.handle_recv(home.now, b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n<root/>");
+            home.pass(0);
+        }
+    }
+    assert!(connects(&mut home, GATEWAY, "http://10.0.0.1/"));
+}
+
+#[test]
 fn a_round_tries_four_responders() {
     let mut home = searching(None);
     for last in 11..=15 {

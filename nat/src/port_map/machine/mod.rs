@@ -91,6 +91,8 @@ enum Step {
 struct Round {
     /// The responders that were tried, each with the usual port of its protocol.
     tried: Vec<SocketAddrV4>,
+    /// The descriptions that were requested. A responder has one for each of its root devices.
+    locations: Vec<Url>,
     /// The services of the last responder that were not tried yet.
     services: VecDeque<upnp::Service>,
     external_ip: Option<Ipv4Addr>,

@@ -7,6 +7,8 @@ use crate::port_map::{error::PortMapError, exchange::Action, message::Request, n
 
 /// Maximum number of responders that a round tries. Stops a device with many addresses from prolonging it.
 const MAX_RESPONDERS: usize = 4;
+/// Maximum number of one responder's root devices that a round tries. Stops a device with many URLs from prolonging it.
+const MAX_ROOT_DEVICES: usize = 4;
 
 impl PortMapper {
     /// Tries the next service of the last responder, or searches for another.
@@ -34,15 +36,21 @@ impl PortMapper {
         let is_nat_pmp = from == SocketAddrV4::new(route.likely_gateway(), nat_pmp::PORT);
         // Responses of SSDP can come from any port.
         let responder = if is_nat_pmp { from } else { SocketAddrV4::new(*from.ip(), upnp::SSDP.port()) };
-        if self.round.tried.contains(&responder) {
-            return;
-        }
+        let is_new = !self.round.tried.contains(&responder);
 
-        if is_nat_pmp && nat_pmp::decode(Request::ExternalIp, data).is_some() {
+        if is_nat_pmp && is_new && nat_pmp::decode(Request::ExternalIp, data).is_some() {
             self.round.tried.push(responder);
             self.use_router(Router::NatPmp(from));
         } else if let Some(location) = upnp::decode_location(data, *from.ip()) {
-            self.round.tried.push(responder);
+            let devices = self.round.locations.iter().filter(|tried| tried.addr.ip() == from.ip()).count();
+            if devices >= MAX_ROOT_DEVICES || self.round.locations.contains(&location) {
+                return;
+            }
+
+            if is_new {
+                self.round.tried.push(responder);
+            }
+            self.round.locations.push(location.clone());
             let request = Action::Connect { to: location.addr, data: location.request("GET", "", "") };
             self.begin_step(Step::Describe(location), &[request]);
         }
