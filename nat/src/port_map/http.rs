@@ -20,19 +20,29 @@ pub(crate) struct Url {
 impl Url {
     /// Parses an absolute URL of `device`. With any other host, a device could aim requests at a third party.
     pub(crate) fn parse(text: &str, device: Ipv4Addr) -> Option<Self> {
+        Self::parse_any(text).filter(|url| *url.addr.ip() == device)
+    }
+
+    /// Parses an absolute URL, and replaces its IP with `device`, so that no request goes to a third party.
+    ///
+    /// A router that holds a floating gateway address, as with VRRP, names its fixed address in URLs.
+    pub(super) fn parse_onto(text: &str, device: Ipv4Addr) -> Option<Self> {
+        let mut url = Self::parse_any(text)?;
+        url.addr.set_ip(device);
+        Some(url)
+    }
+
+    fn parse_any(text: &str) -> Option<Self> {
         let rest = text.strip_prefix("http://")?;
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
-        if host.parse() != Ok(device) {
-            return None;
-        }
-        Self::new(SocketAddrV4::new(device, port.parse().ok()?), format!("/{path}"))
+        Self::new(SocketAddrV4::new(host.parse().ok()?, port.parse().ok()?), format!("/{path}"))
     }
 
     /// Resolves a reference. Routers mean a relative path to begin at the root.
     pub(super) fn join(&self, reference: &str) -> Option<Self> {
         if reference.contains("://") {
-            return Self::parse(reference, *self.addr.ip());
+            return Self::parse_onto(reference, *self.addr.ip());
         }
         Self::new(self.addr, format!("/{}", reference.trim_start_matches('/')))
     }

@@ -41,7 +41,7 @@ pub(crate) fn decode_location(message: &[u8], from: Ipv4Addr) -> Option<Url> {
     if !http::header(head.headers, "st")?.contains(":InternetGatewayDevice:") {
         return None;
     }
-    Url::parse(http::header(head.headers, "location")?, from)
+    Url::parse_onto(http::header(head.headers, "location")?, from)
 }
 
 /// Returns the services that can map ports. A router can list several, of which only one is connected.

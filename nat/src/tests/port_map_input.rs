@@ -29,6 +29,16 @@ fn connects(home: &mut Home, from: impl Into<Ipv4Addr>, location: &str) -> bool 
 }
 
 #[test]
+fn a_url_with_another_ip_is_requested_from_the_responder() {
+    let mut home = searching(Some(GATEWAY));
+    home.router.has_upnp = true;
+    home.mapper.handle_datagram(home.now, (GATEWAY, 1900).into(), &search_response("http://10.0.0.3:5000/root.xml"));
+    // The home asserts that each connection goes to the gateway.
+    home.pass(0);
+    assert_eq!(home.mapped.len(), 1);
+}
+
+#[test]
 fn only_the_gateway_or_else_a_device_of_the_subnet_is_believed() {
     assert!(connects(&mut searching(Some(GATEWAY)), GATEWAY, "http://10.0.0.1/"));
     assert!(!connects(&mut searching(Some(GATEWAY)), [10, 0, 0, 3], "http://10.0.0.3/"));
@@ -42,7 +52,7 @@ fn only_the_gateway_or_else_a_device_of_the_subnet_is_believed() {
 
 #[test]
 fn a_url_cannot_lead_elsewhere_or_add_headers() {
-    for location in ["http://10.0.0.3/", "http://router/", "http://10.0.0.1:1@10.0.0.3/", "http://10.0.0.1/a b"] {
+    for location in ["http://router/", "http://10.0.0.1:1@10.0.0.3/", "http://10.0.0.1/a b"] {
         assert!(!connects(&mut searching(None), GATEWAY, location), "{location}");
     }
 
@@ -54,7 +64,8 @@ fn a_url_cannot_lead_elsewhere_or_add_headers() {
     };
     assert_eq!(services("a?b&amp;c", 1)[0].url, Url::parse("http://10.0.0.1:81/a?b&c", GATEWAY).unwrap());
     assert_eq!(services(&"a".repeat(MAX_PATH_LEN - 1), MAX_SERVICES + 1).len(), MAX_SERVICES);
-    for url in ["http://10.0.0.3/", "/a\r\nHost:b", &"a".repeat(MAX_PATH_LEN)] {
+    assert_eq!(services("http://10.0.0.3:82/a", 1)[0].url, Url::parse("http://10.0.0.1:82/a", GATEWAY).unwrap());
+    for url in ["http://router/", "/a\r\nHost:b", &"a".repeat(MAX_PATH_LEN)] {
         assert!(services(url, 1).is_empty(), "{url}");
     }
 }
