@@ -50,6 +50,7 @@ pub(super) struct Exchange {
     must_close: bool,
     actions: VecDeque<Action>,
     datagrams: Vec<Action>,
+    fallbacks: Vec<Action>,
     /// When the datagrams are sent again, and the pause before that.
     resend: Option<(Instant, Duration)>,
     deadline: Option<Instant>,
@@ -65,6 +66,11 @@ impl Exchange {
             self.datagrams = actions.to_vec();
             self.resend = Some((now.saturating_add(FIRST_RESEND), FIRST_RESEND));
         }
+    }
+
+    /// Adds a datagram that few routers need. It is sent once, with the first retransmission.
+    pub(super) fn add_fallback(&mut self, datagram: Action) {
+        self.fallbacks.push(datagram);
     }
 
     pub(super) fn end(&mut self) {
@@ -111,6 +117,7 @@ impl Exchange {
             let pause = pause.saturating_mul(2);
             self.resend = Some((now.saturating_add(pause), pause));
             self.actions = self.datagrams.clone().into();
+            self.actions.extend(self.fallbacks.drain(..));
         }
     }
 }

@@ -15,8 +15,10 @@ use super::{
 
 pub(crate) const SSDP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(239, 255, 255, 250), 1900);
 /// Devices of version 2 respond to a search for version 1, too.
-pub(super) const SEARCH: &[u8] = b"M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\nMAN: \"ssdp:discover\"\r\n\
-    MX: 1\r\nST: urn:schemas-upnp-org:device:InternetGatewayDevice:1\r\n\r\n";
+pub(super) const DEVICE_TARGET: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:1";
+/// Some routers respond only to a search for their service.
+pub(super) const SERVICE_TARGETS: [&str; 2] =
+    ["urn:schemas-upnp-org:service:WANIPConnection:1", "urn:schemas-upnp-org:service:WANPPPConnection:1"];
 
 /// Maximum number of a device's services that are tried. Stops a device from prolonging a round.
 pub(crate) const MAX_SERVICES: usize = 4;
@@ -31,6 +33,11 @@ pub(super) const LEASE_ERRORS: [u16; 2] = [725, 402];
 pub(super) const NOT_AUTHORIZED: u16 = 606;
 const NO_SUCH_ENTRY: u16 = 714;
 
+pub(super) fn encode_search(target: &str) -> Vec<u8> {
+    format!("M-SEARCH * HTTP/1.1\r\nHOST: {SSDP}\r\nMAN: \"ssdp:discover\"\r\nMX: 1\r\nST: {target}\r\n\r\n")
+        .into_bytes()
+}
+
 /// Returns the URL of the description, if `message` is a router's response to the search.
 pub(crate) fn decode_location(message: &[u8], from: Ipv4Addr) -> Option<Url> {
     let mut headers = [httparse::EMPTY_HEADER; http::MAX_HEADERS];
@@ -38,7 +45,8 @@ pub(crate) fn decode_location(message: &[u8], from: Ipv4Addr) -> Option<Url> {
     head.parse(message).ok()?;
 
     // Some other devices respond to every search.
-    if !http::header(head.headers, "st")?.contains(":InternetGatewayDevice:") {
+    let target = http::header(head.headers, "st")?;
+    if !target.contains(":InternetGatewayDevice:") && !SERVICE_TYPES.contains(&target) {
         return None;
     }
     Url::parse_onto(http::header(head.headers, "location")?, from)

@@ -144,6 +144,28 @@ fn a_body_ends_with_its_length_its_last_chunk_or_the_connection() {
 }
 
 #[test]
+fn a_router_that_responds_only_to_a_search_for_its_service_is_found() {
+    for service in ["WANIPConnection", "WANPPPConnection"] {
+        let target = format!("ST: urn:schemas-upnp-org:service:{service}:1\r\n");
+        let mut home = searching(Some(GATEWAY));
+        home.now = home.mapper.poll_timeout().unwrap();
+        home.mapper.handle_timeout(home.now);
+        let is_search = |action: &Action| match action {
+            Action::Send { data, .. } => core::str::from_utf8(data).unwrap().contains(&target),
+            _ => false,
+        };
+        let searches = from_fn(|| home.mapper.poll_action()).filter(is_search).count();
+        assert_eq!(searches, 2);
+
+        let response = format!("HTTP/1.1 200 OK\r\n{target}LOCATION: http://10.0.0.1:5000/\r\n\r\n");
+        home.router.has_upnp = true;
+        home.mapper.handle_datagram(home.now, (GATEWAY, 1900).into(), response.as_bytes());
+        home.pass(0);
+        assert_eq!(home.mapped.len(), 1);
+    }
+}
+
+#[test]
 fn a_failed_search_admits_that_the_gateway_was_a_guess() {
     let mut home = searching(None);
     home.pass(3);

@@ -25,10 +25,16 @@ impl PortMapper {
         let searches = [
             send(SocketAddrV4::new(gateway, nat_pmp::PORT), nat_pmp::encode(Request::ExternalIp)),
             // A stateful firewall on this machine lets in only the responses of an address that was asked.
-            send(SocketAddrV4::new(gateway, upnp::SSDP.port()), upnp::SEARCH.to_vec()),
-            send(upnp::SSDP, upnp::SEARCH.to_vec()),
+            send(SocketAddrV4::new(gateway, upnp::SSDP.port()), upnp::encode_search(upnp::DEVICE_TARGET)),
+            send(upnp::SSDP, upnp::encode_search(upnp::DEVICE_TARGET)),
         ];
         self.begin_step(Step::Search, &searches);
+
+        for target in upnp::SERVICE_TARGETS {
+            for to in [SocketAddrV4::new(gateway, upnp::SSDP.port()), upnp::SSDP] {
+                self.exchange.add_fallback(send(to, upnp::encode_search(target)));
+            }
+        }
     }
 
     pub(super) fn handle_responder(&mut self, from: SocketAddrV4, data: &[u8]) {
