@@ -30,6 +30,8 @@ const SERVICE_TYPES: [&str; 3] = [
 
 /// `OnlyPermanentLeasesSupported`, and `InvalidArgs`, which some routers send in its place.
 pub(super) const LEASE_ERRORS: [u16; 2] = [725, 402];
+/// Usually a passing failure, but some routers refuse every timed lease with it.
+pub(super) const ACTION_FAILED: u16 = 501;
 pub(super) const NOT_AUTHORIZED: u16 = 606;
 const NO_SUCH_ENTRY: u16 = 714;
 
@@ -86,10 +88,10 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(super) fn encode(&self, request: Request) -> Vec<u8> {
+    pub(super) fn encode(&self, request: Request, forces_permanent: bool) -> Vec<u8> {
         let (action, arguments) = match request {
             Request::ExternalIp => ("GetExternalIPAddress", String::new()),
-            Request::Add(mapping) => ("AddPortMapping", self.entry(mapping)),
+            Request::Add(mapping) => ("AddPortMapping", Self::entry(mapping, self.is_permanent || forces_permanent)),
             Request::Check(mapping, _) => ("GetSpecificPortMappingEntry", key(mapping)),
             Request::Remove(mapping) => ("DeletePortMapping", key(mapping)),
         };
@@ -108,11 +110,11 @@ impl Service {
     }
 
     /// The arguments that describe a mapping. Routers depend on their order.
-    fn entry(&self, mapping: Mapping) -> String {
+    fn entry(mapping: Mapping, is_permanent: bool) -> String {
         let key = key(mapping);
         let port = mapping.internal.addr.port();
         let ip = mapping.internal.addr.ip();
-        let lease = if self.is_permanent { 0 } else { LEASE_SECONDS };
+        let lease = if is_permanent { 0 } else { LEASE_SECONDS };
         format!(
             "{key}<NewInternalPort>{port}</NewInternalPort><NewInternalClient>{ip}</NewInternalClient>\
              <NewEnabled>1</NewEnabled><NewPortMappingDescription>septa</NewPortMappingDescription>\

@@ -29,6 +29,11 @@ const DESCRIPTION: &str = "<?xml version=\"1.0\"?><root><serviceList><service>\
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Quirk {
     OnlyPermanent,
+    #[cfg(test)]
+    FailsTimedLeases,
+    /// Fails this many requests to add a mapping.
+    #[cfg(test)]
+    FailsFirst(usize),
     RenewalConflicts,
     RefusesUdp,
     RefusesNatPmp,
@@ -112,6 +117,10 @@ impl Router {
         let lease = Duration::from_secs(field("NewLeaseDuration").parse().unwrap());
         match self.quirk {
             Some(Quirk::OnlyPermanent) if !lease.is_zero() => return Err(725),
+            #[cfg(test)]
+            Some(Quirk::FailsTimedLeases) if !lease.is_zero() => return Err(501),
+            #[cfg(test)]
+            Some(Quirk::FailsFirst(failures)) if self.additions <= failures => return Err(501),
             Some(Quirk::RefusesUdp) if key.0 => return Err(606),
             Some(Quirk::RenewalConflicts) if owner.is_some() => return Err(718),
             _ if owner.is_some_and(|owner| owner != target) => return Err(718),

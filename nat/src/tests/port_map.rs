@@ -162,6 +162,37 @@ fn a_permanent_mapping_is_added_only_when_it_is_missing() {
 }
 
 #[test]
+fn a_router_that_fails_each_timed_lease_gets_permanent_mappings() {
+    let [mut home, _] = homes();
+    home.router.quirk = Some(Quirk::FailsTimedLeases);
+    home.router.table.insert((true, 4001), NEIGHBOUR);
+    home.pass(0);
+    let mapped = home.mapped.clone();
+    assert_eq!(mapped.len(), 2);
+    assert_eq!(mapped[0], MAPPED[0]);
+
+    home.pass(1000);
+    assert_eq!(home.mapped, mapped);
+    shut_down(&mut home);
+    assert!(home.router.table.values().eq([&NEIGHBOUR]));
+    assert_eq!(home.reports, []);
+}
+
+#[test]
+fn a_passing_failure_leaves_no_permanent_mapping() {
+    let is_timed = |home: &Home| home.router.table.values().all(|(_, until)| *until != Instant::NEVER);
+    for failures in 1..20 {
+        let [mut home, _] = homes();
+        home.router.quirk = Some(Quirk::FailsFirst(failures));
+        home.pass(0);
+        assert!(failures >= 4 || is_timed(&home), "{failures} failures");
+
+        home.pass(20);
+        assert!(home.mapped.len() == 2 && is_timed(&home), "{failures} failures");
+    }
+}
+
+#[test]
 fn a_conflict_with_the_own_mapping_is_none() {
     let [mut home, _] = homes();
     home.router.quirk = Some(Quirk::RenewalConflicts);

@@ -24,7 +24,8 @@ impl PortMapper {
     pub(super) fn next_request(&mut self) {
         let wanted: Vec<Port> = self.listeners.iter().filter_map(|listener| self.port_of(listener)).collect();
         self.round.done.retain(|port| wanted.contains(port));
-        self.round.refusals = 0;
+        self.round.refused.clear();
+        self.round.forces_permanent = false;
 
         if let Some(&unwanted) = self.mappings.iter().find(|mapping| !wanted.contains(&mapping.internal)) {
             return match self.router {
@@ -51,7 +52,9 @@ impl PortMapper {
 
     fn send(&mut self, request: Request) {
         let action = match (&self.router, self.route) {
-            (Some(Router::Upnp(service)), _) => Action::Connect { to: service.url.addr, data: service.encode(request) },
+            (Some(Router::Upnp(service)), _) => {
+                Action::Connect { to: service.url.addr, data: service.encode(request, self.round.forces_permanent) }
+            }
             (Some(Router::NatPmp(router)), Some(route)) => {
                 Action::Send { local: route.local, to: *router, data: nat_pmp::encode(request) }
             }
@@ -104,7 +107,7 @@ impl PortMapper {
             (Add(mapping), Refused(code)) => self.handle_refused(mapping, code),
             (Add(_), _) => self.fail_step(PortMapError::invalid_response()),
             (Check(mapping, Purpose::Renewal), _) => self.send(Add(mapping)),
-            (Check(mapping, Purpose::Refusal(code)), _) => self.try_another_port(mapping.internal, code),
+            (Check(mapping, Purpose::Refusal(code)), _) => self.try_another_port(mapping, code),
         }
     }
 
@@ -128,15 +131,33 @@ impl PortMapper {
         }
     }
 
-    fn try_another_port(&mut self, internal: Port, code: u16) {
-        self.round.refusals = self.round.refusals.saturating_add(1);
-        if self.round.refusals >= MAX_PORT_TRIES {
-            return self.give_up(internal, code);
+    fn try_another_port(&mut self, Mapping { internal, external }: Mapping, code: u16) {
+        if self.round.forces_permanent {
+            return self.try_permanent_lease(internal, code);
+        }
+
+        self.round.refused.push_back(external);
+        if self.round.refused.len() >= MAX_PORT_TRIES {
+            return match code {
+                upnp::ACTION_FAILED => self.try_permanent_lease(internal, code),
+                _ => self.give_up(internal, code),
+            };
         }
 
         let [low, high, ..] = self.rng.next_u64().to_le_bytes();
         let external = FIRST_DYNAMIC_PORT | u16::from_le_bytes([low, high]);
         self.send(Request::Add(Mapping { internal, external }));
+    }
+
+    /// Asks for the next refused port without a time limit. This comes last, because such a mapping outlasts a crash.
+    ///
+    /// The router's failure may be a passing one, so renewals still ask for a timed lease.
+    fn try_permanent_lease(&mut self, internal: Port, code: u16) {
+        self.round.forces_permanent = true;
+        match self.round.refused.pop_front() {
+            Some(external) => self.send(Request::Add(Mapping { internal, external })),
+            None => self.give_up(internal, code),
+        }
     }
 
     fn give_up(&mut self, port: Port, code: u16) {

@@ -98,8 +98,10 @@ struct Round {
     external_ip: Option<Ipv4Addr>,
     /// The ports that were granted or refused.
     done: Vec<Port>,
-    /// Number of external ports that were refused for the current port.
-    refusals: usize,
+    /// The external ports that were refused for the current port.
+    refused: VecDeque<u16>,
+    /// Whether those ports are being tried again, with a permanent lease.
+    forces_permanent: bool,
     shortest_lease: Option<Duration>,
     error: Option<PortMapError>,
 }
