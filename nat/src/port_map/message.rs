@@ -35,7 +35,7 @@ pub(crate) enum Request {
 /// Why a mapping is checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
-    /// Adding a permanent mapping again and again could wear out the router's flash memory.
+    /// The router may have lost it. Adding it again and again could wear out the router's flash memory.
     Renewal,
     /// Adding has failed with this code. Some routers report a conflict with the very mapping that is renewed.
     Refusal(u16),
@@ -46,7 +46,7 @@ pub(crate) enum Purpose {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Response {
     ExternalIp(Ipv4Addr),
-    /// The router holds the mapping, at this port. Only NAT-PMP tells the lease.
+    /// The router holds the mapping, at this port. UPnP tells the remaining lease only in a check.
     Held {
         external: u16,
         lease: Option<Duration>,

@@ -41,7 +41,7 @@ pub(crate) fn decode(request: Request, mut message: &[u8]) -> Option<Response> {
         code => return Some(Response::Refused(code)),
     }
 
-    // The router's uptime would reveal a restart, but each round adds the mappings again anyway.
+    // The router's uptime, which `decode_uptime` reads.
     take::<4>(&mut message)?;
     let (Request::Add(mapping) | Request::Check(mapping, _) | Request::Remove(mapping)) = request else {
         return Some(Response::ExternalIp(take::<4>(&mut message)?.into()));
@@ -53,6 +53,12 @@ pub(crate) fn decode(request: Request, mut message: &[u8]) -> Option<Response> {
     let is_held = external != 0 && !lease.is_zero();
     let response = if is_held { Response::Held { external, lease: Some(lease) } } else { Response::Absent };
     (internal == mapping.internal.addr.port()).then_some(response)
+}
+
+/// Returns the time since the router last lost its mappings.
+pub(super) fn decode_uptime(mut response: &[u8]) -> Option<Duration> {
+    take::<4>(&mut response)?;
+    Some(Duration::from_secs(u32::from_be_bytes(take(&mut response)?).into()))
 }
 
 fn opcode(request: Request) -> u8 {

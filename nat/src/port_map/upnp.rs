@@ -4,6 +4,7 @@ use alloc::{format, string::String, vec::Vec};
 use core::{
     iter::from_fn,
     net::{Ipv4Addr, SocketAddrV4},
+    time::Duration,
 };
 
 use xmlparser::{ElementEnd, Token, Tokenizer};
@@ -153,7 +154,9 @@ pub(crate) fn decode(request: Request, response: &http::Response) -> Option<Resp
             let is_own = field("NewInternalClient")?.parse() == Ok(*internal.addr.ip())
                 && field("NewInternalPort")?.parse() == Ok(internal.addr.port())
                 && field("NewEnabled") != Some("0");
-            if is_own { Response::Held { external, lease: None } } else { Response::Absent }
+            // Zero stands for a permanent lease.
+            let seconds = field("NewLeaseDuration").and_then(|text| text.parse().ok()).filter(|seconds| *seconds != 0);
+            if is_own { Response::Held { external, lease: seconds.map(Duration::from_secs) } } else { Response::Absent }
         }
         Request::Remove(_) => Response::Absent,
     })

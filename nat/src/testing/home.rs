@@ -45,6 +45,8 @@ pub(crate) struct Router {
     pub(crate) quirk: Option<Quirk>,
     pub(crate) external_ip: Ipv4Addr,
     pub(crate) max_lease: u32,
+    /// When its uptime began. With `None`, that is always zero.
+    pub(crate) started: Option<Instant>,
     /// The target and the end of each mapping, by whether it is for UDP and by its external port.
     pub(crate) table: BTreeMap<(bool, u16), (SocketAddrV4, Instant)>,
     /// Number of requests to add a mapping.
@@ -59,7 +61,9 @@ impl Router {
     }
 
     fn respond_to_nat_pmp(&mut self, now: Instant, from: Ipv4Addr, request: &[u8]) -> Vec<u8> {
-        let head = |result| [0, 128 + request[1], 0, result, 0, 0, 0, 0];
+        let uptime = now.saturating_duration_since(self.started.unwrap_or(now));
+        let [.., high, low] = uptime.as_secs().to_be_bytes();
+        let head = |result| [0, 128 + request[1], 0, result, 0, 0, high, low];
         if request[1] == 0 {
             return [&head(0)[..], &self.external_ip.octets()].concat();
         }
@@ -109,7 +113,10 @@ impl Router {
         if head.contains("#GetSpecificPortMappingEntry") {
             let owner = owner.ok_or(714_u16)?;
             let client = format!("<NewInternalClient>{}</NewInternalClient>", owner.ip());
-            return Ok(format!("<NewInternalPort>{}</NewInternalPort>{client}", owner.port()));
+            let (_, until) = self.table[&key];
+            let left = if until == Instant::NEVER { 0 } else { until.saturating_duration_since(now).as_secs() };
+            let lease = format!("<NewLeaseDuration>{left}</NewLeaseDuration>");
+            return Ok(format!("<NewInternalPort>{}</NewInternalPort>{client}{lease}", owner.port()));
         }
 
         self.additions += 1;
@@ -155,6 +162,7 @@ impl Home {
             quirk: None,
             external_ip: Ipv4Addr::new(11, 0, 0, 1),
             max_lease: u32::MAX,
+            started: None,
             table: BTreeMap::new(),
             additions: 0,
             http_port: 5000,

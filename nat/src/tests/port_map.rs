@@ -54,6 +54,47 @@ fn ports_are_mapped_at_once_and_stay_until_the_shutdown() {
 }
 
 #[test]
+fn a_mapping_is_renewed_at_half_of_its_lease() {
+    for mut home in [true, false].map(Home::new) {
+        home.router.started = Some(home.now);
+        home.pass(3600);
+        home.listen(&LISTENERS);
+        home.pass(299);
+        assert_eq!(home.router.additions, 2);
+        home.pass(1);
+        assert_eq!(home.router.additions, 4);
+    }
+}
+
+#[test]
+fn a_restart_is_repaired_within_20_seconds_although_no_renewal_is_due() {
+    for uptime in [0, 1, 20, 39, 100] {
+        for mut home in homes() {
+            home.router.started = Some(home.now);
+            home.pass(uptime);
+            home.router.table.clear();
+            home.router.started = Some(home.now);
+            home.pass(20);
+            assert_eq!(home.router.table.len(), 2, "after {uptime} s");
+        }
+    }
+}
+
+#[test]
+fn a_lease_that_a_upnp_router_has_shortened_is_renewed_in_time() {
+    let [mut home, _] = homes();
+    home.pass(0);
+    for (_, until) in home.router.table.values_mut() {
+        *until = home.now.saturating_add(super::secs(90));
+    }
+    for _ in 0..100 {
+        home.pass(1);
+        assert_eq!(home.router.table.len(), 2);
+    }
+    assert_eq!(home.router.additions, 4);
+}
+
+#[test]
 fn a_port_is_removed_with_its_last_listener() {
     for mut home in homes() {
         let websocket = "/ip4/10.0.0.2/tcp/4001/ws";

@@ -8,7 +8,7 @@ use crate::{
     port_map::{
         error::PortMapError,
         exchange::Action,
-        message::{Mapping, Port, Purpose, Request, Response},
+        message::{LEASE_SECONDS, Mapping, Port, Purpose, Request, Response},
         nat_pmp, upnp,
     },
     public::is_public,
@@ -18,6 +18,8 @@ use crate::{
 const MAX_PORT_TRIES: usize = 4;
 /// The first of the dynamic ports (RFC 6335), from which one is drawn if the listener's own is taken.
 const FIRST_DYNAMIC_PORT: u16 = 0xc000;
+/// Pause after a refused renewal of a mapping that the router still holds. Leaves several tries before the lease ends.
+const RENEWAL_RETRY: Duration = Duration::from_secs(60);
 
 impl PortMapper {
     /// Sends the next request of the round, or ends it.
@@ -41,13 +43,23 @@ impl PortMapper {
             };
         };
 
-        let is_permanent = matches!(&self.router, Some(Router::Upnp(service)) if service.is_permanent);
+        let is_due = self.renewals.time_of(port).is_none_or(|time| time <= self.now);
+        // NAT-PMP has no check. The uptime that came with the external IP has shown that the mapping stands.
+        if !is_due && self.round.external_ip.is_some() && matches!(self.router, Some(Router::NatPmp(_))) {
+            self.round.done.push(port);
+            return self.next_request();
+        }
+
         self.send(match self.mapping_of(port) {
             _ if self.round.external_ip.is_none() => Request::ExternalIp,
-            Some(mapping) if is_permanent => Request::Check(mapping, Purpose::Renewal),
+            Some(mapping) if self.has_only_permanent_leases() || !is_due => Request::Check(mapping, Purpose::Renewal),
             Some(mapping) => Request::Add(mapping),
             None => Request::Add(Mapping { internal: port, external: port.addr.port() }),
         });
+    }
+
+    fn has_only_permanent_leases(&self) -> bool {
+        matches!(&self.router, Some(Router::Upnp(service)) if service.is_permanent)
     }
 
     fn send(&mut self, request: Request) {
@@ -78,6 +90,7 @@ impl PortMapper {
         match (request, response) {
             (ExternalIp, Response::ExternalIp(ip)) if is_public(ip.into()) => {
                 self.round.external_ip = Some(ip);
+                self.renewals.handle_external_ip(ip);
                 self.next_request();
             }
             (ExternalIp, Response::ExternalIp(ip)) if !ip.is_unspecified() => {
@@ -102,7 +115,7 @@ impl PortMapper {
             (Check(mapping, Purpose::Removal), _) => self.send(Remove(mapping)),
 
             (Add(mapping) | Check(mapping, _), Held { external, lease }) => {
-                self.handle_held(Mapping { external, ..mapping }, lease);
+                self.handle_held(request, Mapping { external, ..mapping }, lease);
             }
             (Add(mapping), Refused(code)) => self.handle_refused(mapping, code),
             (Add(_), _) => self.fail_step(PortMapError::invalid_response()),
@@ -111,9 +124,25 @@ impl PortMapper {
         }
     }
 
-    fn handle_held(&mut self, mapping: Mapping, lease: Option<Duration>) {
-        self.remember(mapping);
-        self.round.shortest_lease = self.round.shortest_lease.into_iter().chain(lease).min();
+    fn handle_held(&mut self, request: Request, mapping: Mapping, lease: Option<Duration>) {
+        if let Request::Add(_) = request {
+            self.remember(mapping);
+        }
+
+        let requested = Duration::from_secs(LEASE_SECONDS.into());
+        let pause = match request {
+            // The next round tries to replace the lease with a timed one.
+            _ if self.round.forces_permanent => Duration::ZERO,
+            Request::Check(_, Purpose::Refusal(_)) => RENEWAL_RETRY,
+            // Half of the lease (RFC 6886, section 3.3).
+            _ => lease.unwrap_or(requested).min(requested).checked_div(2).unwrap_or_default(),
+        };
+        if self.has_only_permanent_leases() {
+            self.renewals.remove(mapping.internal);
+        } else {
+            self.renewals.schedule(mapping.internal, self.now.saturating_add(pause));
+        }
+
         self.round.done.push(mapping.internal);
         self.next_request();
     }
@@ -178,5 +207,6 @@ impl PortMapper {
 
     fn forget(&mut self, port: Port) {
         self.mappings.retain(|mapping| mapping.internal != port);
+        self.renewals.remove(port);
     }
 }

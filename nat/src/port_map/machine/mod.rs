@@ -1,9 +1,10 @@
 //! The machine's interface, and when its rounds begin and end.
 //!
 //! A round looks up the route, finds the router unless it is known, removes the mappings of closed listeners, asks for
-//! the external IP, and maps each port. Repeating it renews the leases, and repairs whatever has changed meanwhile.
+//! the external IP, and maps each port. Repeating it renews the leases that are due, and repairs whatever has changed.
 
 mod mappings;
+mod renewals;
 mod search;
 
 use alloc::{collections::VecDeque, string::String, vec::Vec};
@@ -15,6 +16,7 @@ use core::{
 
 use septa_core::{Instant, Multiaddr, Seed, SeedStream, multiaddr::Transport};
 
+use self::renewals::Renewals;
 use super::{
     error::PortMapError,
     exchange::{Action, Exchange},
@@ -57,6 +59,7 @@ pub struct PortMapper {
     router: Option<Router>,
     /// The mappings that the router may hold. Removals go first, so there are at most [`MAX_LISTENERS`].
     mappings: Vec<Mapping>,
+    renewals: Renewals,
     step: Step,
     round: Round,
     exchange: Exchange,
@@ -102,7 +105,6 @@ struct Round {
     refused: VecDeque<u16>,
     /// Whether those ports are being tried again, with a permanent lease.
     forces_permanent: bool,
-    shortest_lease: Option<Duration>,
     error: Option<PortMapError>,
 }
 
@@ -117,6 +119,7 @@ impl PortMapper {
             route: None,
             router: None,
             mappings: Vec::new(),
+            renewals: Renewals::default(),
             step: Step::Idle { until: None },
             round: Round::default(),
             exchange: Exchange::default(),
@@ -149,7 +152,7 @@ impl PortMapper {
         }
     }
 
-    /// Handles the current addresses of the machine. Without it, a move is noticed only at the next renewal.
+    /// Handles the current addresses of the machine. Without it, a move is noticed only at the next check.
     pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) {
         let ips: Vec<IpAddr> = ips.iter().copied().filter(IpAddr::is_ipv4).collect();
         let Some(before) = self.interfaces.replace(ips.clone()) else { return };
@@ -228,6 +231,9 @@ impl PortMapper {
             (Step::Search, _, SocketAddr::V4(from)) => self.handle_responder(from, data),
             (&Step::Request(request), Some(Router::NatPmp(router)), SocketAddr::V4(from)) if from == *router => {
                 if let Some(response) = nat_pmp::decode(request, data) {
+                    if let (Request::ExternalIp, Some(uptime)) = (request, nat_pmp::decode_uptime(data)) {
+                        self.renewals.handle_uptime(now, uptime);
+                    }
                     self.handle_response(request, response);
                 }
             }
@@ -357,7 +363,8 @@ impl PortMapper {
         self.is_settled = true;
         self.has_news = true;
 
-        let mut pause = round.shortest_lease.and_then(|lease| lease.checked_div(2)).unwrap_or(REFRESH);
+        let next_renewal = round.done.iter().filter_map(|port| self.renewals.time_of(*port)).min();
+        let mut pause = next_renewal.map_or(REFRESH, |time| time.saturating_duration_since(self.now));
         if self.error.is_some() {
             pause = pause.min(self.retry_pause);
             self.retry_pause = self.retry_pause.saturating_mul(2);

@@ -2,7 +2,7 @@
 
 use core::net::SocketAddrV4;
 
-use super::{PortMapper, Router, Step};
+use super::{PortMapper, Renewals, Router, Step};
 use crate::port_map::{error::PortMapError, exchange::Action, message::Request, nat_pmp, upnp};
 
 /// Maximum number of responders that a round tries. Stops a device with many addresses from prolonging it.
@@ -64,6 +64,7 @@ impl PortMapper {
 
     fn use_router(&mut self, router: Router) {
         self.router = Some(router);
+        self.renewals = Renewals::default();
         self.round.error = None;
         self.next_request();
     }
