@@ -10,6 +10,7 @@
 //! The dialer of the circuit is the dialer of the new connection, whichever end's packet gets through.
 
 pub(crate) mod punches;
+mod retries;
 mod upgrade;
 pub mod wire;
 
@@ -20,5 +21,5 @@ pub const DCUTR: ProtocolId = ProtocolId::from_static("/libp2p/dcutr");
 
 /// Maximum number of punches at once; the others wait, or are refused. Stops a crowd from aiming many packets.
 pub const MAX_PUNCHES: usize = 16;
-/// Maximum number of punches for one circuit.
+/// Maximum number of punches in a row for one circuit. If it carries data, single ones follow with backoff.
 pub const MAX_TRIES: u8 = 3;

@@ -1,6 +1,7 @@
 //! The upgrades of all relayed peers, and the limit on those that run at once.
 
 use alloc::collections::BTreeMap;
+use core::time::Duration;
 
 use septa_core::{
     Instant, PeerId,
@@ -14,16 +15,22 @@ use crate::{
     streams::{End, Key},
 };
 
+/// Least time between two retries of this node. Stops a crowd of relayed peers from taking the application's dial slots.
+const RETRY_SPACING: Duration = Duration::from_secs(2);
+/// A retry begins only while fewer punches run. Stops old circuits from taking the places of new ones.
+const RETRY_PLACES: usize = MAX_PUNCHES / 2;
+
 #[derive(Debug)]
 pub(crate) struct Punches {
     is_enabled: bool,
     /// One for each relayed peer.
     upgrades: BTreeMap<PeerId, Upgrade>,
+    no_retry_before: Instant,
 }
 
 impl Punches {
     pub(crate) fn new(is_enabled: bool) -> Self {
-        Self { is_enabled, upgrades: BTreeMap::new() }
+        Self { is_enabled, upgrades: BTreeMap::new(), no_retry_before: Instant::EPOCH }
     }
 
     pub(crate) fn handle_connected(&mut self, cx: &mut Context, peer: PeerId) {
@@ -52,7 +59,7 @@ impl Punches {
     pub(crate) fn handle_inbound(&mut self, cx: &mut Context, key: Key, peer: &PeerId) {
         let running = self.running();
         let upgrade = self.upgrades.get_mut(peer).filter(|upgrade| upgrade.is_running() || running < MAX_PUNCHES);
-        if !upgrade.is_some_and(|upgrade| upgrade.accept(cx, key)) {
+        if !upgrade.is_some_and(|upgrade| upgrade.accept(cx, key, running < RETRY_PLACES)) {
             cx.streams.reset(key);
         }
     }
@@ -85,13 +92,29 @@ impl Punches {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.upgrades.values().map(|upgrade| upgrade.deadline).min().filter(|deadline| *deadline != Instant::NEVER)
+        let deadlines = self.upgrades.values().map(|upgrade| upgrade.deadline);
+        deadlines.chain(self.next_retry().map(|(due, _)| due)).min().filter(|deadline| *deadline != Instant::NEVER)
+    }
+
+    /// The time and the peer of the retry that is first in line. `None` while no place is free for it.
+    fn next_retry(&self) -> Option<(Instant, PeerId)> {
+        let (due, peer) =
+            self.upgrades.iter().filter_map(|(peer, upgrade)| Some((upgrade.retry_due()?, peer))).min()?;
+        (self.running() < RETRY_PLACES).then_some((due.max(self.no_retry_before), *peer))
     }
 
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, own: &Addresses) {
         let now = cx.now;
         for upgrade in self.upgrades.values_mut().filter(|upgrade| upgrade.deadline <= now) {
             upgrade.handle_timeout(cx, own);
+        }
+
+        if let Some((due, peer)) = self.next_retry()
+            && due <= now
+            && let Some(upgrade) = self.upgrades.get_mut(&peer)
+        {
+            self.no_retry_before = cx.after(RETRY_SPACING);
+            upgrade.retry(cx, own);
         }
     }
 }

@@ -7,6 +7,9 @@
 //!
 //! Every state has a deadline. A failed try returns to idle; after the last one, the upgrade is given up. The dialer
 //! of the circuit gives up when no try comes, but still takes part in a late one.
+//!
+//! An outage can be the cause, so a circuit that carries data then gets *retries*: one more try of the listener, and a
+//! plain dial by each end. A restricted circuit gets none, since its relay soon cuts it and the next one starts anew.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -20,6 +23,7 @@ use septa_core::{
 
 use super::{
     MAX_TRIES,
+    retries::Retries,
     wire::{self, Message},
 };
 use crate::{
@@ -70,6 +74,7 @@ pub(super) struct Upgrade {
     /// Whether the peer has refused the protocol in the first try.
     was_unsupported: bool,
     is_given_up: bool,
+    retries: Retries,
 }
 
 impl Upgrade {
@@ -87,6 +92,7 @@ impl Upgrade {
             has_dialed_plainly: false,
             was_unsupported: false,
             is_given_up: false,
+            retries: Retries::new(cx.now),
         }
     }
 
@@ -131,7 +137,28 @@ impl Upgrade {
             return false;
         }
 
-        let number = self.tries.saturating_add(1);
+        self.begin_try(cx, own, self.tries.saturating_add(1))
+    }
+
+    /// When the next retry is due.
+    pub(super) fn retry_due(&self) -> Option<Instant> {
+        self.retries.due().filter(|_| self.is_given_up && !self.is_running())
+    }
+
+    /// Begins a retry. Its plain dial follows once the upgrade is idle.
+    pub(super) fn retry(&mut self, cx: &mut Context, own: &Addresses) {
+        self.retries.schedule(cx.now);
+        self.has_dialed_plainly = false;
+
+        let claims = cx.peers.get(&self.peer).and_then(|link| link.claims.as_ref());
+        let can_punch = self.retries.can_punch() && claims.is_none_or(|claims| claims.punches);
+        if self.role == Role::Listener && can_punch && self.begin_try(cx, own, MAX_TRIES) {
+            self.retries.count_punch();
+        }
+    }
+
+    /// Sends the listener's CONNECT. False if the node has no address to name.
+    fn begin_try(&mut self, cx: &mut Context, own: &Addresses, number: u8) -> bool {
         let (_, addrs) = self.own_addrs(cx, own, number);
         if addrs.is_empty() {
             return false;
@@ -142,7 +169,7 @@ impl Upgrade {
         true
     }
 
-    /// Dials the public addresses that the peer announces, once. A peer that has one needs no punch.
+    /// Dials the public addresses that the peer announces, once and in each retry. A peer that has one needs no punch.
     fn dial_plainly(&mut self, cx: &mut Context, own: &Addresses) {
         let claims = cx.peers.get(&self.peer).and_then(|link| link.claims.as_ref());
         let Some(public) = claims.map(|claims| claims.public.clone()).filter(|public| !public.is_empty()) else {
@@ -156,14 +183,22 @@ impl Upgrade {
     }
 
     /// Takes a stream that the peer has opened. False if it must be refused.
-    pub(super) fn accept(&mut self, cx: &Context, key: Key) -> bool {
+    pub(super) fn accept(&mut self, cx: &Context, key: Key, has_room_for_retry: bool) -> bool {
         // The peer's window can end before this one.
-        let is_expected = self.role == Role::Dialer && self.tries < MAX_TRIES && self.stream().is_none();
-        if is_expected {
-            self.tries = self.tries.saturating_add(1);
-            self.enter(cx, State::Reading(key), EXCHANGE_TIMEOUT);
+        if self.role != Role::Dialer || self.stream().is_some() {
+            return false;
         }
-        is_expected
+
+        if self.tries < MAX_TRIES {
+            self.tries = self.tries.saturating_add(1);
+        } else if has_room_for_retry && self.retry_due().is_some() && self.retries.can_accept(cx.now) {
+            self.retries.count_punch();
+        } else {
+            return false;
+        }
+        self.retries.handle_accepted(cx.now);
+        self.enter(cx, State::Reading(key), EXCHANGE_TIMEOUT);
+        true
     }
 
     pub(super) fn handle_message(
@@ -198,6 +233,9 @@ impl Upgrade {
         self.was_unsupported = failure == Failure::Unsupported && self.tries == 1;
         if let Failure::Unsupported | Failure::Violation | Failure::TimedOut = failure {
             self.tries = MAX_TRIES;
+        }
+        if failure == Failure::Violation {
+            self.retries.forbid_punches();
         }
         self.end_try(cx, own);
     }
@@ -283,6 +321,9 @@ impl Upgrade {
         self.deadline = Instant::NEVER;
         if !core::mem::replace(&mut self.is_given_up, true) {
             cx.commands.push_back(Wish::StayRelayed(self.peer));
+            if !self.circuit.is_restricted {
+                self.retries.schedule(cx.now);
+            }
         }
     }
 }

@@ -6,11 +6,11 @@ use core::{net::SocketAddr, time::Duration};
 use septa_core::{
     Role,
     machine::{DialogueId, Failure, Protocol, Wish},
-    node::{Punch, Scope},
+    node::{Path, Punch, Scope},
     testing::swarm::peer_id,
 };
 
-use super::{TICK, VIOLATION, addr, client, multi, node, only, secs};
+use super::{HOUR, TICK, VIOLATION, addr, client, multi, node, only, secs};
 use crate::{
     Config,
     dcutr::{DCUTR, wire::Message},
@@ -49,6 +49,16 @@ fn try_with(node: &mut Harness, addrs: impl IntoIterator<Item = SocketAddr>) -> 
     let Wish::Punch(punch) = only(node.take_commands()) else { panic!("no punch") };
     node.pass(WINDOW);
     punch.addrs
+}
+
+/// Resets each try of the listener, as an older Septa does after the third. Returns their number.
+fn reset_tries(node: &mut Harness) -> usize {
+    let mut count = 0;
+    while let Some(stream) = node.opened.pop() {
+        node.fail(stream, Failure::Reset);
+        count += 1;
+    }
+    count
 }
 
 fn punch(role: Role, window: Duration) -> Wish {
@@ -92,8 +102,98 @@ fn the_dialer_expects_the_peer_from_connect_on_and_dials_at_sync() {
 fn the_listener_tries_three_times_and_then_stays_relayed() {
     let mut node = relayed(Role::Listener, Scope::Global);
     (0..3).for_each(|_| assert_eq!(try_with(&mut node, [public_addr(FAR)]), [public_addr(FAR)]));
-    node.pass(secs(60));
+    node.pass(secs(14));
     assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
+}
+
+#[test]
+fn the_listener_retries_with_backoff_and_no_further_addresses() {
+    let mut node = relayed(Role::Listener, Scope::Global);
+    try_with(&mut node, (2..10).map(public_addr));
+    reset_tries(&mut node);
+    assert_eq!(node.take_commands(), [Wish::StayRelayed(peer_id(FAR))]);
+
+    for pause in [15, 30, 60, 120, 240, 480, 600, 600] {
+        let stream = node.opened_after(secs(pause));
+        node.send(stream, Message::Connect(vec![public_addr(10), public_addr(FAR)]).encode());
+        assert_eq!(node.take_commands(), [punch(Role::Listener, WINDOW)]);
+    }
+    node.pass(100 * HOUR);
+    assert_eq!(node.opened.len(), 250 - 8);
+}
+
+#[test]
+fn the_dialer_takes_part_in_a_retry_only_after_half_of_its_pause() {
+    let mut node = relayed(Role::Dialer, Scope::Global);
+    for pause in [0, 0, 0, 15, 30, 60, 120, 240, 480, 600, 600] {
+        if pause > 0 {
+            node.pass(secs(pause) / 2 - TICK);
+            let early = node.open(FAR, DCUTR);
+            assert_eq!(node.state(early), State::Reset);
+            node.pass(TICK);
+        }
+        let stream = node.ask(FAR, DCUTR, Message::Connect(vec![public_addr(FAR)]).encode());
+        node.send(stream, Message::Sync.encode());
+        assert_eq!(node.take_commands().last(), Some(&punch(Role::Dialer, WINDOW)));
+    }
+}
+
+#[test]
+fn either_end_dials_a_public_peer_again_unless_the_circuit_is_restricted() {
+    for (role, is_restricted) in [(Role::Dialer, false), (Role::Listener, false), (Role::Listener, true)] {
+        let mut far = Remote { role, ..Remote::dialed(FAR) }.relayed(Scope::Global);
+        far.info.get_or_insert_default().listen_addrs = vec![multi(public_addr(FAR))];
+        if let Path::Relayed(circuit) = &mut far.path {
+            circuit.is_restricted = is_restricted;
+        }
+        let mut node = behind_nat(Config::default());
+        node.connect(&far);
+        reset_tries(&mut node);
+        node.pass(secs(5));
+        node.take_commands();
+
+        node.pass(secs(60));
+        let dial = Wish::Dial { addr: relay_addr(FAR), scope: Scope::Global };
+        assert_eq!(node.take_commands(), vec![dial; if is_restricted { 0 } else { 2 }]);
+        assert_eq!(node.opened, [], "the peer does not list the protocol");
+    }
+}
+
+#[test]
+fn the_retries_of_many_circuits_take_turns() {
+    let mut node = behind_nat(Config::default());
+    for peer in 10..30 {
+        node.connect(&Remote::accepted(peer).serving(DCUTR).relayed(Scope::Global));
+        assert_eq!(reset_tries(&mut node), 3);
+    }
+
+    node.pass(secs(13));
+    let mut peers = Vec::new();
+    for _ in 10..30 {
+        let stream = node.opened_after(secs(2));
+        peers.push(node.streams[&stream].peer);
+    }
+    peers.sort_unstable();
+    assert_eq!(peers, Vec::from_iter(10..30));
+}
+
+#[test]
+fn the_retries_of_peers_leave_half_of_the_places_to_new_circuits() {
+    let mut node = behind_nat(Config::default());
+    for peer in 10..26 {
+        node.connect(&Remote::dialed(peer).relayed(Scope::Global));
+        let stream = node.open(peer, DCUTR);
+        node.fail(stream, Failure::TimedOut);
+    }
+
+    node.pass(secs(15));
+    for peer in 10..26 {
+        let stream = node.open(peer, DCUTR);
+        assert_eq!(node.state(stream), if peer < 18 { State::Receiving } else { State::Reset });
+    }
+    node.connect(&Remote::dialed(FAR).relayed(Scope::Global));
+    let stream = node.open(FAR, DCUTR);
+    assert_eq!(node.state(stream), State::Receiving);
 }
 
 #[test]
@@ -221,6 +321,7 @@ fn a_message_out_of_turn_ends_all_tries() {
         let stream = node.opened.pop().unwrap_or_else(|| node.open(FAR, DCUTR));
         node.send(stream, Message::Sync.encode());
         assert_eq!(node.state(stream), VIOLATION);
+        node.pass(HOUR);
         assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
     }
 }
