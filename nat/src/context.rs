@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, VecDeque},
     vec::Vec,
 };
-use core::time::Duration;
+use core::{net::IpAddr, time::Duration};
 
 use septa_core::{
     Instant, Multiaddr, PeerId, Role, SeedStream,
@@ -46,6 +46,11 @@ impl Context {
     pub(crate) fn jitter(&mut self, max: Duration) -> Duration {
         let [byte, ..] = self.rng.next_u64().to_le_bytes();
         max.checked_div(255).unwrap_or_default().saturating_mul(byte.into())
+    }
+
+    /// Whether a connection uses this local IP.
+    pub(crate) fn has_connection_at(&self, ip: IpAddr) -> bool {
+        self.peers.values().any(|link| link.local.is_some_and(|local| local.ip() == ip))
     }
 
     /// The direct connection to a peer. Relays and AutoNAT servers are of no use through a circuit.

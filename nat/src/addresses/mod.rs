@@ -36,8 +36,10 @@ use crate::{
 };
 
 /// Maximum number of listeners, and of interface addresses, that are considered; further ones are ignored.
+///
+/// An interface address without connections gives way to one from which the node dials.
 pub const MAX_LISTENERS: usize = 16;
-/// Maximum number of peers whose observations count; further ones are ignored. Bounds the work for each change.
+/// Maximum number of peers whose observations count; further ones wait. Bounds the work for each change.
 pub const MAX_OBSERVERS: usize = 32;
 /// Maximum number of observed addresses that are tested, those with the most observers first. Stops liars from using
 /// up the tests.
@@ -51,6 +53,13 @@ const FIRST_SHARED_PORT: u16 = 61_440;
 struct Observation {
     local_port: (Transport, u16),
     addr: Socket,
+}
+
+impl Observation {
+    fn of(link: &PeerLink) -> Option<Self> {
+        let addr = link.observed().filter(|_| link.role == Role::Dialer)?;
+        Some(Self { local_port: link.local?.port(), addr })
+    }
 }
 
 #[derive(Debug)]
@@ -99,26 +108,55 @@ impl Addresses {
     }
 
     /// Takes the addresses of a direct connection. Only peers that this node has chosen count as observers.
-    pub(crate) fn handle_link(&mut self, now: Instant, peer: PeerId, link: &PeerLink) {
+    pub(crate) fn handle_link(&mut self, cx: &Context, peer: PeerId, link: &PeerLink) {
         let Some(local) = link.local else { return };
         // A UDP socket on every address may not tell which one it has used.
         let is_new = !local.ip().is_unspecified() && !self.interfaces.contains_key(&local.ip());
+        // On a machine with many IPs, a stranger could otherwise choose which ones are announced.
+        if is_new && link.role == Role::Dialer && self.interfaces.len() >= MAX_LISTENERS {
+            self.evict_unused_interface(cx);
+        }
         if is_new && self.interfaces.len() < MAX_LISTENERS {
-            self.interfaces.insert(local.ip(), now.saturating_add(RETEST));
+            self.interfaces.insert(local.ip(), cx.after(RETEST));
             for verdict in self.candidates.values_mut() {
                 verdict.retest();
             }
         }
 
-        let has_room = self.observations.len() < MAX_OBSERVERS || self.observations.contains_key(&peer);
-        if let Some(addr) = link.observed().filter(|_| link.role == Role::Dialer && has_room) {
-            self.observations.insert(peer, Observation { local_port: local.port(), addr });
-        }
+        self.observe(cx, peer, link);
         self.choose_candidates();
     }
 
-    pub(crate) fn handle_disconnected(&mut self, peer: &PeerId) {
+    fn evict_unused_interface(&mut self, cx: &Context) {
+        let unused = self.interfaces.iter().filter(|(ip, _)| !cx.has_connection_at(**ip));
+        if let Some((&oldest, _)) = unused.min_by_key(|(_, until)| **until) {
+            self.interfaces.remove(&oldest);
+        }
+    }
+
+    /// Records a peer's observation. In a full table, it can replace only one from before the node moved.
+    fn observe(&mut self, cx: &Context, peer: PeerId, link: &PeerLink) {
+        let Some(observation) = Observation::of(link) else { return };
+        if self.observations.len() >= MAX_OBSERVERS && !self.observations.contains_key(&peer) {
+            let is_stale = |peer: &PeerId| {
+                let claims = cx.peers.get(peer).and_then(|link| link.claims.as_ref());
+                claims.is_some_and(|claims| claims.is_observation_stale)
+            };
+            let Some(stale) = self.observations.keys().copied().find(is_stale) else { return };
+            self.observations.remove(&stale);
+        }
+        self.observations.insert(peer, observation);
+    }
+
+    pub(crate) fn handle_disconnected(&mut self, cx: &Context, peer: &PeerId) {
+        let was_full = self.observations.len() >= MAX_OBSERVERS;
         if self.observations.remove(peer).is_some() {
+            // A peer that found the table full may never identify itself again.
+            if was_full {
+                let mut waiting = cx.peers.iter().filter(|(peer, _)| !self.observations.contains_key(peer));
+                let successor = waiting.find_map(|(peer, link)| Some((*peer, Observation::of(link)?)));
+                self.observations.extend(successor);
+            }
             self.choose_candidates();
         }
     }
@@ -134,7 +172,7 @@ impl Addresses {
 
         // A machine that moves to another network gets other addresses.
         self.interfaces.retain(|ip, until| {
-            if *until <= cx.now && cx.peers.values().any(|link| link.local.is_some_and(|local| local.ip() == *ip)) {
+            if *until <= cx.now && cx.has_connection_at(*ip) {
                 *until = cx.after(RETEST);
             }
             cx.now < *until

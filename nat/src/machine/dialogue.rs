@@ -32,7 +32,7 @@ impl Nat {
     fn handle_link(&mut self, peer: PeerId, is_new: bool) {
         let cx = &self.cx;
         if let Some(link) = cx.peers.get(&peer) {
-            self.addresses.handle_link(cx.now, peer, link);
+            self.addresses.handle_link(cx, peer, link);
         }
         self.reservations.handle_link(cx, peer, is_new, self.addresses.needs_relays());
         self.tests.handle_link(cx, peer);
@@ -204,7 +204,7 @@ impl Protocol for Nat {
         if let Some(link) = self.cx.peers.remove(peer) {
             self.circuits.handle_disconnected(*peer, &link);
         }
-        self.addresses.handle_disconnected(peer);
+        self.addresses.handle_disconnected(&self.cx, peer);
         self.reservations.handle_disconnected(&mut self.cx, peer);
         self.tests.handle_link(&self.cx, *peer);
         self.punches.handle_disconnected(&mut self.cx, peer);

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 
 use septa_core::{
     Instant,
+    machine::Protocol,
     multiaddr::Transport,
     node::{Prefix, Scope},
     testing::swarm::peer_id,
@@ -149,6 +150,42 @@ fn at_most_32_observers_count_and_each_can_change_its_mind() {
     assert_eq!(node.announced.own_ips, Vec::from_iter((1..=32).map(|peer| public_addr(peer).ip())));
     node.identify(&Remote::dialed(1).seeing(public_addr(2)));
     assert_eq!(node.announced.own_ips.len(), 31);
+}
+
+#[test]
+fn only_an_observer_that_is_gone_or_stale_gives_way_and_not_to_a_stranger() {
+    let observer = |peer| Remote::dialed(peer).seeing(public_addr(peer));
+    let mut node = node(Config::default());
+    for peer in 1..=33 {
+        node.connect(&observer(peer));
+    }
+    let mut info = observer(2).remote_info().unwrap();
+    info.mark_observation_stale();
+    node.call(|nat, now| nat.handle_identified(now, &peer_id(2), &info));
+
+    node.connect(&Remote::accepted(99).seeing(OUTSIDE));
+    node.disconnect(1);
+    assert_eq!(node.announced.own_ips, Vec::from_iter((2..=33).map(|peer| public_addr(peer).ip())));
+
+    node.connect(&observer(34));
+    node.connect(&observer(35));
+    assert_eq!(node.announced.own_ips, Vec::from_iter((3..=34).map(|peer| public_addr(peer).ip())));
+}
+
+#[test]
+fn only_an_interface_without_connections_gives_way_and_not_to_a_stranger() {
+    let local = |host: usize| SocketAddr::from(([10, 0, 0, host as u8], PORT));
+    let mut node = node(Config::default());
+    for peer in 1..=16 {
+        node.connect(&Remote { local: local(peer), ..Remote::dialed(peer) });
+    }
+    node.disconnect(1);
+
+    node.connect(&Remote { local: local(99), ..Remote::accepted(99) });
+    for peer in [17, 18] {
+        node.connect(&Remote { local: local(peer), ..Remote::dialed(peer) });
+    }
+    assert_eq!(node.announced.private, Vec::from_iter((2..=17).map(local).map(multi)));
 }
 
 #[test]
