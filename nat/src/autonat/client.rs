@@ -28,7 +28,7 @@ use crate::{
 /// Time for a test. A server of go-libp2p can wait 3 s and then dial for 10 s.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const HOUR: Duration = Duration::from_secs(3600);
-/// Maximum number of servers that are remembered; further ones are ignored.
+/// Maximum number of servers that are remembered; further ones wait. Bounds the work for each change.
 const MAX_SERVERS: usize = 16;
 /// Bytes of payment in one message. rust-libp2p reads no more than 4096.
 const DATA_LEN: u64 = 4000;
@@ -50,6 +50,8 @@ struct Test {
 pub(crate) struct Client {
     /// The connected servers with a public address, and their networks.
     servers: BTreeMap<PeerId, Prefix>,
+    /// The servers whose last test gave no evidence.
+    useless: BTreeSet<PeerId>,
     tests: BTreeMap<Key, Test>,
     /// When the tests of the last hour began.
     begun: VecDeque<Instant>,
@@ -58,7 +60,13 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(nonces: SeedStream) -> Self {
-        Self { servers: BTreeMap::new(), tests: BTreeMap::new(), begun: VecDeque::new(), nonces }
+        Self {
+            servers: BTreeMap::new(),
+            useless: BTreeSet::new(),
+            tests: BTreeMap::new(),
+            begun: VecDeque::new(),
+            nonces,
+        }
     }
 
     pub(crate) fn is_testing(&self) -> bool {
@@ -74,14 +82,29 @@ impl Client {
 
     /// Handles a peer that has connected, identified itself or disconnected.
     pub(crate) fn handle_link(&mut self, cx: &Context, peer: PeerId) {
-        self.servers.remove(&peer);
-        let server =
-            cx.direct(&peer).filter(|link| link.claims.as_ref().is_some_and(|claims| claims.is_autonat_server));
-        if let Some(ip) = server.and_then(|link| link.remote).map(|remote| remote.ip()).filter(|ip| is_public(*ip))
-            && self.servers.len() < MAX_SERVERS
-        {
-            // One operator has many addresses in such a network, and so gets one vote for it.
-            self.servers.insert(peer, Prefix::host(ip).coarser(if ip.is_ipv4() { 24 } else { 48 }));
+        let Some(network) = server_network(cx, &peer) else { return self.remove_server(cx, &peer) };
+        if self.servers.len() >= MAX_SERVERS && !self.servers.contains_key(&peer) {
+            // Strangers must not win the votes of servers that are only busy.
+            if !is_outbound(cx, &peer) {
+                return;
+            }
+            let is_idle = |server: &PeerId| self.tests.values().all(|test| test.server != *server);
+            let Some(evicted) = self.useless.iter().copied().find(is_idle) else { return };
+            self.useless.remove(&evicted);
+            self.servers.remove(&evicted);
+        }
+        self.servers.insert(peer, network);
+    }
+
+    /// Gives a server's place to one that found the table full, preferably one that this node has dialed.
+    fn remove_server(&mut self, cx: &Context, peer: &PeerId) {
+        let was_full = self.servers.len() >= MAX_SERVERS;
+        self.useless.remove(peer);
+        if self.servers.remove(peer).is_some() && was_full {
+            let others = cx.peers.keys().filter(|other| !self.servers.contains_key(other));
+            let waiting = others.filter_map(|other| Some((*other, server_network(cx, other)?)));
+            let successor = waiting.max_by_key(|(other, _)| is_outbound(cx, other));
+            self.servers.extend(successor);
         }
     }
 
@@ -181,8 +204,26 @@ impl Client {
     pub(crate) fn end(&mut self, cx: &Context, own: &mut Addresses, key: Key, has_failed: bool) {
         let Some(test) = self.tests.remove(&key) else { return };
         let answer = if test.is_proven { Some(true) } else { has_failed.then_some(false) };
+        if answer.is_none() && self.servers.contains_key(&test.server) {
+            self.useless.insert(test.server);
+        } else {
+            self.useless.remove(&test.server);
+        }
+
         if let Some(verdict) = own.candidates.get_mut(&test.addr).filter(|_| !test.is_outdated) {
             verdict.end(cx.now, test.network, answer, self.networks(test.addr));
         }
     }
+}
+
+/// The network of a peer, if it is a connected server with a public address.
+fn server_network(cx: &Context, peer: &PeerId) -> Option<Prefix> {
+    let link = cx.direct(peer).filter(|link| link.claims.as_ref().is_some_and(|claims| claims.is_autonat_server))?;
+    let ip = link.remote.map(|remote| remote.ip()).filter(|ip| is_public(*ip))?;
+    // One operator has many addresses in such a network, and so gets one vote for it.
+    Some(Prefix::host(ip).coarser(if ip.is_ipv4() { 24 } else { 48 }))
+}
+
+fn is_outbound(cx: &Context, peer: &PeerId) -> bool {
+    cx.direct(peer).is_some_and(|link| link.role == Role::Dialer)
 }

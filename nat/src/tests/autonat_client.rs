@@ -229,6 +229,27 @@ fn at_most_16_servers_are_remembered() {
 }
 
 #[test]
+fn only_a_server_that_is_gone_or_useless_gives_way_and_not_to_a_stranger() {
+    let reject_all = |node: &mut Harness| {
+        let mut asked = BTreeSet::new();
+        while let Some(test) = node.opened.pop() {
+            asked.insert(node.streams[&test].peer);
+            respond(node, test, REQUEST_REJECTED, 0);
+        }
+        asked
+    };
+    let mut node = with_servers(17);
+    assert_eq!(reject_all(&mut node), (1..=16).collect());
+
+    node.connect(&Remote::accepted(99).serving(DIAL_REQUEST));
+    assert_eq!(node.opened, []);
+    node.disconnect(1);
+    assert_eq!(reject_all(&mut node), [17].into());
+    node.connect(&server(18));
+    assert_eq!(reject_all(&mut node), [18].into());
+}
+
+#[test]
 fn the_client_pays_at_most_100_000_bytes_once_and_only_for_its_address() {
     let demand =
         |node: &mut Harness, test, index, bytes| node.send(test, Message::DataRequest { index, bytes }.encode());
