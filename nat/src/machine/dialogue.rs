@@ -251,6 +251,7 @@ impl Protocol for Nat {
         let own = &mut self.addresses;
         own.handle_timeout(cx);
         self.observation_due.take_if(|due| *due <= cx.now);
+        self.reservations.add_skipped(cx, own);
         self.reservations.handle_timeout(cx);
         self.reservations.redial_misobserved(cx, own, &self.circuits);
         self.circuits.handle_timeout(cx);

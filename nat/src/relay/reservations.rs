@@ -18,7 +18,7 @@ use super::{
 use crate::{
     addresses::Addresses,
     config::relay_at,
-    context::Context,
+    context::{Context, PeerLink},
     event::{Event, RelayError},
     public::is_public,
     streams::{End, Key},
@@ -32,6 +32,8 @@ const MAX_FOUND: usize = 8;
 pub(crate) struct Reservations {
     relays: Vec<Relay>,
     finds_relays: bool,
+    /// Whether a connected relay may be missing from the table, for lack of room or of need.
+    has_skipped: bool,
 }
 
 impl Reservations {
@@ -44,7 +46,7 @@ impl Reservations {
                 None => relays.push(Relay::new(id, addr, true)),
             }
         }
-        Self { relays, finds_relays: listed.is_some() }
+        Self { relays, finds_relays: listed.is_some(), has_skipped: false }
     }
 
     /// The circuit addresses of the node, without its id.
@@ -98,13 +100,44 @@ impl Reservations {
             return;
         }
 
-        // Only an address that this node has dialed is known to work.
-        let dialed = link.dialable_remote().filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
-        let has_room = self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND;
-        if self.finds_relays && needs_relays && has_room && link.claims.as_ref().is_some_and(|claims| claims.is_relay) {
-            let addr = dialed.and_then(|remote| remote.to_multiaddr().with_peer(peer).ok());
-            self.relays.extend(addr.map(|addr| Relay::new(peer, addr, false)));
+        let Some(relay) = found_relay(peer, link).filter(|_| self.finds_relays) else { return };
+        if needs_relays && !self.has_room() {
+            self.evict_failed();
         }
+        if needs_relays && self.has_room() {
+            self.relays.push(relay);
+        } else {
+            self.has_skipped = true;
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND
+    }
+
+    fn evict_failed(&mut self) {
+        let has_failed = |relay: &Relay| !relay.is_listed && !relay.is_active() && relay.problem().is_some();
+        if let Some(index) = self.relays.iter().position(has_failed) {
+            self.relays.remove(index);
+            self.has_skipped = true;
+        }
+    }
+
+    /// Adds the skipped relays once there is room and need, because they may never identify themselves again.
+    pub(crate) fn add_skipped(&mut self, cx: &Context, own: &Addresses) {
+        if !(self.has_skipped && self.has_room() && own.needs_relays()) {
+            return;
+        }
+
+        for relay in cx.peers.iter().filter_map(|(peer, link)| found_relay(*peer, link)) {
+            if !self.has_room() {
+                return;
+            }
+            if self.relays.iter().all(|known| known.id != relay.id) {
+                self.relays.push(relay);
+            }
+        }
+        self.has_skipped = false;
     }
 
     pub(crate) fn handle_disconnected(&mut self, cx: &mut Context, peer: &PeerId) {
@@ -192,4 +225,14 @@ impl Reservations {
                 .map_or(Event::RelayRecovered(relay.id), |error| Event::RelayFailing(relay.id, error)),
         )
     }
+}
+
+/// The entry for a peer that can serve as a relay.
+fn found_relay(peer: PeerId, link: &PeerLink) -> Option<Relay> {
+    if !link.claims.as_ref()?.is_relay {
+        return None;
+    }
+    // Only an address that this node has dialed is known to work.
+    let remote = link.dialable_remote().filter(|remote| link.role == Role::Dialer && is_public(remote.ip()))?;
+    Some(Relay::new(peer, remote.to_multiaddr().with_peer(peer).ok()?, false))
 }

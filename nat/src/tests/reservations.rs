@@ -247,6 +247,47 @@ fn a_node_that_wants_no_relays_or_needs_none_takes_no_peer_as_one() {
 }
 
 #[test]
+fn only_a_found_relay_that_is_gone_or_refuses_gives_way_and_not_to_a_stranger() {
+    let refuse_all = |node: &mut Harness| {
+        let mut asked = Vec::new();
+        while let Some(request) = node.opened.pop() {
+            asked.push(node.streams[&request].peer);
+            refuse(node, request);
+        }
+        asked
+    };
+    let mut node = client(&[50]);
+    node.connect(&Remote::dialed(50));
+    refuse_all(&mut node);
+    node.join(&Remote::dialed(1).serving(HOP), None);
+    for peer in 2..=9 {
+        node.connect(&Remote::dialed(peer).serving(HOP));
+    }
+    assert_eq!(refuse_all(&mut node), Vec::from_iter(2..=8));
+
+    node.connect(&Remote::accepted(99).serving(HOP));
+    node.disconnect(2);
+    assert_eq!(refuse_all(&mut node), [9]);
+    for peer in 10..30 {
+        node.connect(&Remote::dialed(peer).serving(HOP));
+        assert_eq!(refuse_all(&mut node), [peer]);
+    }
+    assert_eq!(node.announced.public, [circuit_addr(1)]);
+    assert_eq!(node.nat.relay_errors().count(), 1, "the listed relay stays");
+}
+
+#[test]
+fn a_connected_relay_is_found_when_the_node_stops_being_public() {
+    let mut node = client(&[]);
+    node.call(|nat, now| nat.set_listeners(now, &[OUTSIDE]));
+    node.connect(&Remote::dialed(1).serving(HOP));
+    assert_eq!(node.opened, []);
+
+    node.call(|nat, now| nat.set_listeners(now, &[addr("0.0.0.0:4001")]));
+    assert_eq!(node.opened.len(), 1);
+}
+
+#[test]
 fn at_most_8_peers_are_tried_as_relays() {
     let mut node = client(&[]);
     (1..=9).for_each(|peer| node.connect(&Remote::dialed(peer).serving(HOP)));
