@@ -86,7 +86,8 @@ impl Circuits {
             let why = RelayError::Unreachable(Box::new(DialFailure::Unsupported));
             return cx.events.push_back(Event::DialFailed { attempt, why });
         };
-        if is_manual && !self.named.contains(&relay) {
+        if is_manual {
+            self.named.retain(|named| *named != relay);
             self.named.truncate(MAX_RELAYS.saturating_sub(1));
             self.named.push_front(relay);
         }

@@ -168,6 +168,19 @@ fn the_last_32_relays_of_the_users_dials_are_remembered() {
 }
 
 #[test]
+fn a_relay_that_the_user_names_again_is_forgotten_last_and_not_for_those_of_strangers() {
+    let mut node = node(Config::default());
+    for relay in (1..=32).chain([1, 33]) {
+        dialed(&mut node, relay, true, None);
+    }
+    for relay in 40..80 {
+        dialed(&mut node, relay, false, None);
+    }
+    assert!(!dialed(&mut node, 1, false, None).is_restricted);
+    assert!(dialed(&mut node, 2, false, None).is_restricted);
+}
+
+#[test]
 fn the_limit_of_the_reservation_stands_in_for_a_missing_one() {
     let mut node = client(&[1]);
     node.join(&Remote::dialed(1), Some(LIMIT));
