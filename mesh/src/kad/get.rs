@@ -92,7 +92,7 @@ impl Copies {
 
     /// The copy that expires last is probably that of the latest put. Where that is unclear, the copies vote.
     fn best(&self) -> Option<&Record> {
-        // go and js send neither a publisher nor an expiry.
+        // The expiry of a copy from go or js does not show its age. `Record::decode` gives those no publisher.
         let knows_expiry = self.voters.values().all(|record| record.publisher.is_some());
         let latest = self.voters.values().map(|record| record.expires).max()?;
         let is_recent = |record: &&Record| !knows_expiry || record.expires.saturating_add(EXPIRY_SPREAD) >= latest;

@@ -13,6 +13,8 @@ use super::Key;
 
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
+/// Set by the servers of go and js.
+const TIME_RECEIVED: u32 = 5;
 /// An extension of rust-libp2p.
 const PUBLISHER: u32 = 666;
 /// An extension of rust-libp2p: the remaining seconds as a `uint32`. 0 means no expiry.
@@ -44,10 +46,12 @@ impl Record {
         let mut value = [].as_slice();
         let mut publisher = None;
         let mut ttl = 0;
+        let mut is_ttl_frozen = false;
         for field in Reader::new(bytes) {
             match field.ok()? {
                 (KEY, field) => key = field.bytes().ok()?,
                 (VALUE, field) => value = field.bytes().ok()?,
+                (TIME_RECEIVED, field) => is_ttl_frozen = field.bytes().is_ok_and(|time| !time.is_empty()),
                 (PUBLISHER, field) => publisher = PeerId::from_bytes(field.bytes().ok()?).ok(),
                 (TTL, field) => ttl = field.uint64().ok()?,
                 _ => {}
@@ -59,7 +63,9 @@ impl Record {
             key: Key::new(key).ok()?,
             // A copy, so that a short value does not keep a padded message in memory.
             value: Bytes::copy_from_slice(value),
-            publisher,
+            // go returns unknown fields as it has received them, so its ttl does not count down. Only the expiry of a
+            // record with a publisher is taken for the time of its put, also after it has been passed on.
+            publisher: publisher.filter(|_| !is_ttl_frozen),
             expires: now.saturating_add(lifetime),
         })
     }

@@ -164,6 +164,25 @@ fn a_later_put_wins_on_a_minority_if_all_servers_tell_the_expiry() {
 }
 
 #[test]
+fn the_frozen_ttl_of_a_go_server_does_not_make_its_copy_the_latest() {
+    let (mut s, _) = client(3);
+    s.node.values = Values::default();
+    let query = s.node.get(s.now, key(), None).unwrap();
+    s.run(SECOND, |peer, _| {
+        let (value, life, received) =
+            if peer == 1 { ("old", 2 * HOUR, "2026-01-01T00:00:00Z") } else { ("new", HOUR, "") };
+        let mut record = Record::new(key(), value, Instant::EPOCH.saturating_add(life));
+        record.publisher = Some(peer_id(9));
+        let mut encoded = record.encode(Instant::EPOCH);
+        septa_core::protobuf::Writer::new(&mut encoded).bytes(5, received.as_bytes());
+        Some(Ok(wire::encode_value(&encoded, &[], Scope::Machine)))
+    });
+
+    let record = s.node.take_get(query).unwrap().unwrap().unwrap();
+    assert_eq!((record.value, record.publisher), ("new".into(), Some(peer_id(9))));
+}
+
+#[test]
 fn a_get_does_not_deny_a_value_if_half_the_servers_are_silent() {
     let stopped = Some(Err(Failure::Unreachable));
     for (servers, first, expected) in
