@@ -15,6 +15,8 @@ use super::{Key, Record};
 /// [`Poll::Pending`], and pass the result to [`finish_read`](super::Kademlia::finish_read) or
 /// [`finish_write`](super::Kademlia::finish_write) within 10 s. At most 256 requests wait, and 32 of one peer. The puts
 /// of one key come one at a time.
+///
+/// On an async node, a panic refuses the request, and the store stays in use. On a `Host`, it unwinds into your loop.
 #[doc(alias("RecordStore", "Datastore"))]
 pub trait Store: Send + Sync {
     /// Returns the record of `key`.

@@ -180,16 +180,7 @@ impl Kademlia {
         self.storing.memory.expire(now, &self.values);
         while let Some(oldest) = self.storing.jobs.first_entry().filter(|job| job.get().deadline <= now) {
             let job = oldest.remove();
-            match job.task {
-                Task::PeerGet(request) | Task::Put { echo: Some((request, _)), .. } => {
-                    self.storing.replies.push_back((request, Reply::Never));
-                }
-                Task::OwnGet(query) => {
-                    self.handle_missed_copy(now, query);
-                    self.handle_own_copy(query, None);
-                }
-                Task::Put { echo: None, .. } => {}
-            }
+            self.fail_task(now, job.task);
             self.run_puts(now, &job.key);
         }
     }
@@ -199,6 +190,20 @@ impl Kademlia {
         let memory = &self.storing.memory;
         metrics.add("septa_dht_values", "Values in the built-in store.", &labels, memory.len());
         metrics.add("septa_dht_value_bytes", "Room that those values take in the store.", &labels, memory.bytes);
+    }
+
+    /// Refuses a request for which the store has no result.
+    fn fail_task(&mut self, now: Instant, task: Task) {
+        match task {
+            Task::PeerGet(request) | Task::Put { echo: Some((request, _)), .. } => {
+                self.storing.replies.push_back((request, Reply::Never));
+            }
+            Task::OwnGet(query) => {
+                self.handle_missed_copy(now, query);
+                self.handle_own_copy(query, None);
+            }
+            Task::Put { echo: None, .. } => {}
+        }
     }
 
     fn stores(&self, key: &Key) -> bool {
@@ -213,17 +218,24 @@ impl Kademlia {
 
     fn read(&mut self, now: Instant, id: StoreId, key: &Key) {
         let result = match &mut self.values.store {
-            Some(store) => store.read(now, id, key),
-            None => Poll::Ready(self.storing.memory.get(key).cloned()),
+            Some(store) => self.values.guard.call(|| store.read(now, id, key)),
+            None => Some(Poll::Ready(self.storing.memory.get(key).cloned())),
         };
-        if let Poll::Ready(record) = result {
-            self.handle_read(now, id, record);
+        match result {
+            Some(Poll::Ready(record)) => self.handle_read(now, id, record),
+            Some(Poll::Pending) => {}
+            // If a panic counted as a missing record, a worse value could replace the stored one.
+            None => {
+                if let Some(job) = self.storing.jobs.remove(&id) {
+                    self.fail_task(now, job.task);
+                }
+            }
         }
     }
 
     fn write(&mut self, now: Instant, id: StoreId, from: PeerId, record: Record) {
         let result = match &mut self.values.store {
-            Some(store) => store.write(now, id, from, record),
+            Some(store) => self.values.guard.call(|| store.write(now, id, from, record)).unwrap_or(Poll::Ready(false)),
             None => Poll::Ready(self.storing.memory.put(&self.values, from, record)),
         };
         if let Poll::Ready(is_stored) = result {

@@ -36,7 +36,25 @@ pub struct Values {
     pub(super) max_bytes: usize,
     pub(super) max_bytes_per_peer: usize,
     pub(super) store: Option<Box<dyn Store>>,
-    guard: fn(&mut dyn FnMut()),
+    pub(super) guard: Guard,
+}
+
+/// Calls the application's code; see [`Values::guarded_by`].
+#[derive(Debug)]
+pub(super) struct Guard(fn(&mut dyn FnMut()));
+
+impl Guard {
+    /// Returns the result of `function`, or `None` if the guard has caught its panic.
+    pub(super) fn call<T>(&self, function: impl FnOnce() -> T) -> Option<T> {
+        let mut function = Some(function);
+        let mut result = None;
+        (self.0)(&mut || {
+            if let Some(function) = function.take() {
+                result = Some(function());
+            }
+        });
+        result
+    }
 }
 
 // `Kademlia` is released with these traits, which the validators and the store would take from it.
@@ -57,7 +75,7 @@ impl Default for Values {
             max_bytes: 32 * 1024 * 1024,
             max_bytes_per_peer: usize::MAX,
             store: None,
-            guard: |call| call(),
+            guard: Guard(|call| call()),
         }
     }
 }
@@ -146,18 +164,16 @@ impl Values {
         self
     }
 
-    /// Makes each call of a validator through `guard`, so that a scheduler with `std` can catch its panics.
+    /// Calls the validators and the store through `guard`, so that a scheduler with `std` can catch their panics.
     #[doc(hidden)]
     pub fn guarded_by(mut self, guard: fn(&mut dyn FnMut())) -> Self {
-        self.guard = guard;
+        self.guard = Guard(guard);
         self
     }
 
     /// Calls a function of a validator. If the guard catches a panic, returns `refusal`.
     pub(super) fn call<T>(&self, refusal: T, function: impl Fn() -> T) -> T {
-        let mut result = refusal;
-        (self.guard)(&mut || result = function());
-        result
+        self.guard.call(function).unwrap_or(refusal)
     }
 
     fn has_validators(&self) -> bool {

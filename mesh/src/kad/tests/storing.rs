@@ -230,3 +230,31 @@ fn a_stuck_store_holds_256_requests_and_32_of_a_peer_for_10_seconds() {
     assert_eq!(iter::from_fn(|| s.node.poll_reply()).filter(|(_, reply)| *reply == Reply::Never).count(), 256);
     assert_eq!(s.send_get(9, "k"), Reply::Later);
 }
+
+/// Panics in the method that the key names.
+struct Panicking;
+
+impl Store for Panicking {
+    fn read(&mut self, _: Instant, _: StoreId, key: &Key) -> Poll<Option<Record>> {
+        assert_ne!(key.as_bytes(), b"read");
+        Poll::Ready(None)
+    }
+
+    fn write(&mut self, _: Instant, _: StoreId, _: PeerId, record: Record) -> Poll<bool> {
+        assert_ne!(record.key.as_bytes(), b"write");
+        Poll::Ready(true)
+    }
+}
+
+#[test]
+fn a_panic_of_the_store_refuses_only_its_request() {
+    let values = Values::any().store(Panicking);
+    let s = &mut server(values.guarded_by(|call| _ = std::panic::catch_unwind(core::panic::AssertUnwindSafe(call))));
+    assert!(!s.accepts(1, record("read", "v")));
+    assert!(!s.accepts(1, record("write", "v")));
+    assert_eq!(s.send_get(1, "read"), Reply::Never);
+    assert!(s.accepts(1, record("other", "v")));
+
+    s.node.get(s.now, Key::new(b"read").unwrap(), None).unwrap();
+    assert_eq!(s.node.storing.next_deadline(), None);
+}
