@@ -14,6 +14,7 @@ use super::{
     lookup::Lookup,
     pending::Pending,
     query::{Goal, Origin, Query},
+    record::EXPIRY_SPREAD,
     replication::Replication,
     values::DEFAULT_MAX_LEN,
     wire::Message,
@@ -26,8 +27,6 @@ const VOTERS: usize = 5;
 const MAX_REPAIRS: usize = 16;
 /// A value that expires sooner is not repaired. The last second is rounded up on the wire, which could keep it alive.
 const MIN_REPAIRED_LIFE: Duration = Duration::from_secs(2);
-/// The copies of one put expire at most this far apart. The wire has whole seconds, and requests take time.
-const EXPIRY_SPREAD: Duration = Duration::from_secs(2);
 /// A request that fails this late in a get has met silence. A server that has stopped refuses at once.
 const SILENCE: Duration = Duration::from_secs(5);
 

@@ -19,7 +19,8 @@ pub(super) struct Published {
 
 #[derive(Debug)]
 struct Entry {
-    value: Bytes,
+    /// Has the expiry of the application's put, because republishing does not make a value newer.
+    record: Record,
     /// The servers that have stored it last. Another value on one of them is a later one, whatever the clocks show.
     servers: Vec<PeerId>,
     seen: Seen,
@@ -38,7 +39,16 @@ impl Published {
     pub(super) fn insert(&mut self, now: Instant, values: &Values, record: &Record, servers: Vec<PeerId>) {
         self.schedule.set(&record.key, None);
         self.reschedule(now, values, &record.key, servers.len());
-        self.entries.insert(record.key.clone(), Entry { value: record.value.clone(), servers, seen: Seen::default() });
+        self.entries.insert(record.key.clone(), Entry { record: record.clone(), servers, seen: Seen::default() });
+    }
+
+    /// Notes that `servers` have stored a republished value.
+    pub(super) fn renew(&mut self, now: Instant, values: &Values, key: &Key, servers: Vec<PeerId>) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        let stored = servers.len();
+        entry.servers = servers;
+        self.schedule.set(key, None);
+        self.reschedule(now, values, key, stored);
     }
 
     /// Sets the next round. It comes soon if fewer than three quarters of the copies are `stored`.
@@ -58,17 +68,18 @@ impl Published {
         let key = self.schedule.pop_due(now)?;
         let entry = self.entries.get_mut(&key)?;
         entry.seen = Seen::default();
-        Some((key, entry.value.clone()))
+        Some((key, entry.record.value.clone()))
     }
 
     pub(super) fn handle_copy(&mut self, values: &Values, server: PeerId, copy: &Record) {
-        let Some(Entry { value, servers, seen }) = self.entries.get_mut(&copy.key) else { return };
-        if copy.value == *value {
+        let Some(Entry { record, servers, seen }) = self.entries.get_mut(&copy.key) else { return };
+        if copy.value == record.value {
             seen.kept = seen.kept.saturating_add(1);
         } else if values.check_value(&copy.key, &copy.value).is_ok() {
-            match values.compare(&copy.key, &copy.value, value) {
+            let is_later = servers.contains(&server) || copy.is_later_than(record);
+            match values.compare(&copy.key, &copy.value, &record.value) {
                 Ordering::Greater => seen.has_better = true,
-                Ordering::Equal if servers.contains(&server) => seen.overwritten = seen.overwritten.saturating_add(1),
+                Ordering::Equal if is_later => seen.overwritten = seen.overwritten.saturating_add(1),
                 Ordering::Equal | Ordering::Less => {}
             }
         }

@@ -173,7 +173,12 @@ impl Kademlia {
         }
         if has_taken_effect && replication.republishes {
             self.cancel_republishing(&query.key);
-            self.published.insert(now, &self.values, &replication.record, replication.stored().collect());
+            let servers = replication.stored().collect();
+            if query.origin == Origin::Republish {
+                self.published.renew(now, &self.values, &query.key, servers);
+            } else {
+                self.published.insert(now, &self.values, &replication.record, servers);
+            }
         } else if query.origin == Origin::Republish {
             self.published.reschedule(now, &self.values, &query.key, 0);
         }

@@ -20,6 +20,9 @@ const PUBLISHER: u32 = 666;
 /// An extension of rust-libp2p: the remaining seconds as a `uint32`. 0 means no expiry.
 const TTL: u32 = 777;
 
+/// The copies of one put expire at most this far apart. The wire has whole seconds, and requests take time.
+pub(super) const EXPIRY_SPREAD: Duration = Duration::from_secs(2);
+
 /// A value of the DHT.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -38,6 +41,13 @@ impl Record {
     /// Creates a record without a publisher.
     pub fn new(key: Key, value: impl Into<Bytes>, expires: Instant) -> Self {
         Self { key, value: value.into(), publisher: None, expires }
+    }
+
+    /// Whether the expiries show that this record was put after `other`. False if the age of either is unknown.
+    pub(super) fn is_later_than(&self, other: &Self) -> bool {
+        self.publisher.is_some()
+            && other.publisher.is_some()
+            && self.expires > other.expires.saturating_add(EXPIRY_SPREAD)
     }
 
     /// Decodes a record, which then lasts at most for `lifetime`. `None` if it is malformed.

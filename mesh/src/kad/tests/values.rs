@@ -265,6 +265,22 @@ fn republishing_ends_for_a_better_value_but_not_for_that_of_one_liar() {
 }
 
 #[test]
+fn republishing_ends_for_a_later_put_on_a_server_that_never_had_the_value() {
+    let named = Some(peer_id(9));
+    for (age, publisher, is_republished) in [(SECOND, named, false), (HOUR, named, true), (SECOND, None, true)] {
+        let (mut s, _) = client(1);
+        s.node.values = Values::any();
+        assert_eq!(s.put(1, |_, _| holding("2")), Ok(1));
+
+        let other = Record { publisher, ..Record::new(key(), "3", Instant::EPOCH.saturating_add(48 * HOUR - age)) };
+        let response = wire::encode_value(&other.encode(Instant::EPOCH), &[], Scope::Machine);
+        s.connect(contact(2));
+        s.run(10 * SECOND, |peer, _| Some(if peer == 1 { Err(Failure::Unreachable) } else { Ok(response.clone()) }));
+        assert_eq!(s.sent_to().contains(&2), is_republished, "{age:?} {publisher:?}");
+    }
+}
+
+#[test]
 fn a_small_quorum_asks_fewer_servers_at_once() {
     for (quorum, requests) in [(Some(0), 4), (Some(3), 8), (Some(9), 10), (None, 10)] {
         let (mut s, _) = client(20);
