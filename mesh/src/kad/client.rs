@@ -86,6 +86,7 @@ impl Kademlia {
             self.start(now, Origin::Renewal, Goal::Provide, key, K);
         }
         self.republish(now);
+        self.advance_handovers(now);
     }
 
     /// Ends one query that is done. False if there is none.
@@ -147,7 +148,8 @@ impl Kademlia {
     }
 
     pub(super) fn next_request(&mut self, now: Instant) -> Option<Question> {
-        let (to, purpose, body) = self.next_of_query().or_else(|| self.next_probe())?;
+        let (to, purpose, body) =
+            self.next_of_query().or_else(|| self.next_probe()).or_else(|| self.next_of_handover(now))?;
         let id = self.pending.insert(now, to, purpose, !self.neighbours.contains_key(&to));
         Some(Question { id, to, body, timeout: self.timeout_of(purpose) })
     }
@@ -157,7 +159,7 @@ impl Kademlia {
             Purpose::Lookup(id) if self.queries.get(&id).is_some_and(Query::reads_values) => {
                 transfer_timeout(self.values.max_len)
             }
-            Purpose::Replicate(_) => transfer_timeout(self.values.max_len),
+            Purpose::Replicate(_) | Purpose::HandOverValue => transfer_timeout(self.values.max_len),
             _ => HARD_DEADLINE,
         }
     }
@@ -225,6 +227,10 @@ impl Kademlia {
             self.handle_announced(query, peer, delivery);
             return Ok(());
         }
+        if purpose == Purpose::HandOverProvider {
+            self.handle_provider_handed_over(now, peer);
+            return Ok(());
+        }
         let response = response.and_then(|bytes| self.decode(&peer, bytes).map_err(|_| Failure::Violation));
         let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
@@ -244,7 +250,8 @@ impl Kademlia {
             }
             Purpose::Replicate(query) => self.handle_replicated(now, query, peer, response),
             Purpose::Check(query) => self.handle_checked(query, peer, response.ok()),
-            Purpose::Probe | Purpose::Announce(_) | Purpose::Dial(_) => {}
+            Purpose::HandOverValue => self.handle_value_handed_over(now, peer, response),
+            Purpose::Probe | Purpose::Announce(_) | Purpose::HandOverProvider | Purpose::Dial(_) => {}
         }
         if failure == Some(Failure::Violation) { Err(Violation) } else { Ok(()) }
     }
@@ -273,12 +280,16 @@ impl Kademlia {
         match (failure, self.neighbours.get_mut(&peer)) {
             (None, Some(neighbour)) => {
                 neighbour.may_serve = true;
-                if self.table.len() == 0 && self.table.wants(neighbour) {
+                if !self.table.wants(neighbour) {
+                    return;
+                }
+                if self.table.len() == 0 {
                     self.refresh = Refresh::joining(now);
                     self.own_keys.make_all_due(now);
                     self.published.schedule.make_all_due(now);
                 }
                 self.table.insert(neighbour);
+                self.start_handover(now, peer);
             }
             // A live peer does these when it is busy or has too many connections.
             (None | Some(Failure::Reset | Failure::Closed | Failure::Disconnected), _) => {}

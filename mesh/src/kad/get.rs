@@ -26,7 +26,7 @@ const VOTERS: usize = 5;
 /// Maximum number of running repairs; further ones are skipped. Stops silent servers from piling up values in memory.
 const MAX_REPAIRS: usize = 16;
 /// A value that expires sooner is not repaired. The last second is rounded up on the wire, which could keep it alive.
-const MIN_REPAIRED_LIFE: Duration = Duration::from_secs(2);
+pub(super) const MIN_REPAIRED_LIFE: Duration = Duration::from_secs(2);
 /// A request that fails this late in a get has met silence. A server that has stopped refuses at once.
 const SILENCE: Duration = Duration::from_secs(5);
 

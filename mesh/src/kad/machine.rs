@@ -19,6 +19,7 @@ use septa_core::{
 use super::{
     Config, Contact, Error, Event, K, Key, Mode, NotStored, QueryError, QueryId, Record, Target, Values,
     announcement::Delivery,
+    handover_queue::HandoverQueue,
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
@@ -59,6 +60,7 @@ pub struct Kademlia {
     pub(super) values: Values,
     pub(super) storing: Storing,
     pub(super) published: Published,
+    pub(super) handovers: HandoverQueue,
     /// Results that the application has not taken. They count against `max_queries`.
     pub(super) finished_gets: BTreeMap<QueryId, Result<Option<Record>, QueryError>>,
     pub(super) finished_puts: BTreeMap<QueryId, Result<usize, QueryError>>,
@@ -97,6 +99,7 @@ impl Kademlia {
             values: Values::default(),
             storing: Storing::default(),
             published: Published::default(),
+            handovers: HandoverQueue::default(),
             finished_gets: BTreeMap::new(),
             finished_puts: BTreeMap::new(),
             queries: BTreeMap::new(),
@@ -345,6 +348,7 @@ impl Protocol for Kademlia {
         }
         self.neighbours.insert(connection_info.id, neighbour);
         self.update_neighbour(now, connection_info.id, connection_info.info.as_ref());
+        self.start_handover(now, connection_info.id);
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
@@ -354,6 +358,7 @@ impl Protocol for Kademlia {
     fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
         self.neighbours.remove(peer);
         self.unprobed.remove(peer);
+        self.handovers.remove(peer);
     }
 
     fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
@@ -375,7 +380,8 @@ impl Protocol for Kademlia {
         let renewal = self.own_keys.next_due().filter(|_| self.can_renew());
         let own = [refresh, renewal, self.pending.next_deadline(), self.providers.next_expiry()];
         let republishing = self.published.schedule.next_due().filter(|_| self.can_republish());
-        let values = [republishing, self.storing.next_deadline()];
+        let handover = self.handovers.next_due(self.config.max_questions).map(|(due, _)| due);
+        let values = [republishing, handover, self.storing.next_deadline()];
         self.queries.values().map(Query::deadline).chain(own).chain(values).flatten().min()
     }
 

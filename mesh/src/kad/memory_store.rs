@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::mem;
+use core::{mem, ops::Bound};
 
 use septa_core::{Instant, PeerId, log};
 
@@ -46,6 +46,11 @@ impl MemoryStore {
 
     pub(super) fn get(&self, key: &Key) -> Option<&Record> {
         self.records.get(key).map(|(record, _)| record)
+    }
+
+    /// The lowest key from `start` on.
+    pub(super) fn first_key(&self, start: Bound<&Key>) -> Option<&Key> {
+        self.records.range::<Key, _>((start, Bound::Unbounded)).next().map(|(key, _)| key)
     }
 
     /// Stores or replaces a record. False if a limit forbids it; the old record then stays.

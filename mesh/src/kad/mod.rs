@@ -67,6 +67,11 @@
 //! A put sends the value to the 20 closest servers and reads it back. It is repeated on the schedule of a provider
 //! record. A get selects the best value; between values of one rank, the 5 closest copies vote.
 //!
+//! # Servers that join or return
+//! A server that enters the routing table or connects again gets the records for which it is among the closest: the
+//! keys that this node provides, and the values of the built-in store that it lacks. That begins after 2 s, backing off
+//! to an hour for a server that keeps reconnecting. All servers together get at most 100 records and 250 kB a second.
+//!
 //! # Addresses
 //! A peer on the internet can neither name nor learn private addresses. A DNS name from a response is dialed if the
 //! peer's other addresses fail, and a name from a public server must resolve to a public address. Both rules also apply
@@ -81,6 +86,8 @@ mod contact;
 mod deferred;
 mod event;
 mod get;
+mod handover;
+mod handover_queue;
 mod key;
 mod lookup;
 mod machine;

@@ -1,7 +1,7 @@
 //! The keys that this node provides or republishes, and when each is announced next.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use core::time::Duration;
+use core::{ops::Bound, time::Duration};
 
 use septa_core::Instant;
 
@@ -34,6 +34,16 @@ impl OwnKeys {
 
     pub(super) fn contains(&self, key: &Key) -> bool {
         self.keys.contains_key(key)
+    }
+
+    /// The lowest key from `start` on.
+    pub(super) fn first_key(&self, start: Bound<&Key>) -> Option<&Key> {
+        self.keys.range::<Key, _>((start, Bound::Unbounded)).next().map(|(key, _)| key)
+    }
+
+    /// The time of the next announcement. `None` during one.
+    pub(super) fn due(&self, key: &Key) -> Option<Instant> {
+        self.keys.get(key)?.due
     }
 
     pub(super) fn failure(&self, key: &Key) -> Option<NotStored> {

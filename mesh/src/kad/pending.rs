@@ -29,6 +29,10 @@ pub(super) enum Purpose {
     Dial(QueryId),
     /// Sends a value, or reads it back.
     Replicate(QueryId),
+    /// Asks a server that has joined or returned for a value, or sends it one.
+    HandOverValue,
+    /// Announces a key to a server that has joined or returned.
+    HandOverProvider,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +115,7 @@ impl Pending {
         self.next_deadline().filter(|at| *at <= now)?;
         let (_, id) = self.soft_deadlines.pop_first()?;
         let open = *self.open.get(&id)?;
-        if !matches!(open.purpose, Purpose::Announce(_)) {
+        if !matches!(open.purpose, Purpose::Announce(_) | Purpose::HandOverProvider) {
             self.overdue.insert((open.peer, id));
         }
         Some(open)

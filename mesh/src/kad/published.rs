@@ -3,12 +3,15 @@
 //! Republishing must not undo the later put of another peer. So its lookup reads the servers' copies first.
 
 use alloc::{collections::BTreeMap, vec::Vec};
-use core::cmp::Ordering;
+use core::{cmp::Ordering, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{Instant, PeerId};
 
 use super::{Key, Record, Values, own_keys::OwnKeys};
+
+/// Minimum time between two early rounds of a value. Stops a server that denies having it from causing many lookups.
+const EARLY_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Bounded by [`max_own_keys`](super::Config::max_own_keys).
 #[derive(Default, Debug)]
@@ -24,6 +27,8 @@ struct Entry {
     /// The servers that have stored it last. Another value on one of them is a later one, whatever the clocks show.
     servers: Vec<PeerId>,
     seen: Seen,
+    /// The time of the latest round that the loss of a copy has brought forward.
+    early_round: Option<Instant>,
 }
 
 /// The copies that the current lookup has met.
@@ -39,7 +44,10 @@ impl Published {
     pub(super) fn insert(&mut self, now: Instant, values: &Values, record: &Record, servers: Vec<PeerId>) {
         self.schedule.set(&record.key, None);
         self.reschedule(now, values, &record.key, servers.len());
-        self.entries.insert(record.key.clone(), Entry { record: record.clone(), servers, seen: Seen::default() });
+        self.entries.insert(
+            record.key.clone(),
+            Entry { record: record.clone(), servers, seen: Seen::default(), early_round: None },
+        );
     }
 
     /// Notes that `servers` have stored a republished value.
@@ -59,6 +67,21 @@ impl Published {
         }
     }
 
+    /// Returns the value of `key`, if `server` has stored it in the latest round.
+    pub(super) fn stored_on(&self, server: PeerId, key: &Key) -> Option<&Record> {
+        self.entries.get(key).filter(|entry| entry.servers.contains(&server)).map(|entry| &entry.record)
+    }
+
+    /// Brings the next round forward if `server`, which lacks the value of `key`, had stored it.
+    pub(super) fn handle_lost(&mut self, now: Instant, server: PeerId, key: &Key) {
+        let Some(entry) = self.entries.get_mut(key).filter(|entry| entry.servers.contains(&server)) else { return };
+        let due = entry.early_round.map_or(now, |last| last.saturating_add(EARLY_INTERVAL).max(now));
+        if Some(due) < self.schedule.due(key) {
+            entry.early_round = Some(due);
+            self.schedule.set(key, Some(due));
+        }
+    }
+
     pub(super) fn remove(&mut self, key: &Key) {
         self.entries.remove(key);
         self.schedule.remove(key);
@@ -72,7 +95,7 @@ impl Published {
     }
 
     pub(super) fn handle_copy(&mut self, values: &Values, server: PeerId, copy: &Record) {
-        let Some(Entry { record, servers, seen }) = self.entries.get_mut(&copy.key) else { return };
+        let Some(Entry { record, servers, seen, .. }) = self.entries.get_mut(&copy.key) else { return };
         if copy.value == record.value {
             seen.kept = seen.kept.saturating_add(1);
         } else if values.check_value(&copy.key, &copy.value).is_ok() {

@@ -46,7 +46,7 @@ impl Kademlia {
 
     /// Works like [`put`](Self::put), but sends the value only to `servers`, and only once.
     ///
-    /// Each has to be connected, or have an address in the node's book.
+    /// Each has to be connected, or have an address in the node's book. They can pass the value on, like any other.
     ///
     /// # Errors
     /// Also [`QueryError::NoServers`], if `servers` has no other peer.

@@ -58,6 +58,18 @@ impl Table {
         self.entries.get(K - 1).map(|entry| self.local.distance(entry.point))
     }
 
+    pub(super) fn contains(&self, point: Point) -> bool {
+        self.search(point).is_ok()
+    }
+
+    /// Estimates whether `server` is one of the `count` other servers of the network that are closest to `target`.
+    pub(super) fn is_among_closest(&self, server: Point, target: Point, count: usize) -> bool {
+        let distance = target.distance(server);
+        // The table has only a sample of the servers around a far target. They are about as dense as around this node.
+        self.radius().is_none_or(|radius| distance.bucket() >= radius.bucket())
+            && self.entries.iter().filter(|entry| target.distance(entry.point) < distance).count() < count
+    }
+
     /// Whether the peer is new and has a place.
     pub(super) fn wants(&self, peer: &Neighbour) -> bool {
         let bucket = self.bucket(self.bucket_of(peer.point));

@@ -1,6 +1,7 @@
 //! One machine, with the test in the place of its carrier and its peers.
 
 mod codec;
+mod handover;
 mod lookups;
 mod properties;
 mod providing;

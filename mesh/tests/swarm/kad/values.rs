@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use septa_core::Instant;
-use septa_mesh::kad::{Kademlia, Key, QueryError, QueryId};
+use septa_core::{Instant, Seed, testing::swarm::peer_id};
+use septa_mesh::kad::{Kademlia, Key, QueryError, QueryId, Values};
 
-use super::network::{Behaviour, LIFETIME, MILLI, Network};
+use super::network::{Behaviour, LIFETIME, MILLI, Network, config};
 use crate::network::{SECOND, size};
 
 impl Network {
@@ -78,4 +78,21 @@ fn only_the_latest_put_is_republished_and_it_expires_once_unpublished() {
     net.swarm.machine_mut(1).machine.unpublish(&key);
     net.swarm.run(LIFETIME + SECOND);
     assert_eq!(net.get(1, &key, None).0, None);
+}
+
+#[test]
+fn a_value_outlasts_a_rolling_restart_without_its_publisher() {
+    let mut net = Network::new(4, SECOND);
+    let key = Key::sha256(b"leader");
+    assert_eq!(net.put(3, &key, "value"), 3);
+    net.swarm.set_online(3, false);
+
+    for node in 0..3 {
+        net.cut(node);
+        let restarted = Kademlia::new(config(), peer_id(node), Seed::from_bytes([2; 32]));
+        net.swarm.machine_mut(node).machine = restarted.with_values(Values::any());
+        net.swarm.connect(node, (node + 1) % 3);
+        net.swarm.run(5 * SECOND);
+    }
+    assert_eq!(net.get(0, &key, Some(3)).0, Some("value".into()));
 }
