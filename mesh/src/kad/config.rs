@@ -27,7 +27,9 @@ pub struct Config {
     ///
     /// Default: 100000.
     pub max_records: usize,
-    /// Maximum number of providers stored for a key. The oldest stay, so a flood displaces none. Default: 100.
+    /// Maximum number of providers stored for a key. The oldest stay, so a flood displaces no active one.
+    ///
+    /// Only a disconnected provider that has not renewed its record for 26 hours gives way. Default: 100.
     pub max_records_per_key: usize,
     /// Maximum number of keys stored for a provider, even while the store has room. Default: no limit.
     pub max_records_per_peer: usize,

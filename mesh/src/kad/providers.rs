@@ -11,6 +11,8 @@ use septa_core::{Instant, PeerId, log, metrics::Tally, node::Prefix};
 use super::{Config, Contact, key::Point};
 
 const LIFETIME: Duration = Duration::from_secs(48 * 3600);
+/// A provider that has not renewed its record for this long has probably left. Providers renew at least daily.
+const RENEWAL_OVERDUE: Duration = Duration::from_secs(26 * 3600);
 /// Maximum number of a key's providers in one public IP group. Stops one network from taking all places.
 const MAX_OF_GROUP: usize = 3;
 /// The number of records that a provider keeps in a full store. Stops a flood from displacing small providers.
@@ -80,8 +82,7 @@ impl Providers {
 
         let others = self.by_key.get(&key).map_or(&[][..], Vec::as_slice);
         let held = self.by_peer.get(&peer).map_or(0, |(_, held)| *held);
-        let is_key_full = others.len() >= config.max_records_per_key
-            || (group.is_some() && others.iter().filter(|other| other.group == group).count() >= MAX_OF_GROUP);
+        let is_key_full = others.len() >= config.max_records_per_key || is_group_full(others, group);
         let refusal = match () {
             () if is_key_full => Some(Loss::KeyFull),
             () if held >= config.max_records_per_peer => Some(Loss::PeerLimit),
@@ -100,6 +101,34 @@ impl Providers {
             self.surplus.entry(peer).or_default().insert(key);
         }
         true
+    }
+
+    /// If `key` has no place for `newcomer`, removes the oldest record of a provider that has left.
+    ///
+    /// A provider that is connected or renews on time stays, so a flood of identities cannot displace it.
+    pub(super) fn displace_departed(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        key: Point,
+        newcomer: PeerId,
+        group: Option<Prefix>,
+        is_connected: impl Fn(&PeerId) -> bool,
+    ) {
+        let Some(records) = self.by_key.get(&key) else { return };
+        let is_group_full = is_group_full(records, group);
+        let is_full = is_group_full || records.len() >= config.max_records_per_key;
+        if !is_full || records.iter().any(|record| record.peer == newcomer) {
+            return;
+        }
+
+        let overdue = now.saturating_add(LIFETIME.saturating_sub(RENEWAL_OVERDUE));
+        let rivals = records.iter().filter(|record| !is_group_full || record.group == group);
+        let departed = rivals.filter(|record| record.expires <= overdue && !is_connected(&record.peer));
+        if let Some(peer) = departed.min_by_key(|record| record.expires).map(|record| record.peer) {
+            self.remove(key, peer);
+            self.report(config, Loss::KeyFull, peer);
+        }
     }
 
     /// Removes a record of the largest provider, for one that has `held` records. False if that would not be fairer.
@@ -174,4 +203,8 @@ impl Providers {
             }
         }
     }
+}
+
+fn is_group_full(records: &[Record], group: Option<Prefix>) -> bool {
+    group.is_some() && records.iter().filter(|record| record.group == group).count() >= MAX_OF_GROUP
 }

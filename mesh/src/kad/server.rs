@@ -90,7 +90,10 @@ impl Kademlia {
             // rust-libp2p sends no address until one is confirmed as external.
             let provider = if provider.addrs.is_empty() { neighbour.contact.clone() } else { provider };
             let group = neighbour.group.filter(|_| self.table.limits_groups);
-            return self.providers.insert(now, &self.config, Point::of(key), provider, group);
+            let key = Point::of(key);
+            let is_connected = |peer: &PeerId| self.neighbours.contains_key(peer);
+            self.providers.displace_departed(now, &self.config, key, from, group, is_connected);
+            return self.providers.insert(now, &self.config, key, provider, group);
         }
         false
     }

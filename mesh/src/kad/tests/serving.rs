@@ -222,3 +222,30 @@ fn a_limit_for_each_provider_holds_while_the_store_has_room() {
     s.announce_keys(1, 11);
     assert_eq!((s.node.records(), s.node.has_refused, s.dropped()), (10, true, [0, 0, 1, 0]));
 }
+
+#[test]
+fn in_a_full_key_only_a_disconnected_provider_that_has_missed_its_renewal_gives_way() {
+    for limits_groups in [false, true] {
+        let s = &mut Scene::knowing(&[]);
+        s.node.limit_ip_groups(limits_groups);
+        s.node.config.max_records_per_key = if limits_groups { 100 } else { 3 };
+        let mut visit = |pause, peer: usize| {
+            s.run(pause, nothing);
+            let provider = at(peer, [198, 51, 100, peer as u8]);
+            s.connect(provider.clone());
+            s.tell(peer, b"k", &provider);
+            if peer != 1 {
+                s.node.handle_disconnected(s.now, &provider.id);
+            }
+            BTreeSet::from_iter(s.providers(b"k"))
+        };
+
+        for peer in 1..=3 {
+            visit(SECOND, peer);
+        }
+        visit(22 * HOUR, 2);
+        assert_eq!(visit(2 * HOUR, 4), [1, 2, 3].into());
+        assert_eq!(visit(3 * HOUR, 4), [1, 2, 4].into());
+        assert_eq!(visit(SECOND, 5), [1, 2, 4].into());
+    }
+}
