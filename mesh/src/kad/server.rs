@@ -120,7 +120,17 @@ impl Kademlia {
         let mut providers = Vec::new();
         if kind == Kind::GetProviders {
             let own = Key::new(key).is_ok_and(|key| self.own_keys.contains(&key)).then_some(&self.local);
-            providers.extend(shuffled(self.providers.of(point).chain(own).collect(), &mut self.rng).take(K));
+            let mut candidates = Vec::from_iter(self.providers.of(point).chain(own));
+            if candidates.len() > K {
+                // A record outlives its provider by up to two days, so connected providers come first. They get only
+                // half the places that way, or strangers could hide all others by staying connected.
+                let is_present = |it: &&Contact| it.id == self.local.id || self.neighbours.contains_key(&it.id);
+                let present = candidates.iter().copied().filter(is_present).collect();
+                providers.extend(shuffled(present, &mut self.rng).take(K / 2));
+                candidates.retain(|candidate| !providers.contains(candidate));
+            }
+            let room = K.saturating_sub(providers.len());
+            providers.extend(shuffled(candidates, &mut self.rng).take(room));
         }
         wire::encode(kind, &[], &closer, &providers, self.scope_of(&requester))
     }

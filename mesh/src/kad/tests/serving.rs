@@ -139,6 +139,24 @@ fn a_key_keeps_its_oldest_100_providers_and_tells_a_random_20() {
 }
 
 #[test]
+fn departed_providers_do_not_hide_a_connected_one_nor_the_reverse() {
+    for connected in [1, 30] {
+        let s = &mut Scene::knowing(&Vec::from_iter(1..=100));
+        for peer in 1..=100 {
+            s.tell(peer, b"k", &contact(peer));
+            if peer > connected {
+                s.node.handle_disconnected(s.now, &peer_id(peer));
+            }
+        }
+        for _ in 0..10 {
+            let named = BTreeSet::from_iter(s.providers(b"k"));
+            assert_eq!(named.len(), 20);
+            assert!(named.first() <= Some(&connected) && named.last() > Some(&connected), "{named:?}");
+        }
+    }
+}
+
+#[test]
 fn a_public_group_has_three_providers_of_a_key_whatever_they_claim() {
     let s = &mut Scene::knowing(&[]);
     s.node.limit_ip_groups(true);
