@@ -33,6 +33,10 @@ impl Counts {
         self.grafted_at.get_or_insert(now);
     }
 
+    /// Turns the deficit of deliveries (P3) into a penalty that decays (P3b), as rust-libp2p does.
+    ///
+    /// go-libp2p also goes on counting P3 until the next graft. A peer outside the mesh cannot lower its deficit, and
+    /// one with a negative score is not grafted, so a quiet spell could keep an honest peer out for good.
     pub(super) fn leave_mesh(&mut self, topic: &TopicScoring) {
         self.mesh_failures += self.squared_deficit(topic);
         self.grafted_at = None;
