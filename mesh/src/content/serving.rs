@@ -123,11 +123,15 @@ impl Transfers {
         self.start_uploads();
     }
 
-    /// Remembers a peer that holds or fetches the content. In a full crowd it replaces a random one.
+    /// Remembers a peer that holds or fetches the content.
+    ///
+    /// In a full crowd it replaces a disconnected peer. If there is none, it replaces a random one, so that the first
+    /// peers cannot keep all referrals to themselves.
     pub(super) fn join_crowd(&mut self, id: &ContentId, peer: PeerId) {
         let Some(entry) = self.contents.get_mut(id).filter(|entry| !entry.crowd.contains(&peer)) else { return };
         if entry.crowd.len() >= MAX_CROWD {
-            entry.crowd.swap_remove(self.rng.next_u64() as usize % MAX_CROWD);
+            let departed = entry.crowd.iter().position(|member| !self.neighbours.contains(member));
+            entry.crowd.swap_remove(departed.unwrap_or_else(|| self.rng.next_u64() as usize % MAX_CROWD));
         }
         entry.crowd.push(peer);
     }

@@ -87,6 +87,21 @@ fn abandoned_requests_pile_up_no_reads_and_leave_nothing() {
 }
 
 #[test]
+fn visitors_that_have_left_give_way_in_a_crowd_before_a_connected_peer() {
+    let list = file(3);
+    let rig = &mut Rig::holding(0, &list);
+    for peer in 0..500 {
+        rig.connect(peer);
+        rig.ask(peer, query(&list, Part::Have(0)));
+        if peer >= 10 {
+            rig.machine.handle_disconnected(rig.now, &peer_id(peer));
+        }
+    }
+    let crowd = &rig.machine.contents[&list.id()].crowd;
+    assert!((0..10).chain([499]).all(|peer| crowd.contains(&peer_id(peer))));
+}
+
+#[test]
 fn a_crowd_is_sent_to_each_other_unless_it_insists() {
     let list = file(100);
     let rig = &mut Rig::holding(100, &list);
