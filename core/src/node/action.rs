@@ -195,6 +195,8 @@ pub enum Event {
         path: Path,
     },
     /// Hole punching has failed or is impossible, so the connection to a peer stays relayed.
+    ///
+    /// The node goes on trying with backoff, so [`PathChanged`](Self::PathChanged) can still follow.
     StaysRelayed {
         /// The peer.
         peer: PeerId,
