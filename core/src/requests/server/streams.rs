@@ -98,8 +98,10 @@ impl Server {
             }
             if let Some(inbound) = self.streams.get_mut(&stream) {
                 inbound.has_response &= inbound.has_output();
-                // A close also waits until the peer is told which of its requests are not handled.
-                inbound.hold.set(io.transport, stream, inbound.has_response || inbound.requests.takes_more());
+                // A close waits for one more turn, which writes the latest answers and ends a shared stream.
+                let needs_turn =
+                    inbound.requests.takes_more() && (inbound.shared.is_some() || !io.transport.is_closing(stream));
+                inbound.hold.set(io.transport, stream, inbound.has_response || needs_turn);
                 count_messages(io, &mut inbound.requests, stream);
                 if self.mode == Mode::Multiplexed || inbound.shared.is_some() {
                     io.transport.set_idle(stream, inbound.awaited.is_empty() && inbound.requests.stats().waiting == 0);
@@ -152,7 +154,9 @@ impl Server {
 
     /// Writes responses and reads requests. Returns how the stream ends, once it does.
     fn carry(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<Ending> {
-        if self.streams.get(&stream)?.requests.takes_more() && io.transport.is_closing(stream) {
+        // Named requests fail instead of being sent again, because a server can end its callers' wait by a disconnect.
+        let inbound = self.streams.get(&stream)?;
+        if inbound.shared.is_some() && inbound.requests.takes_more() && io.transport.is_closing(stream) {
             self.with(stream, |requests, wake| requests.go_away(wake));
         }
         self.write_parts(io, setup, stream);
