@@ -17,10 +17,11 @@ pub struct Config {
     /// [`reserved_connections`](Self::reserved_connections) are allowed beyond it. Default: 1024.
     pub max_connections: usize,
     /// Maximum number of inbound connections, out of `max_connections`. Keeps room for connections that this node
-    /// makes, so that a flood from outside cannot cut it off. Default: 768.
+    /// makes, so that a flood from outside cannot cut it off.
     ///
     /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes only connections that
     /// then carry no stream for [`trim_grace`](Self::trim_grace), and none of a persistent or protected peer.
+    /// Default: 768.
     pub max_inbound: usize,
     /// Connections allowed beyond `max_connections` and `max_inbound`, for persistent and protected peers. Stops
     /// unknown peers that fill the node from locking out the peers that the application keeps. An inbound connection

@@ -14,10 +14,11 @@ pub struct ChannelOptions {
     pub config: Config,
     /// Maximum number of peers that messages are queued for or that a stream is open to. Stops an application that
     /// sends to every peer it meets from filling memory. Peers that send to this node are limited to the same number,
-    /// separately. Default: 4096.
+    /// separately.
     ///
     /// At the limit, the channel gives up the peer that has been away longest, and hands its messages back. That peer
     /// must have been away for 10 seconds, be neither persistent nor protected, and have no call waiting for it.
+    /// Default: 4096.
     pub max_peers: usize,
     /// Maximum number of received bytes that wait for the application, of all peers together. Each message counts for
     /// [`MESSAGE_OVERHEAD`](crate::channel::MESSAGE_OVERHEAD) bytes more. Stops many peers at once from filling memory; one
