@@ -1,5 +1,6 @@
 //! The slots, the queue and the pace that all dials share.
 
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::{
@@ -40,14 +41,15 @@ impl Pace {
 pub(crate) struct Dialer {
     /// At most [`Config::max_dials`].
     attempts: OrdMap<AttemptId, Target>,
-    /// Dials that wait for a slot or for their turn, in order of arrival.
-    queue: OrdMap<u64, Target>,
-    /// The same for dials with [`Priority::Background`].
-    background_queue: OrdMap<u64, Target>,
+    /// Dials that wait for a slot or for their turn, by priority and then in order of arrival.
+    queue: OrdMap<(Priority, u64), Target>,
     last_attempt: Option<Instant>,
-    /// The dials of peers are kept with their peers instead.
-    addr_dials: OrdMap<DialId, AddrDial>,
+    /// The dials of peers are kept with their peers instead. Boxed, because usually there are none.
+    addr_dials: Option<Box<AddrDials>>,
 }
+
+#[derive(Default, Debug)]
+struct AddrDials(OrdMap<DialId, AddrDial>);
 
 impl Dialer {
     pub(crate) fn attempts(&self) -> &OrdMap<AttemptId, Target> {
@@ -82,16 +84,12 @@ impl Dialer {
 
     /// The priority of the dial that leaves the queue next.
     fn first_priority(&self) -> Option<Priority> {
-        if self.queue.is_empty() {
-            (!self.background_queue.is_empty()).then_some(Priority::Background)
-        } else {
-            Some(Priority::Normal)
-        }
+        self.queue.keys().next().map(|(priority, _)| *priority)
     }
 
     /// Whether no queued dial goes before a new one.
     pub(super) fn is_first(&self, priority: Priority) -> bool {
-        self.queue.is_empty() && (priority == Priority::Normal || self.background_queue.is_empty())
+        self.first_priority().is_none_or(|first| priority < first)
     }
 
     /// When pacing lets the next queued dial start. One that waits for a slot needs no timer.
@@ -104,63 +102,51 @@ impl Dialer {
         Some(self.last_attempt?.saturating_add(pace.interval))
     }
 
-    /// The queued dials of normal priority.
-    pub(crate) fn queue(&self) -> &OrdMap<u64, Target> {
+    pub(crate) fn queue(&self) -> &OrdMap<(Priority, u64), Target> {
         &self.queue
     }
 
-    /// Number of queued dials of any priority.
-    pub(crate) fn queued(&self) -> usize {
-        self.queue.len().saturating_add(self.background_queue.len())
-    }
-
     pub(super) fn enqueue(&mut self, place: u64, target: Target, priority: Priority) {
-        self.queue_mut(priority).insert(place, target);
+        self.queue.insert((priority, place), target);
     }
 
     pub(super) fn leave_queue(&mut self, place: u64) {
-        self.queue.remove(&place);
-        self.background_queue.remove(&place);
+        self.queue.remove(&(Priority::Normal, place));
+        self.queue.remove(&(Priority::Background, place));
     }
 
     /// Takes the first dial from the queue, if it can start now.
     pub(super) fn pop_queued(&mut self, now: Instant, pace: Pace) -> Option<Target> {
-        let priority = self.first_priority().filter(|priority| self.has_room(now, pace, *priority))?;
-        self.queue_mut(priority).pop_first().map(|(_, target)| target)
+        if !self.has_room(now, pace, self.first_priority()?) {
+            return None;
+        }
+        self.queue.pop_first().map(|(_, target)| target)
     }
 
     pub(crate) fn clear_queue(&mut self) {
         self.queue.clear();
-        self.background_queue.clear();
-    }
-
-    fn queue_mut(&mut self, priority: Priority) -> &mut OrdMap<u64, Target> {
-        match priority {
-            Priority::Normal => &mut self.queue,
-            Priority::Background => &mut self.background_queue,
-        }
     }
 
     pub(crate) fn addr_dials(&self) -> impl Iterator<Item = &AddrDial> {
-        self.addr_dials.values()
+        self.addr_dials.iter().flat_map(|dials| dials.0.values())
     }
 
     pub(super) fn addr_dial(&mut self, id: DialId) -> Option<&mut AddrDial> {
-        self.addr_dials.get_mut(&id)
+        self.addr_dials.as_mut()?.0.get_mut(&id)
     }
 
     pub(super) fn add_addr_dial(&mut self, new: AddrDial) {
-        self.addr_dials.insert(new.dial.id, new);
+        self.addr_dials.get_or_insert_default().0.insert(new.dial.id, new);
     }
 
     pub(super) fn remove_addr_dial(&mut self, id: DialId) -> Option<AddrDial> {
-        self.addr_dials.remove(&id)
+        let removed = self.addr_dials.as_mut()?.0.remove(&id);
+        self.addr_dials.take_if(|dials| dials.0.is_empty());
+        removed
     }
 
     pub(crate) fn release_memory(&mut self) {
         self.attempts.give_back_if_empty();
         self.queue.give_back_if_empty();
-        self.background_queue.give_back_if_empty();
-        self.addr_dials.give_back_if_empty();
     }
 }

@@ -20,7 +20,7 @@ const FALLBACK_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOPBACK_FALLBACK_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How a dial competes for slots.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Priority {
     Normal,
     /// It waits for all others, and leaves half of the slots free. Stops departed peers from delaying live ones.

@@ -140,7 +140,7 @@ impl Node {
             open: self.connections.open(),
             pending_inbound: self.connections.pending().len(),
             dialing: self.dialer.attempts().len(),
-            queued: self.dialer.queued(),
+            queued: self.dialer.queue().len(),
             bans: self.bans.running(),
             counters: Counters { book_evictions: self.book.evictions(), ..self.reports.counters },
         }

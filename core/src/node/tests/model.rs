@@ -401,7 +401,7 @@ impl World {
             assert_eq!(peer.announced, node.state(id), "the application was not told");
             assert_eq!(peer.armed, peer.poll_timeout(node.config.max_dials_per_peer), "{id}");
             assert_eq!(peer.cooling, node.cools_until(id, peer), "{id}");
-            assert!(peer.queued.is_none_or(|place| node.dialer.queue()[&place].peer() == *id));
+            assert!(peer.queued.is_none_or(|place| node.dialer.queue()[&(peer.priority, place)].peer() == *id));
         }
         let armed: Vec<_> = node.peers.iter().filter_map(|(id, peer)| Some((peer.armed?, *id))).collect();
         assert_eq!(node.peers.timers().len(), armed.len());
