@@ -11,6 +11,8 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
+from .rust_types import HIDDEN
+
 Listing = set[str]
 
 LIST = re.compile(r"(?P<subject>.+?) (?P<kind>at|impl|requires)(?P<items>(?: [-\w:!()]+,?)*)")
@@ -55,10 +57,21 @@ def breaks(released: Listing, current: Listing) -> Iterator[str]:
                 yield f"removed: {list_line(*key, old - new)}"
             elif match["kind"] == "requires" and new - old:
                 yield f"new requirement: {list_line(*key, new - old)}"
+        elif HIDDEN in line and _has_named_twin(line, released & current):
+            continue
         elif now := added.get(_topic(line)):
             yield f"changed: {line}" + "".join(f"\n    now: {other}" for other in now)
         else:
             yield f"removed: {line}"
+
+
+def _has_named_twin(line: str, kept: Listing) -> bool:
+    """Whether a kept promise is the same as `line`, with the names of its hidden types.
+
+    A release that has hidden a type of an earlier one lists both forms. Only one is left if the type is shown again.
+    """
+    pattern = re.compile(r"[\w:]+".join(map(re.escape, line.split(HIDDEN))))
+    return any(map(pattern.fullmatch, kept))
 
 
 def _topic(line: str) -> str:
