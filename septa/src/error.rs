@@ -2,6 +2,8 @@
 //!
 //! The most common ones are also at the root of the crate. Those of topics, the DHT and the other protocols are in their modules.
 
+#[cfg(feature = "typed")]
+pub use septa_core::node::book_file::Error as BookFileError;
 pub use septa_core::{
     InvalidPeerId, InvalidProtocolId,
     channel::{ChannelError, handshake::Rejection},
@@ -13,10 +15,7 @@ pub use septa_core::{
     identity::{BadSignature, Error as KeyError},
     machine::AcceptError,
     multiaddr::Error as MultiaddrError,
-    node::{
-        BansFull, BookError, DialError, InvalidPrefix, InvalidValue, InvalidValues, KeepError, SetBackoffError,
-        book_file::Error as BookFileError,
-    },
+    node::{BansFull, BookError, DialError, InvalidPrefix, InvalidValue, InvalidValues, KeepError, SetBackoffError},
     noise::Error as NoiseError,
     peer_record::{Error as PeerRecordError, SealError},
     pnet::InvalidSwarmKey,
