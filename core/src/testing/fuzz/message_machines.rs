@@ -85,11 +85,21 @@ pub(super) fn requests(mut input: Input<'_>) {
                 let timeout = Duration::from_secs(body.len() as u64);
                 asked.extend(requests.request(now, peer_id(usize::from(to % 5)), body.repeat(40), timeout));
             }
-            [144..160, ..] => asked.pop().into_iter().for_each(|id| requests.cancel(id)),
-            [112..144, body @ ..] => {
-                taken.pop().into_iter().for_each(|id| _ = requests.respond(id, body.repeat(response_scale)))
+            [144..160, ..] => {
+                if let Some(id) = asked.pop() {
+                    requests.cancel(id);
+                }
             }
-            [96..112, ..] => taken.pop().into_iter().for_each(|id| _ = requests.refuse(id, "no")),
+            [112..144, body @ ..] => {
+                if let Some(id) = taken.pop() {
+                    let _ = requests.respond(id, body.repeat(response_scale));
+                }
+            }
+            [96..112, ..] => {
+                if let Some(id) = taken.pop() {
+                    let _ = requests.refuse(id, "no");
+                }
+            }
             _ => taken.extend(requests.next_request().map(|request| request.id)),
         }
         assert!(taken.len() <= 3 && taken.len() == requests.answering());
