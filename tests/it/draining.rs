@@ -288,6 +288,30 @@ fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
 }
 
 #[test]
+fn with_draining_a_shutdown_awaits_or_reports_work_whose_caller_reads_later() {
+    async fn check(cx: Context, server: Node, deadline: Duration, ends: bool) -> septa::Result<()> {
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?.with_draining();
+        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
+        near.send(b"job").await?;
+        near.finish()?;
+        let mut far = incoming.next().await.unwrap().stream;
+        far.read_all(3).await?;
+
+        let job = async {
+            cx.sleep(40 * SECOND).await;
+            let _ = far.send(b"done").await.and_then(|()| far.finish());
+            near.read_all(4).await
+        };
+        let (response, shutdown) = tokio::join!(job, server.shutdown_checked(deadline));
+        assert_eq!([response.is_ok(), shutdown.is_ok()], [ends; 2]);
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, 5 * SECOND, false));
+    with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| check(cx, server, 5 * SECOND, false));
+    with_server(|cx, server| check(cx, server, 60 * SECOND, true));
+}
+
+#[test]
 fn a_stream_that_its_own_task_holds_fails_a_checked_shutdown_only_if_data_is_left() {
     async fn check(cx: Context, server: Node, rest: &'static [u8]) -> septa::Result<()> {
         let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;

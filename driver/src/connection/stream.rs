@@ -76,13 +76,10 @@ impl Stream {
     }
 
     /// Makes a shutdown wait for the task that uses the stream.
-    pub(crate) fn count_as_work(&mut self, acceptor: Waker) {
-        self.set_user(User { task: acceptor, unused_since: Some(self.shared.runtime().now()) });
-        self.user = Some(AtomicUsize::new(0));
-    }
-
-    fn set_user(&self, user: User) {
+    pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
+        let user = User { task: acceptor, unused_since: Some(self.shared.runtime().now()), is_drained };
         self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(Box::new(user)));
+        self.user = Some(AtomicUsize::new(0));
     }
 
     /// Keeps the stream open after this handle is dropped, as long as the result lives.
@@ -399,7 +396,7 @@ impl Stream {
             let task = cx.waker().data().addr();
             if user.load(Relaxed) != task {
                 user.store(task, Relaxed);
-                self.set_user(User { task: cx.waker().clone(), unused_since: None });
+                self.shared.with_lock(|inner| inner.stream_state(self.id).replace_user(cx.waker().clone()));
             }
         }
         self.budget.poll(self.shared.runtime(), cx, poll)

@@ -17,15 +17,23 @@ pub(super) struct User {
     pub(super) task: Waker,
     /// When the stream was accepted, until its first read or write.
     pub(super) unused_since: Option<Instant>,
+    /// Whether the application has said that it holds the stream only while it works on it.
+    pub(super) is_drained: bool,
 }
 
 impl StreamState {
+    /// Returns the earlier user, whose waker must not be dropped under the lock.
+    pub(super) fn replace_user(&mut self, task: Waker) -> Option<Box<User>> {
+        let is_drained = self.user.as_ref().is_some_and(|user| user.is_drained);
+        self.user.replace(Box::new(User { task, unused_since: None, is_drained }))
+    }
+
     /// Whether the stream can end while the tasks `callers` await a shutdown.
     fn can_end(&self, now: Instant, callers: &[Waker]) -> bool {
         let Some(user) = &self.user else { return false };
         let is_awaited = self.reader.is_some() || self.writer.is_some();
         let is_new = user.unused_since.is_some_and(|since| now < since.saturating_add(HANDOVER_TIME));
-        is_awaited || is_new || callers.iter().all(|caller| caller.data() != user.task.data())
+        user.is_drained || is_awaited || is_new || callers.iter().all(|caller| caller.data() != user.task.data())
     }
 
     fn is_unused(&self) -> bool {

@@ -38,14 +38,26 @@ pub struct IncomingStreams {
     budget: Budget,
     /// Whether the application takes the streams itself, without a machine or a handler that the node watches.
     pub(super) is_direct: bool,
+    is_drained: bool,
 }
 
 impl IncomingStreams {
     pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
         node.incoming.add(&protocol, is_work)?;
-        let streams = Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false };
+        let streams =
+            Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false, is_drained: false };
         streams.node.serve_incoming();
         Ok(streams)
+    }
+
+    /// Makes a shutdown wait for each stream in use, and report it if the deadline comes first.
+    ///
+    /// Without this, a shutdown does so only for the streams of other tasks. It cannot see whether its own task still
+    /// works on a stream, as in `join!`, or merely holds it. With this, finish or drop the streams that you are done with.
+    #[must_use]
+    pub fn with_draining(mut self) -> Self {
+        self.is_drained = true;
+        self
     }
 
     /// The protocol.
@@ -62,7 +74,7 @@ impl IncomingStreams {
             if self.is_direct
                 && let Poll::Ready(Some(inbound)) = &mut next
             {
-                inbound.stream.count_as_work(cx.waker().clone());
+                inbound.stream.count_as_work(cx.waker().clone(), self.is_drained);
             }
             next
         })

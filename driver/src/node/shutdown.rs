@@ -150,6 +150,7 @@ impl Node {
     ///
     /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. For one that the calling task still
     /// holds, this waits up to 30 s. It then fails, unless no data is left and the peer has said that it awaits none.
+    /// To work on such a stream beside the shutdown, accept it [`with_draining`](super::IncomingStreams::with_draining).
     ///
     /// # Errors
     /// See [`ShutdownError`]. The node has shut down anyway.
