@@ -8,6 +8,7 @@ mod dht;
 mod dial;
 mod help;
 mod keys;
+mod limits;
 mod listen;
 mod monitor;
 mod nick;
@@ -36,6 +37,7 @@ pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget, network as dht_network};
 pub(crate) use dial::{DialArgs, Security};
 pub(crate) use keys::{IdCommand, KeyCommand, KeyType};
+pub(crate) use limits::LimitArgs;
 pub(crate) use listen::ListenArgs;
 pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;

@@ -32,3 +32,12 @@ pub(crate) fn raise_file_limit() {
         }
     }
 }
+
+/// Returns the current limit of open files, if the system has one.
+pub(crate) fn file_limit() -> Option<usize> {
+    #[cfg(unix)]
+    if let Ok((soft, _)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        return usize::try_from(soft).ok();
+    }
+    None
+}

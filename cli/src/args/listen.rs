@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, ProtocolId};
 
-use super::{MonitorArgs, PortMap, Relays, TransportArgs, address, quantity, websocket};
+use super::{LimitArgs, MonitorArgs, PortMap, Relays, TransportArgs, address, quantity, websocket};
 
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
@@ -45,6 +45,8 @@ pub(crate) struct ListenArgs {
     /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) limits: LimitArgs,
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
     #[command(flatten)]

@@ -20,6 +20,11 @@ pub(super) const CONGESTION_HELP: &str =
     "Congestion control for sending: bbr, which fills a lossy line, or cubic. Default: cubic; over TCP, the system's";
 pub(super) const SWARM_KEY_HELP: &str =
     "Connect only with the private network of this swarm.key. It turns QUIC off. Default: SEPTA_SWARM_KEY";
+pub(super) const MAX_CONNECTIONS_HELP: &str = "Maximum number of connections. Default: 1024; grows with --max-inbound";
+pub(super) const MAX_INBOUND_HELP: &str = "Maximum number of inbound connections. Default: 3/4 of --max-connections";
+pub(super) const BOOK_PEERS_HELP: &str =
+    "Maximum number of peers in the address book. Default: 100000; grows with --book-memory";
+pub(super) const BOOK_MEMORY_HELP: &str = "Maximum size of the address book. Default: 64M; grows with --book-peers";
 
 impl Setting {
     pub(crate) fn is_switch(&self) -> bool {
@@ -63,6 +68,10 @@ pub(crate) const SETTINGS: &[Setting] = &[
         "Answer septa inspect, ban, members, state, cache, topic, ready and leave on this Unix socket",
     ),
     one("http", "ADDRESS", "Serve /metrics, /health and /ready at IP:PORT. A port alone is on loopback"),
+    one("max-connections", "COUNT", MAX_CONNECTIONS_HELP),
+    one("max-inbound", "COUNT", MAX_INBOUND_HELP),
+    one("book-peers", "COUNT", BOOK_PEERS_HELP),
+    one("book-memory", "BYTES", BOOK_MEMORY_HELP),
     one("home", "FOLDER", "The folder with your key, registries and store. Default: ~/.septa"),
     one("keep", "BYTES", "Disk space for packages to pass on. Default: the last value, at first 10G"),
     one("mirror", SWITCH, "Fetch every release of the followed registries, to serve it while its publisher is away"),

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, PeerId};
 
-use super::{MonitorArgs, TransportArgs, address, quantity, websocket::WebSocketArgs};
+use super::{LimitArgs, MonitorArgs, TransportArgs, address, quantity, websocket::WebSocketArgs};
 
 /// Arguments of `relay`.
 #[derive(Args, Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct RelayArgs {
     /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) limits: LimitArgs,
     #[command(flatten)]
     pub(crate) monitor: MonitorArgs,
     #[command(flatten)]

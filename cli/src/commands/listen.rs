@@ -25,7 +25,9 @@ use crate::{
     log,
     output::{Output, untrusted, warn},
     own_sockets::{all_addresses, ip_of},
-    port_map, signals,
+    port_map,
+    settings::limits::{self, BookStorage},
+    signals,
 };
 
 /// Accepts connections, keeps those to chosen peers, and prints events until told to stop.
@@ -33,6 +35,8 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     // Its events are on standard output.
     start_log(&args.monitor, log::Filter::off())?;
     let timeout = args.timeout;
+    let storage = if args.book.is_some() { BookStorage::File } else { BookStorage::Memory };
+    let limits = limits::of_flags(&args.limits, storage)?;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
     super::check_quic(
         context,
@@ -42,7 +46,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
     builder = args.port_map.configure(builder);
-    builder = builder.transport_fallback(FALLBACK);
+    builder = builder.config(limits).transport_fallback(FALLBACK);
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
     }

@@ -11,7 +11,6 @@ use futures_util::future::{OptionFuture, join_all};
 use septa_core::{
     Identity, Multiaddr,
     multiaddr::{Location, Protocol, Transport},
-    node,
 };
 use septa_driver::{
     Node,
@@ -83,9 +82,8 @@ async fn start(
 ) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
-    let limits = node::Config::for_cluster(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
     context.set_swarm_key(settings.swarm_key);
-    let mut builder = context.node(identity, None)?.config(limits).websocket(settings.websocket);
+    let mut builder = context.node(identity, None)?.config(settings.limits).websocket(settings.websocket);
     // Members are set up alike, so a seed has only the transports that this member has.
     let listens_on = |transport| settings.listen.iter().any(|address| address.transport() == Some(transport));
     if settings.cluster.is_none() || (listens_on(Transport::Tcp) && listens_on(Transport::Quic)) {

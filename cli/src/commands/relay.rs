@@ -19,7 +19,9 @@ use crate::{
     output::warn,
     own_sockets::{self, all_addresses, ip_of},
     packages::Home,
-    port_map, signals,
+    port_map,
+    settings::limits::{self, BookStorage},
+    signals,
 };
 
 /// Prints the addresses to hand out, and relays until told to stop.
@@ -27,6 +29,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let relay_log = RelayLog::enable();
     start_log(&args.monitor, log::Filter::default())?;
     let announced = announced(&args)?;
+    let limits = limits::of_flags(&args.limits, BookStorage::Memory)?;
     let websocket = crate::websocket::config(&args.websocket, args.listen.iter().map(|listen| &listen.address))?;
     let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
@@ -38,7 +41,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     // A new identity would not be on the list.
     let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
-    let builder = args.port_map.configure(context.node(identity, None)?.websocket(websocket));
+    let builder = args.port_map.configure(context.node(identity, None)?.config(limits).websocket(websocket));
     let node = context.build_node(builder.serve_relay(config).announce(announced.clone()))?;
     let denials = node.subscribe(EventFilter::new().kind(EventKind::Denied));
     own_sockets::listen(&node, &args.listen).await?;

@@ -18,7 +18,10 @@ use tracing_subscriber::fmt::{
     time::{FormatTime, SystemTime},
 };
 
-use crate::{escape, settings::advice};
+use crate::{
+    escape,
+    settings::{advice, limit_advice},
+};
 
 pub(crate) const DROPPED: &str = "lines dropped because the output was not read";
 
@@ -82,6 +85,11 @@ impl Line {
     pub(super) fn of(event: &Event<'_>) -> Self {
         let mut line = Self { target: event.metadata().target(), ..Self::new(*event.metadata().level(), "") };
         event.record(&mut line);
+
+        let limit = line.fields.iter().find(|(name, _)| *name == "limit").and_then(|(_, value)| value.as_str());
+        if let Some(remedy) = limit.and_then(limit_advice) {
+            return line.with("try", remedy);
+        }
         line
     }
 

@@ -13,6 +13,10 @@ const PHRASES: &[(&str, &str)] = &[
     (" and the addresses that the node listens on and announces", ", --listen and --announce"),
     ("try again, or raise max_requests", "try again"),
     ("wait for one, or raise max_fetches", "wait for one"),
+    ("remove one or raise the limit", "raise --book-peers or --book-memory"),
+    ("remove a peer or raise the limit", "raise --book-peers or --book-memory"),
+    ("lift one or raise the limit", "lift one with septa unban"),
+    // These two are errors of an endpoint. No command that has --max-connections uses one.
     ("close one or raise max_connections", "try again later"),
     ("raise max_connections", "try again later"),
     ("raise `max_seen` if this rate is expected", "send less"),
@@ -34,6 +38,17 @@ const PHRASES: &[(&str, &str)] = &[
 /// Returns the text with advice that works in this program.
 pub(crate) fn advice(text: impl ToString) -> String {
     PHRASES.iter().fold(text.to_string(), |text, (of_library, of_program)| text.replace(of_library, of_program))
+}
+
+/// Returns the advice for a limit of the node that was reached, if an option sets that limit.
+pub(crate) fn limit_advice(limit: &str) -> Option<&'static str> {
+    match limit {
+        "max_connections" => Some("raise --max-connections"),
+        "max_inbound" => Some("raise --max-inbound"),
+        "book.max_peers" => Some("raise --book-peers"),
+        "book.max_bytes" => Some("raise --book-memory"),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

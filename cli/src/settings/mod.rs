@@ -6,13 +6,14 @@ mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod layers;
+pub(crate) mod limits;
 mod names;
 mod packages;
 mod snapshots;
 
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use septa_core::{Identity, Multiaddr, SwarmKey, connection::Congestion, group::Key, websocket};
+use septa_core::{Identity, Multiaddr, SwarmKey, connection::Congestion, group::Key, node, websocket};
 use septa_driver::cluster::{Config, septa_cluster::MAX_MEMBERS};
 
 use crate::{
@@ -26,8 +27,9 @@ use crate::{
     output::warn,
     packages::Options,
 };
-pub(crate) use advice::advice;
+pub(crate) use advice::{advice, limit_advice};
 use layers::Layers;
+use limits::BookStorage;
 pub(crate) use snapshots::Snapshots;
 
 /// The default of `leave-timeout`. With the time to close connections, it fits the 30 s that Kubernetes allows.
@@ -75,6 +77,7 @@ pub(crate) struct Stateless {
     pub(crate) peers: Vec<Multiaddr>,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) port_map: bool,
+    pub(crate) limits: node::Config,
     pub(crate) websocket: websocket::Config,
     pub(crate) identity: Option<Identity>,
     pub(crate) swarm_key: Option<SwarmKey>,
@@ -172,8 +175,11 @@ fn role(layers: &mut Layers) -> Role {
     if serves_packages {
         return Role::Packages(Box::new(packages::options(layers, false)));
     }
+
+    let cluster = cluster(layers);
+    let max_members = cluster.as_ref().map_or(0, |cluster| cluster.max_members);
     Role::Stateless(Box::new(Stateless {
-        cluster: cluster(layers),
+        cluster,
         peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
         listen: layers.list("listen", address::to_listen),
         port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
@@ -181,6 +187,7 @@ fn role(layers: &mut Layers) -> Role {
         identity: layers.path("identity", identity_file::load),
         swarm_key: layers.path("swarm-key", key_file::load_swarm_key),
         dht: dht::read(layers),
+        limits: limits::read(layers, max_members, BookStorage::Memory),
     }))
 }
 
@@ -247,7 +254,7 @@ fn label(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn count(text: &str) -> Result<usize, String> {
+pub(crate) fn count(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|count| *count > 0).ok_or_else(|| "write a whole number above 0".to_owned())
 }
 
@@ -255,7 +262,7 @@ fn count_up_to(text: &str, max: usize) -> Result<usize, String> {
     count(text).ok().filter(|count| *count <= max).ok_or_else(|| format!("write a whole number from 1 to {max}"))
 }
 
-fn memory(text: &str) -> Result<usize, String> {
+pub(crate) fn memory(text: &str) -> Result<usize, String> {
     let bytes = usize::try_from(quantity::bytes(text)?).ok().filter(|bytes| *bytes >= 64 << 10);
     bytes.ok_or_else(|| "write at least 64k, with its unit, such as 256M".to_owned())
 }

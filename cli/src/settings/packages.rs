@@ -1,6 +1,9 @@
 //! The settings of a node with a home folder.
 
-use super::Layers;
+use super::{
+    Layers,
+    limits::{self, BookStorage},
+};
 use crate::{
     args::{address, quantity},
     identity_file, key_file,
@@ -40,6 +43,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         keep: layers.one("keep", keep),
         mirror: layers.one("mirror", switch).unwrap_or_default(),
         port_map: layers.one("port-map", switch).unwrap_or_default(),
+        limits: limits::read(layers, 0, BookStorage::File),
         listen,
         websocket: Default::default(),
         announce: Vec::new(),

@@ -23,6 +23,8 @@ mod inspect;
 mod keeping;
 mod large_input;
 #[cfg(unix)]
+mod limits;
+#[cfg(unix)]
 mod logs;
 #[cfg(target_os = "linux")]
 mod loopback;

@@ -55,6 +55,7 @@ pub(crate) struct Options {
     pub(crate) websocket: septa_core::websocket::Config,
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) port_map: bool,
+    pub(crate) limits: septa_core::node::Config,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) dht: Option<DhtSettings>,
     pub(crate) mdns: bool,
@@ -95,6 +96,7 @@ impl Service {
         context.set_swarm_key(options.swarm_key.clone());
         let builder = context
             .node(identity, None)?
+            .config(options.limits.clone())
             .transport_fallback(QUICK_FALLBACK)
             .announce(options.announce.clone())
             .port_mapping(options.port_map)
