@@ -50,50 +50,98 @@ impl ControllerFactory for Congestion {
             Some(Algorithm::Bbr) => Arc::new(BbrConfig::default()).build(now, mtu),
             _ => Arc::new(CubicConfig::default()).build(now, mtu),
         };
-        Box::new(Liftable(controller, self))
+        let is_bbr = self.algorithm == Some(Algorithm::Bbr);
+        let cap = is_bbr.then(|| WindowCap { max: controller.initial_window(), acked: 0 });
+        Box::new(Liftable { controller, shared: self, cap })
     }
 }
 
-struct Liftable(Box<dyn Controller>, Arc<Congestion>);
+/// Lets the window of BBR grow only while the sender uses it (RFC 9002, section 7.8).
+///
+/// During startup, quinn adds every acknowledged byte to the window, and light traffic never ends the startup. The
+/// first bulk transfer on an old connection would then leave as one burst.
+#[derive(Clone, Copy)]
+struct WindowCap {
+    max: u64,
+    /// Bytes that the current ACK frame has acknowledged.
+    acked: u64,
+}
+
+impl WindowCap {
+    /// The cap counts as used up to this multiple of the bytes in flight. BBR's own gain at startup is 2.89.
+    const GAIN: u64 = 3;
+
+    /// Grows as in slow start, at the end of an ACK frame that leaves `in_flight` bytes unacknowledged.
+    fn grow(&mut self, in_flight: u64, app_limited: bool) {
+        let used = in_flight.saturating_add(self.acked);
+        // A sender that waits for the pacer can have little in flight, and still needs a wider window.
+        if !app_limited || used.saturating_mul(Self::GAIN) >= self.max {
+            self.max = self.max.saturating_add(self.acked);
+        }
+        self.acked = 0;
+    }
+}
+
+struct Liftable {
+    controller: Box<dyn Controller>,
+    shared: Arc<Congestion>,
+    /// Cubic needs none: it does not grow while the application limits the rate.
+    cap: Option<WindowCap>,
+}
+
+impl Liftable {
+    fn capped_window(&self) -> u64 {
+        let window = self.controller.window();
+        self.cap.map_or(window, |cap| window.min(cap.max))
+    }
+}
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide the call from the wrapped controller")]
 impl Controller for Liftable {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
-        self.0.on_sent(now, bytes, last_packet_number);
+        self.controller.on_sent(now, bytes, last_packet_number);
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        self.0.on_ack(now, sent, bytes, app_limited, rtt);
+        self.controller.on_ack(now, sent, bytes, app_limited, rtt);
+        if let Some(cap) = &mut self.cap {
+            cap.acked = cap.acked.saturating_add(bytes);
+        }
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
-        self.1.acks.fetch_add(1, Ordering::Relaxed);
-        self.0.on_end_acks(now, in_flight, app_limited, largest_acked);
+        self.shared.acks.fetch_add(1, Ordering::Relaxed);
+        self.controller.on_end_acks(now, in_flight, app_limited, largest_acked);
+        if let Some(cap) = &mut self.cap {
+            cap.grow(in_flight, app_limited);
+        }
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
-        self.0.on_congestion_event(now, sent, is_persistent, lost_bytes);
+        self.controller.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 
     fn on_mtu_update(&mut self, mtu: u16) {
-        self.0.on_mtu_update(mtu);
+        self.controller.on_mtu_update(mtu);
     }
 
     fn window(&self) -> u64 {
         // The pacer, too, stands aside for more than 32 bits.
-        if self.1.is_lifted.load(Ordering::Relaxed) { 1 << 32 } else { self.0.window() }
+        if self.shared.is_lifted.load(Ordering::Relaxed) { 1 << 32 } else { self.capped_window() }
     }
 
     fn metrics(&self) -> ControllerMetrics {
-        self.0.metrics()
+        let mut metrics = self.controller.metrics();
+        metrics.congestion_window = self.capped_window();
+        metrics
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self(self.0.clone_box(), self.1.clone()))
+        Box::new(Self { controller: self.controller.clone_box(), shared: self.shared.clone(), cap: self.cap })
     }
 
     fn initial_window(&self) -> u64 {
-        self.0.initial_window()
+        self.controller.initial_window()
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {

@@ -158,3 +158,34 @@ fn an_upload_with_bbr_survives_loss_and_repeats() {
         assert_eq!(lossy_upload(), first);
     }
 }
+
+#[test]
+fn light_traffic_does_not_inflate_the_window_of_bbr() {
+    let mut net = Net::new(2, &Config::default(), &(Arc::new(Clear) as _));
+    net.hosts[0].set_congestion(Congestion::Bbr);
+    connect(&mut net, 0, 1);
+    let mut flow = Flow::open(&mut net);
+
+    while flow.read < 2 * MIB {
+        let rest = &flow.pattern[flow.written % PERIOD..];
+        let message = &rest[..rest.len().min(8192)];
+        flow.written += net.connection(0, 1).unwrap().stream(flow.id).write(message).unwrap();
+        net.step();
+        flow.read(&mut net);
+    }
+
+    // Without acknowledgements, the sender stops after one window.
+    let mut burst = 0;
+    for _ in 0..10 {
+        flow.write(&mut net);
+        net.step();
+        burst += net.in_flight.drain(..).map(|datagram| datagram.data.len()).sum::<usize>();
+    }
+    assert!((200_000..300_000).contains(&burst), "{burst} bytes, with an initial window of 240,000");
+}
+
+#[test]
+fn bulk_traffic_widens_the_window_of_bbr() {
+    let most = lossy_upload().into_iter().max().unwrap();
+    assert!(most > 300_000, "{most} bytes, with an initial window of 240,000");
+}
