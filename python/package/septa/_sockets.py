@@ -70,6 +70,8 @@ class Sockets:
             self.by_handle.popitem()[1].close()
         for task in self.tasks:
             task.cancel()
+        # A closed node is a reference cycle, which can wait long for the collector. asyncio rejects an empty buffer.
+        self.buffer = memoryview(bytearray(1))
 
     def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = self._loop.create_task(work)
