@@ -26,7 +26,7 @@ use crate::{
     connection::{self, OpenError, ReadError, RefuseReason, StreamId, WriteError, codes},
     protocol::{
         self,
-        identify::{Listener, PushSchedule, Received, Ticket},
+        identify::{Listener, PushOutcome, PushSchedule, Received, Ticket},
     },
     room,
     time::earlier,
@@ -177,6 +177,8 @@ impl Services {
 
     /// Pushes this node's description, once the minimum interval since the last push is over. False if there will be
     /// no push: the connection is not open, or the peer does not support it.
+    ///
+    /// A failed push is repeated with backoff, at most eight times.
     pub fn push(&mut self, connection: &Connection) -> bool {
         // A peer whose connection is not open yet gets the new state when it asks.
         if !connection.is_open() {
@@ -331,7 +333,12 @@ impl Services {
     fn end(&mut self, connection: &mut Connection, now: Instant, done: Done) {
         match done {
             Done::Nothing => {}
-            Done::Pushed(outcome) => self.push.finished(outcome),
+            Done::Pushed(outcome) => {
+                self.push.finished(outcome);
+                if outcome == PushOutcome::Failed && connection.takes_streams() {
+                    self.push.retry();
+                }
+            }
             Done::Pinged(outcome) => self.report(Event::Pinged(outcome)),
             Done::PingAgain(seed) => self.open_or_fail(connection, now, Task::Ping(Ping::new(seed))),
             Done::Asked(ticket, outcome) => {
@@ -355,13 +362,15 @@ impl Services {
     }
 
     /// Schedules another query while the peer is unknown, because without its addresses it cannot be found or redialed.
+    ///
+    /// The same holds after a migration, because hole punching needs the new observed address.
     fn handle_failed_query(&mut self, now: Instant, failure: &Failure<protocol::identify::Error>) {
         let (first, longest) = IDENTIFY_PAUSE;
         let pause = first.saturating_mul(2_u32.saturating_pow(self.identify_failures.into())).min(longest);
         self.identify_failures = self.identify_failures.saturating_add(1);
 
         let is_unsupported = matches!(failure, Failure::Read(ReadError::Refused(RefuseReason::Unsupported)));
-        if !is_unsupported && self.remote().is_none() {
+        if !is_unsupported && self.remote().is_none_or(RemoteInfo::is_observation_stale) {
             self.work.get_or_insert_default().identify_at = Some(now.saturating_add(pause));
         }
     }

@@ -3,6 +3,9 @@
 use super::{Dialer, Listener, MIN_PUSH_INTERVAL};
 use crate::Instant;
 
+/// Maximum number of retries after one change. Stops a peer that fails every push from causing traffic forever.
+const MAX_RETRIES: u8 = 8;
+
 /// The end that opens a push stream and sends its current information.
 ///
 /// It sends the same as an identify listener. The message is always complete, because go-libp2p treats omitted entries
@@ -25,6 +28,8 @@ pub type PushListener = Dialer;
 pub struct PushSchedule {
     state: State,
     last_started: Option<Instant>,
+    /// Number of retries since the last change. Each doubles the interval.
+    retries: u8,
 }
 
 /// How a push ended.
@@ -32,8 +37,8 @@ pub struct PushSchedule {
 pub enum PushOutcome {
     /// The whole message was written.
     Sent,
-    /// The stream or the peer failed. There is no retry until the next change, because a peer that always fails would
-    /// otherwise cost one push per second forever.
+    /// The stream or the peer failed. The schedule does not retry until the next change, because a peer that always
+    /// fails would otherwise cost one push per second forever.
     Failed,
     /// The peer does not support the protocol. No more pushes are sent on this connection.
     Unsupported,
@@ -57,6 +62,7 @@ impl PushSchedule {
     /// Returns true if the schedule was idle. The caller must then start waiting for [`poll_due`](Self::poll_due).
     pub fn changed(&mut self) -> bool {
         let idle = self.state == State::Idle;
+        self.retries = 0;
         self.state = match self.state {
             State::Idle | State::Pending => State::Pending,
             State::Pushing { .. } => State::Pushing { again: true },
@@ -67,8 +73,11 @@ impl PushSchedule {
 
     /// Returns when the pending push can start, possibly in the past, or `None` if none is pending.
     pub fn poll_due(&self) -> Option<Instant> {
-        let earliest = self.last_started.map_or(Instant::EPOCH, |last| last.saturating_add(MIN_PUSH_INTERVAL));
-        (self.state == State::Pending).then_some(earliest)
+        if self.state != State::Pending {
+            return None;
+        }
+        let interval = MIN_PUSH_INTERVAL.saturating_mul(2_u32.saturating_pow(self.retries.into()));
+        Some(self.last_started.map_or(Instant::EPOCH, |last| last.saturating_add(interval)))
     }
 
     /// Starts the pending push, or returns false if none is due. Build the message after this call.
@@ -89,6 +98,14 @@ impl PushSchedule {
             (State::Pushing { again: false }, _) => State::Idle,
             (state, _) => state,
         };
+    }
+
+    /// Repeats the last push with backoff, unless another one is pending.
+    pub(crate) fn retry(&mut self) {
+        if self.state == State::Idle && self.retries < MAX_RETRIES {
+            self.state = State::Pending;
+            self.retries = self.retries.saturating_add(1);
+        }
     }
 
     /// Whether the peer refused the protocol, so that changes no longer trigger pushes.
