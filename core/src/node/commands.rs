@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{
-    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Provenance, Stage,
+    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, PeerState, Provenance, Stage,
     book::AddrAdded,
     dial::race::Priority,
     peers::{
@@ -15,8 +15,11 @@ use crate::{
     AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr, link::ConnectionMessage,
 };
 
-/// The longest backoff that a backlog waits out. It is the longest pause between the dials of a peer without a backoff.
-const MAX_BACKLOG_WAIT: Duration = Duration::from_secs(5);
+/// The longest backoff that a backlog waits out. By default that is the first, whose jitter spreads a server's clients.
+const MAX_BACKLOG_WAIT: Duration = Duration::from_millis(1250);
+
+/// Failures of each address after which a backlog's dials are [`Priority::Failing`]. A quick restart causes fewer.
+const MAX_UNPACED_FAILURES: u32 = 4;
 
 /// Why a peer's backoff could not be set. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -251,7 +254,7 @@ impl Node {
         self.advance(now);
         let peer = self.peers.get(&id);
         let is_due_soon = peer.and_then(|peer| peer.until) <= Some(self.now.saturating_add(MAX_BACKLOG_WAIT));
-        let priority = if self.is_kept(&id) { Priority::Normal } else { Priority::Background };
+        let priority = self.backlog_priority(&id);
         match peer.map_or(DialState::Idle, |peer| peer.dial_state) {
             DialState::Idle if !self.book.is_redialable(&id) => false,
             DialState::Cooldown => false,
@@ -268,10 +271,20 @@ impl Node {
         }
     }
 
+    fn backlog_priority(&self, id: &PeerId) -> Priority {
+        if self.is_kept(id) {
+            Priority::Normal
+        } else if self.book.failures(id) < MAX_UNPACED_FAILURES {
+            Priority::Background
+        } else {
+            Priority::Failing
+        }
+    }
+
     /// Dials a peer for a call that waits, even during a backoff. The caller paces these dials.
     ///
     /// With `is_explicit`, the application has asked for the dial. Otherwise there is none for a peer that it has
-    /// disconnected, or while the only socket of its loop is in use.
+    /// disconnected, or while the only socket of its loop is in use. A dial in progress leaves the background.
     ///
     /// # Errors
     /// See [`DialError`]. No dial has begun.
@@ -281,6 +294,9 @@ impl Node {
         self.check(id)?;
         if is_explicit {
             self.book.end_dismissal(&id);
+        } else if self.state(&id) == PeerState::Connecting {
+            self.set_priority(id, Priority::Normal);
+            return Ok(());
         } else if self.book.is_dismissed(&id) || !(self.is_idle() || self.can_add_socket(&id)) {
             return Ok(());
         }

@@ -28,6 +28,8 @@ pub(crate) struct Redial {
     /// The end of the pause, while one is running.
     pub(crate) next: Option<Instant>,
     denials: u8,
+    /// Whether the node knows that a call waits for the current dial.
+    is_dial_claimed: bool,
     /// Boxed, because a peer is usually connected.
     failure: Option<Box<Unreached>>,
 }
@@ -53,6 +55,7 @@ impl Redial {
     pub(crate) fn handle_event(&mut self, event: &Event) {
         match event {
             Event::DialFailed { attempts, retry_at, .. } => {
+                self.is_dial_claimed = false;
                 // A peer that denies goes on listening. One that has crashed does not.
                 if !attempts.iter().any(|attempt| matches!(attempt.why, DialFailure::Closed(_))) {
                     self.denials = 0;
@@ -61,6 +64,7 @@ impl Redial {
             }
             Event::Opened { .. } => self.failure = None,
             Event::Closed { was_open: true, reason, .. } => {
+                self.is_dial_claimed = false;
                 self.denials = if reason.is_denial() { self.denials.saturating_add(1) } else { 0 };
                 // After a pause, a peer that crashes again and again would be back each time.
                 if self.denials == 1 {
@@ -105,10 +109,16 @@ impl Redial {
         if let Status::Restricted { is_final: true, .. } = status {
             self.fail(Unreached::Final(DialFailure::OnlyLimitedRelay));
         }
+        // The dial of a backlog can be queued after those of thousands of departed peers.
+        if status == Status::Connecting && !self.is_dial_claimed {
+            self.is_dial_claimed = true;
+            let _ = io.transport.dial_for_call(io.now, peer, false);
+        }
         if status != Status::Absent || self.next.is_some() || self.final_cause().is_some() {
             return false;
         }
 
+        self.is_dial_claimed = true;
         match io.transport.dial_for_call(io.now, peer, is_explicit) {
             Ok(()) | Err(DialError::AlreadyConnected) => {}
             Err(DialError::Banned) => self.fail(Unreached::Final(DialFailure::Denied(DenyReason::Banned))),

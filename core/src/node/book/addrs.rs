@@ -79,6 +79,11 @@ impl Book {
         best.is_some_and(|best| best.last_success.is_some() && best.failures == 0)
     }
 
+    /// How often every address of a peer has failed in a row.
+    pub(in crate::node) fn failures(&self, peer: &PeerId) -> u32 {
+        self.peers.get(peer).and_then(|entry| entry.addrs.iter().map(|address| address.failures).min()).unwrap_or(0)
+    }
+
     /// Removes an address. Returns false if it was not known.
     pub fn remove_addr(&mut self, peer: &PeerId, addr: &Multiaddr) -> bool {
         let Ok(addr) = without_peer(addr, peer) else { return false };

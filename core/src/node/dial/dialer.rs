@@ -17,6 +17,10 @@ use crate::{
 /// Number of persistent peers at which pacing starts. Fewer cannot overload a listener, so a delay would be pointless.
 const MIN_PACED_PEERS: usize = 40;
 
+/// How long each failed attempt of [`Priority::Failing`] delays the others. Stops the backlogs of thousands of departed
+/// peers from causing a flood. A success causes no delay, so peers that return together are reached quickly.
+const FAILURE_PAUSE: Duration = Duration::from_millis(50);
+
 /// How many attempts can run, and how fast they can start. Keeps many peers from reconnecting at the same moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
@@ -44,6 +48,8 @@ pub(crate) struct Dialer {
     /// Dials that wait for a slot or for their turn, by priority and then in order of arrival.
     queue: OrdMap<(Priority, u64), Target>,
     last_attempt: Option<Instant>,
+    /// When attempts of [`Priority::Failing`] can start again.
+    failing_turn: Option<Instant>,
     /// The dials of peers are kept with their peers instead. Boxed, because usually there are none.
     addr_dials: Option<Box<AddrDials>>,
 }
@@ -70,15 +76,21 @@ impl Dialer {
         self.attempts.remove(&attempt)
     }
 
+    /// Counts a failed attempt of [`Priority::Failing`].
+    pub(super) fn delay_failing(&mut self, now: Instant) {
+        let from = self.failing_turn.map_or(now, |turn| turn.max(now));
+        self.failing_turn = Some(from.saturating_add(FAILURE_PAUSE));
+    }
+
     /// Whether another attempt can start now.
     pub(super) fn has_room(&self, now: Instant, pace: Pace, priority: Priority) -> bool {
-        self.has_slot(pace, priority) && self.turn(pace).is_none_or(|turn| turn <= now)
+        self.has_slot(pace, priority) && self.turn(pace, priority).is_none_or(|turn| turn <= now)
     }
 
     fn has_slot(&self, pace: Pace, priority: Priority) -> bool {
         match priority {
             Priority::Normal => self.attempts.len() < pace.max_attempts,
-            Priority::Background => self.attempts.len() < pace.max_attempts.div_ceil(2),
+            Priority::Background | Priority::Failing => self.attempts.len() < pace.max_attempts.div_ceil(2),
         }
     }
 
@@ -94,12 +106,14 @@ impl Dialer {
 
     /// When pacing lets the next queued dial start. One that waits for a slot needs no timer.
     pub(crate) fn next_turn(&self, pace: Pace) -> Option<Instant> {
-        let waits = self.has_slot(pace, self.first_priority()?);
-        self.turn(pace).filter(|turn| waits && *turn != Instant::NEVER)
+        let priority = self.first_priority()?;
+        let waits = self.has_slot(pace, priority);
+        self.turn(pace, priority).filter(|turn| waits && *turn != Instant::NEVER)
     }
 
-    fn turn(&self, pace: Pace) -> Option<Instant> {
-        Some(self.last_attempt?.saturating_add(pace.interval))
+    fn turn(&self, pace: Pace, priority: Priority) -> Option<Instant> {
+        let turn = self.last_attempt.map(|last| last.saturating_add(pace.interval));
+        if priority == Priority::Failing { turn.max(self.failing_turn) } else { turn }
     }
 
     pub(crate) fn queue(&self) -> &OrdMap<(Priority, u64), Target> {
@@ -111,8 +125,9 @@ impl Dialer {
     }
 
     pub(super) fn leave_queue(&mut self, place: u64) {
-        self.queue.remove(&(Priority::Normal, place));
-        self.queue.remove(&(Priority::Background, place));
+        for priority in [Priority::Normal, Priority::Background, Priority::Failing] {
+            self.queue.remove(&(priority, place));
+        }
     }
 
     /// Takes the first dial from the queue, if it can start now.

@@ -229,6 +229,10 @@ impl Node {
         if let Target::Peer(peer) = id {
             self.book.dial_failed(&peer, &candidate.origin);
         }
+        // A shutdown waits for the queued dials of backlogs.
+        if self.priority(id) == Priority::Failing && !self.stage.refuses_inbound() {
+            self.dialer.delay_failing(now);
+        }
         if let Some(dial) = self.dial_of(&id) {
             dial.note_failure(now, candidate, why);
         }

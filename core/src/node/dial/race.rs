@@ -23,8 +23,10 @@ const LOOPBACK_FALLBACK_TIMEOUT: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Priority {
     Normal,
-    /// It waits for all others, and leaves half of the slots free. Stops departed peers from delaying live ones.
+    /// It waits for normal dials, and leaves half of the slots free. Stops departed peers from delaying live ones.
     Background,
+    /// A background dial of a peer whose addresses keep failing. It goes last, and each failure delays all of its kind.
+    Failing,
 }
 
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.

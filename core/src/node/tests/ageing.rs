@@ -8,7 +8,7 @@ use crate::{
     ConnectionId, Multiaddr,
     connection::{CloseReason, DenyReason, Stats},
     link::{ConnectionMessage, NodeMessage, Query, Report},
-    node::{Config, Intent, PeerState, Provenance},
+    node::{Config, Intent, PeerState, Provenance, shutdown::Shutdown},
     protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received},
 };
 
@@ -99,6 +99,22 @@ fn a_backlog_shortens_the_backoff_of_a_kept_peer() {
 }
 
 #[test]
+fn a_backlog_waits_out_only_the_first_backoff() {
+    for backoffs in 0..4 {
+        let mut driver = Driver::new(Config::default());
+        driver.call(|node, now| node.add_peer(now, peer(10), &[addr(1)], Intent::Persistent)).unwrap();
+        for _ in 0..backoffs {
+            driver.fail_every_dial();
+            driver.sleep();
+        }
+        driver.fail_every_dial();
+
+        assert!(driver.call(|node, now| node.redial(now, peer(10))));
+        assert_eq!(driver.dials.is_empty(), backoffs == 0, "after {backoffs} backoffs");
+    }
+}
+
+#[test]
 fn redials_of_departed_peers_leave_slots_to_the_application_and_each_get_a_turn() {
     let mut driver = Driver::new(Config { max_dials: 4, ..Config::default() });
     for number in 10..20 {
@@ -114,6 +130,48 @@ fn redials_of_departed_peers_leave_slots_to_the_application_and_each_get_a_turn(
 
     driver.fail_every_dial();
     assert_eq!(driver.node.stats().counters.dials_failed, 11);
+}
+
+#[test]
+fn redials_that_keep_failing_share_a_rate_and_delay_no_other_peer() {
+    let mut driver = Driver::new(Config { max_dials: 2, ..Config::default() });
+    let redial = |driver: &mut Driver, number| driver.call(|node, now| node.redial(now, peer(number)));
+    for number in 10..20 {
+        driver.visit(number, &[number]);
+        for _ in 0..4 {
+            redial(&mut driver, number);
+            driver.fail_every_dial();
+        }
+    }
+    for number in 10..19 {
+        redial(&mut driver, number);
+    }
+    driver.fail(driver.only_dial());
+    assert!(driver.dials.is_empty());
+
+    // Neither a protected peer nor one that has just left waits.
+    driver.call(|node, now| node.protect(now, peer(19), true)).unwrap();
+    driver.visit(30, &[30]);
+    for number in [19, 30] {
+        redial(&mut driver, number);
+        assert_eq!(driver.dials[&driver.only_dial()], addr(number));
+        driver.fail_every_dial();
+    }
+
+    for number in 11..16 {
+        assert_eq!(driver.sleep(), Some(SECOND / 20));
+        assert_eq!(driver.dials[&driver.only_dial()], addr(number));
+        driver.fail_every_dial();
+    }
+
+    driver.sleep();
+    let link = driver.dialed(driver.only_dial()).unwrap();
+    driver.open(link.id().unwrap(), peer(16));
+    assert_eq!(driver.dials[&driver.only_dial()], addr(17), "no pause follows a success");
+
+    Shutdown::default().begin(None, &mut driver.node);
+    driver.fail(driver.only_dial());
+    assert_eq!(driver.dials.len(), 1, "no pause delays a shutdown");
 }
 
 #[test]
