@@ -245,6 +245,8 @@ impl Connection {
             lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
             loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
+            are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),
+            moved: self.streams().map_or(0, |streams| streams.moved() as u32),
             usage: self.is_closed().then(|| Box::new(self.usage())),
         }
     }

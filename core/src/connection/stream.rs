@@ -199,7 +199,9 @@ impl Stream<'_> {
         }
     }
 
-    /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
+    /// Sets whether no call waits on the stream.
+    ///
+    /// If so, it keeps a replaced connection, or a place in a full node, only while it carries data.
     #[doc(hidden)]
     pub fn set_idle(&mut self, is_idle: bool) {
         if let Phase::Open(streams) = &mut self.connection.phase

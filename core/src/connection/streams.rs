@@ -1,5 +1,6 @@
 //! The streams of an open connection: the multiplexer and the negotiation on each stream.
 
+mod activity;
 mod deadlines;
 mod deferring;
 mod direct;

@@ -116,6 +116,10 @@ pub(crate) struct Report {
     pub(crate) loss: Option<(u16, UndeliveredCause)>,
     /// Set while the peer does not answer.
     pub(crate) silence: Option<Silence>,
+    /// Whether every stream is open only for later messages or calls.
+    pub(crate) are_streams_idle: bool,
+    /// Bytes that the live streams have carried, except those of ping and identify. It wraps around.
+    pub(crate) moved: u32,
     /// Only in the last report.
     pub(crate) usage: Option<Box<crate::connection::Usage>>,
 }

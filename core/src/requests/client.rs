@@ -400,6 +400,10 @@ impl Client {
         };
         if let Outbound::Multiplexed(shared) = outbound {
             messages.sent = mem::take(&mut shared.uncounted);
+            // The shared stream of typed requests ends by itself when it is unused.
+            if !is_shared {
+                io.transport.set_idle(stream, is_current && shared.calls.is_empty());
+            }
         }
         io.count_messages(&id, stream, messages);
 

@@ -77,7 +77,7 @@ impl Streams {
     }
 
     /// Whether written data waits for the line or the peer, or received data for the application.
-    fn has_queued_data(&self) -> bool {
+    pub(super) fn has_queued_data(&self) -> bool {
         match &self.session {
             Mux::Yamux(session) => {
                 session.has_data_under_way() || (session.may_have_backlog() && !session.can_confirm())

@@ -7,6 +7,7 @@ use crate::{
     testing::{default_provider, hosts::Net},
 };
 
+mod ageing;
 mod bare;
 mod chaos;
 mod delivery;

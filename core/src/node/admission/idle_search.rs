@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use crate::{ConnectionId, Instant, collections::OrdMap, connection::Stats};
+use crate::{ConnectionId, Instant, collections::OrdMap, link::Report};
 
 /// One search, with at most one entry for each connection.
 #[derive(Debug)]
@@ -12,8 +12,8 @@ pub(crate) struct IdleSearch {
     /// The end of the current round.
     deadline: Instant,
     is_second_round: bool,
-    /// The connections that had no stream in the first round, with the number of streams that they had carried.
-    unused: OrdMap<ConnectionId, u64>,
+    /// The connections that had no busy stream in the first round, with the streams and bytes that they had carried.
+    unused: OrdMap<ConnectionId, (u64, u32)>,
     /// Number of connections that are still to be found.
     wanted: usize,
 }
@@ -37,10 +37,11 @@ impl IdleSearch {
         self.unused.keys().copied().collect()
     }
 
-    /// Returns true if the connection has had no stream since the first round, and is to be closed.
-    pub(super) fn handle_report(&mut self, id: ConnectionId, stats: &Stats) -> bool {
-        let carried = stats.streams_opened.saturating_add(stats.streams_accepted);
-        if stats.streams > 0 {
+    /// Returns true if the connection has not been used since the first round, and is to be closed.
+    pub(super) fn handle_report(&mut self, id: ConnectionId, report: &Report) -> bool {
+        let stats = &report.stats;
+        let carried = (stats.streams_opened.saturating_add(stats.streams_accepted), report.moved);
+        if stats.streams > 0 && !report.are_streams_idle {
             self.unused.remove(&id);
             return false;
         }

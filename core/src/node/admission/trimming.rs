@@ -106,7 +106,7 @@ impl Node {
         if self.can_close_if_idle(id)
             && let Some(search) = &mut self.idle_search
             && let Some(report) = self.connections.get(&id).and_then(|entry| entry.report.as_ref())
-            && search.handle_report(id, &report.stats)
+            && search.handle_report(id, report)
         {
             self.trim_connection(id);
         }
