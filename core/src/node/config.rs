@@ -20,8 +20,8 @@ pub struct Config {
     /// makes, so that a flood from outside cannot cut it off.
     ///
     /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes only connections that
-    /// then stay unused for [`trim_grace`](Self::trim_grace), and none of a persistent or protected peer. A running call
-    /// or an open stream of the application counts as use. A silent channel or topic does not.
+    /// then stay unused for [`trim_grace`](Self::trim_grace), and none of a persistent or protected peer. A running call,
+    /// gossip or an open stream of the application counts as use. A silent channel does not.
     /// Default: 768.
     pub max_inbound: usize,
     /// Connections allowed beyond `max_connections` and `max_inbound`, for persistent and protected peers. Stops

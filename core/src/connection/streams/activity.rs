@@ -1,7 +1,7 @@
 //! Tells a full node whether the streams of a connection are in use.
 
 use super::{Entry, EntryState, Streams};
-use crate::{connection::negotiation::BASIC, yamux::Purpose};
+use crate::connection::negotiation::BASIC;
 
 impl Streams {
     /// Whether every stream is open only for later messages or calls, so that a close would cut nothing off.
@@ -12,8 +12,8 @@ impl Streams {
     }
 }
 
-/// Any other stream can be silent because it waits for a response, as a long poll or a circuit does.
+/// Any other stream can be silent because it waits for data, as a long poll, a subscription or a circuit does.
 fn is_idle(entry: &Entry) -> bool {
     let EntryState::Agreed(protocol) = &entry.state else { return false };
-    entry.is_idle || entry.purpose == Purpose::Gossip || BASIC.contains(protocol)
+    entry.is_idle || BASIC.contains(protocol)
 }

@@ -108,11 +108,11 @@ fn a_call_in_either_direction_keeps_its_place_until_it_is_answered() {
 }
 
 #[test]
-fn silent_gossip_and_ping_give_way_but_no_circuit_or_stream_of_the_application() {
+fn ping_gives_way_but_no_subscriber_circuit_or_stream_of_the_application() {
     for (protocol, is_idle) in [
         (ProtocolId::from_static("/own/1"), false),
         (ProtocolId::from_static("/libp2p/circuit/relay/0.2.0/hop"), false),
-        (ProtocolId::from_static("/meshsub/1.1.0"), true),
+        (ProtocolId::from_static("/meshsub/1.1.0"), false),
         (ping::PROTOCOL, true),
     ] {
         let net = &mut full_server();
