@@ -106,7 +106,7 @@ impl Book {
         }
     }
 
-    /// Removes a failed address if `new` needs its place, whatever their sources.
+    /// Removes a failed or outdated address if `new` needs its place, whatever their sources.
     ///
     /// The better half stays, or a stranger could replace all addresses of a peer during an outage.
     pub(in crate::node) fn make_room_for_addr(&mut self, peer: &PeerId, new: &Multiaddr) {
@@ -116,7 +116,10 @@ impl Book {
             return;
         }
 
-        let worst = entry.ranked().into_iter().skip(max.div_ceil(2)).rfind(|known| known.is_dead());
+        // A silent address never fails if a newer one wins the race. A success in the worse half is outdated, because
+        // every address of the better half has worked since.
+        let gives_way = |known: &&Address| known.is_dead() || (known.last_success.is_some() && !known.is_manual());
+        let worst = entry.ranked().into_iter().skip(max.div_ceil(2)).rfind(gives_way);
         if let Some(worst) = worst.map(|known| known.addr.clone()) {
             self.remove_addr(peer, &worst);
         }
