@@ -39,3 +39,6 @@ pub(super) const CUT_OFF: &str = "the deadline of a shutdown cut off a backlog";
 pub(super) const WORK_DRAINED: &str = "a request was answered during a shutdown";
 pub(super) const WORK_CUT_OFF: &str = "the deadline of a shutdown cut off a request";
 pub(super) const NOT_HANDLED: &str = "a call failed as not handled";
+pub(super) const DAY_ENDED: &str = "an ageing network came to rest after a day";
+pub(super) const VISITED: &str = "a visitor left without its reply";
+pub(super) const NEW_KEY: &str = "a node with a new key met an ageing network";

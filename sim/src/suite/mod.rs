@@ -1,5 +1,6 @@
 //! The built-in scenarios, which `septa sim` runs.
 
+mod ageing;
 mod bans;
 mod calls;
 mod channels;
@@ -47,10 +48,15 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(delivery::Delivery));
     all.push(Box::new(failover::Failover));
     all.push(Box::new(calls::Calls));
+    all.push(Box::new(ageing::Ageing::SHORT));
     all
 }
 
 /// Returns the built-in scenario with this name.
+///
+/// It also finds `ageing-weeks`, the long form of `ageing`, which is too slow to be among [`all`].
 pub fn find(name: &str) -> Option<Box<dyn Scenario>> {
-    all().into_iter().find(|scenario| scenario.name() == name)
+    let mut scenarios = all();
+    scenarios.push(Box::new(ageing::Ageing::WEEKS));
+    scenarios.into_iter().find(|scenario| scenario.name() == name)
 }

@@ -8,7 +8,7 @@ use std::{env, fs, path::Path, thread};
 use septa_sim::{plan_of, play, suite};
 
 /// The number of golden runs.
-const LINES: usize = 30 + OVER_OTHERS.len();
+const LINES: usize = 31 + OVER_OTHERS.len();
 /// Their seeds draw QUIC, and the last three `/ws`.
 const OVER_OTHERS: [(&str, u64); 9] = [
     ("restart", 3),

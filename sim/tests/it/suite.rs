@@ -80,6 +80,7 @@ check_each! {
     delivery: "delivery", 1000;
     failover: "failover", 200;
     calls: "calls", 1000;
+    ageing: "ageing", 5;
 }
 
 /// Its seeds are cheap, and seven in a row draw every transport.
