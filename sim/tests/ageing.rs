@@ -7,7 +7,7 @@ use septa_sim::{Failed, Menu, Run, Scenario, plan_of, play, suite};
 
 /// The situation that the scenario notes when only its four lasting nodes are left.
 const DAY_ENDED: &str = "an ageing network came to rest after a day";
-/// The bytes that a situation can leave in the tables whose limits are fixed, and too high to reach in a test.
+/// The bytes that a situation can leave in the tables whose limits are fixed. Only the long form fills them.
 const ALLOWANCES: [(&str, i64); 2] = [
     // The channel of each old node remembers 16,384 sessions and 4,096 losses.
     ("a visitor left without its reply", 2304),
@@ -20,9 +20,10 @@ const TOLERANCE: i64 = 24 * 1024;
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// A scenario that reports the size of the heap at the end of each day, less the [`ALLOWANCES`].
+/// A scenario that reports the size of the heap at the end of each day, less its allowances.
 struct Sampled {
     scenario: Box<dyn Scenario>,
+    allowances: &'static [(&'static str, i64)],
     samples: mpsc::Sender<i64>,
 }
 
@@ -42,13 +43,14 @@ impl Scenario for Sampled {
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let coverage = run.coverage.clone();
         let samples = self.samples.clone();
+        let allowances = self.allowances;
         let mut sampled_days = 0;
         run.simulation.add_invariant("the heap is sampled", u64::MAX, move |_| {
             let counts = coverage.counts();
             let count = |situation: &str| counts.get(situation).map_or(0, |count| count.cast_signed());
             if count(DAY_ENDED) > sampled_days {
                 sampled_days += 1;
-                let allowed: i64 = ALLOWANCES.iter().map(|(situation, bytes)| count(situation) * bytes).sum();
+                let allowed: i64 = allowances.iter().map(|(situation, bytes)| count(situation) * bytes).sum();
                 samples.send(ALLOCATOR.current_usage() as i64 - allowed).unwrap();
             }
             Ok(())
@@ -62,8 +64,9 @@ impl Scenario for Sampled {
 fn the_heap_of_old_nodes_stops_growing() {
     let is_full = env::var("SEPTA_SWARM").is_ok_and(|size| size == "full");
     let name = if is_full { "ageing-weeks" } else { "ageing" };
+    let allowances: &[_] = if is_full { &[] } else { &ALLOWANCES };
     let (samples, receiver) = mpsc::channel();
-    let sampled = Sampled { scenario: suite::find(name).unwrap(), samples };
+    let sampled = Sampled { scenario: suite::find(name).unwrap(), allowances, samples };
 
     let outcome = play(&sampled, &plan_of(&sampled, 4, None));
     let by_day: Vec<i64> = receiver.try_iter().collect();

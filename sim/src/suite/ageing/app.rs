@@ -81,11 +81,16 @@ impl App {
 
     /// Sends a message, and waits until the receiver has taken and acknowledged it.
     pub(super) async fn send(&self, receiver: &Self, text: &str) -> Fallible {
-        self.channel.send(receiver.id(), text.to_owned()).await?;
+        receiver.receive_from(&self.channel, text).await
+    }
+
+    /// Does the same for a sender that has only a channel.
+    pub(super) async fn receive_from(&self, sender: &Channel, text: &str) -> Fallible {
+        sender.send(self.id(), text.to_owned()).await?;
         loop {
-            let received = receiver.channel.recv().await.ok_or("the channel has closed")?;
+            let received = self.channel.recv().await.ok_or("the channel has closed")?;
             if matches!(received, Received::Message { body, .. } if body == text) {
-                return Ok(self.channel.flush(receiver.id()).await?);
+                return Ok(sender.flush(self.id()).await?);
             }
         }
     }

@@ -78,6 +78,9 @@ impl Scenario for Ageing {
         for day in 1..=self.scale.days {
             network.day = day;
             network.play_outage()?;
+            if day <= self.scale.days / 3 {
+                visitors::play_crowd(&network)?;
+            }
             let departed = visitors::come_and_go(&network)?;
             network.restart_servers()?;
             tables::check_full(&network, &departed)?;

@@ -18,6 +18,8 @@ pub(super) struct Scale {
     pub(super) backlog_time: Duration,
     /// The size of the tables in which each visitor leaves an entry.
     pub(super) entries: usize,
+    /// Further clients on each day of the first third. They fill the tables whose limits are fixed, up to 16,384 entries.
+    pub(super) crowd: usize,
     /// At least ten, because a full node frees a tenth of its places.
     pub(super) max_inbound: usize,
     /// Less than `days`, so that a peer which moves each day exceeds it.
@@ -32,6 +34,7 @@ impl Scale {
         night: Duration::from_secs(400),
         backlog_time: Duration::from_secs(300),
         entries: 4,
+        crowd: 0,
         max_inbound: 10,
         max_addrs: 2,
         heartbeat: Duration::from_secs(60),
@@ -42,6 +45,7 @@ impl Scale {
         night: Duration::from_secs(24 * 3600),
         backlog_time: Duration::from_secs(900),
         entries: 24,
+        crowd: 2400,
         max_inbound: 40,
         max_addrs: 16,
         heartbeat: Duration::from_secs(120),

@@ -28,22 +28,44 @@ pub(super) fn come_and_go(network: &Network<'_>) -> Result<Vec<PeerId>, Failed> 
         let role = if index % 8 == 1 { Role::SmallServer } else { Role::Client };
         let visitor = network.join(VISITORS, network.new_identity(), PORT + index as u16, role)?;
         network.expect("a visitor is served", visit(network, &visitor, index))?;
-        network.shut_down(&visitor.node)?;
-
-        network.expect("a reply to a departed visitor is queued", async {
-            for old in &network.old {
-                old.channel.send(visitor.id(), "a late reply".to_owned()).await?;
-            }
-            Ok(())
-        })?;
-        network.run.coverage.note(coverage::VISITED);
+        leave(network, &visitor.node)?;
         departed.push(visitor.id());
-        network.run.simulation.run_for(FILL_TIME / network.scale.entries as u32)?;
     }
 
     // From now on, each redial holds its slot until it times out.
     network.isolate(VISITORS, network.scale.backlog_time)?;
     Ok(departed)
+}
+
+/// Plays the clients that only send a message, and so cost far less than a visitor.
+pub(super) fn play_crowd(network: &Network<'_>) -> Result<(), Failed> {
+    for _ in 0..network.scale.crowd {
+        let client = network.expect("a client is served", async {
+            let client = network.bare_node(VISITORS, network.new_identity())?;
+            let channel = client.channel_with("messages", network.scale.channel())?;
+            for old in &network.old {
+                old.introduce_to(&client, Intent::Dormant)?;
+                client.connect(old.id()).await?;
+                old.receive_from(&channel, "hello").await?;
+            }
+            Ok(client)
+        })?;
+        leave(network, &client)?;
+    }
+    Ok(())
+}
+
+/// Ends a visit before the old nodes reply.
+fn leave(network: &Network<'_>, visitor: &Node) -> Result<(), Failed> {
+    network.shut_down(visitor)?;
+    network.expect("a reply to a departed visitor is queued", async {
+        for old in &network.old {
+            old.channel.send(visitor.peer_id(), "a late reply".to_owned()).await?;
+        }
+        Ok(())
+    })?;
+    network.run.coverage.note(coverage::VISITED);
+    Ok(network.run.simulation.run_for(FILL_TIME / network.scale.entries as u32)?)
 }
 
 async fn visit(network: &Network<'_>, visitor: &App, index: usize) -> Fallible {
