@@ -85,6 +85,21 @@ fn hearsay_replaces_failed_addresses_but_not_the_better_half() {
 }
 
 #[test]
+fn hearsay_replaces_an_outdated_address_but_not_those_that_have_worked_since() {
+    let mut driver = Driver::new(Config::default());
+    driver.visit(10, &Vec::from_iter(1..=16));
+    for number in (1..=16).rev() {
+        driver.wait(SECOND);
+        driver.call(|node, now| node.book.dial_succeeded(&peer(10), &addr(number), now));
+    }
+
+    for number in 100..200 {
+        driver.call(|node, now| node.add_addr(now, peer(10), &addr(number), Provenance::Exchange)).unwrap();
+    }
+    assert_eq!(driver.addrs_of(10)[..8], Vec::from_iter((1..=8).map(addr)));
+}
+
+#[test]
 fn a_backlog_shortens_the_backoff_of_a_kept_peer() {
     let mut driver = Driver::new(Config::default());
     driver.call(|node, now| node.add_peer(now, peer(10), &[addr(1)], Intent::Persistent)).unwrap();
