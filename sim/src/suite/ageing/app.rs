@@ -12,10 +12,12 @@ use septa_driver::{
     requests::{RequestOptions, Requests},
 };
 
-use super::{Fallible, scale::Scale};
+use super::scale::Scale;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The key of a value that only the restarting servers store, so that it survives only if they hand it over.
 pub(super) fn handover_key() -> Key {

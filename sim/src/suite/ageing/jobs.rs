@@ -5,8 +5,7 @@ use std::time::Duration;
 use septa_driver::{Node, dht::Key, node::Intent};
 
 use super::{
-    Fallible,
-    app::{App, Role, handover_key},
+    app::{App, Fallible, Role, handover_key},
     network::{FRESH, IDLE_CLIENTS, MOVER, NAMES, Network},
     scale::TRIM_GRACE,
     visitors::{DIAL_PAUSE, fill_inbound},

@@ -25,8 +25,6 @@ const FAULTS_LAST: Duration = Duration::from_secs(60);
 /// The period of the DHT's refresh, so that each measurement of idle traffic contains one.
 const IDLE_WINDOW: Duration = Duration::from_secs(600);
 
-type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
-
 pub(super) struct Ageing {
     name: &'static str,
     scale: Scale,

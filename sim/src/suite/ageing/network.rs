@@ -6,8 +6,7 @@ use septa_core::{Identity, yamux::KeepAlive};
 use septa_driver::{Node, node::Intent, runtime::Runtime};
 
 use super::{
-    Fallible,
-    app::{App, Role, SHUTDOWN_TIMEOUT},
+    app::{App, Fallible, Role, SHUTDOWN_TIMEOUT},
     scale::Scale,
 };
 use crate::{

@@ -4,8 +4,7 @@ use septa_core::PeerId;
 use septa_driver::dht::{Error, Key};
 
 use super::{
-    Fallible,
-    app::{App, popular_key},
+    app::{App, Fallible, popular_key},
     network::{Network, OLD_CLIENT, OLD_SERVER},
     scale::Scale,
 };

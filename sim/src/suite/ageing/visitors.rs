@@ -6,8 +6,7 @@ use septa_core::PeerId;
 use septa_driver::{Node, dht::Key, node::Intent};
 
 use super::{
-    Fallible,
-    app::{App, Role, handover_key, popular_key},
+    app::{App, Fallible, Role, handover_key, popular_key},
     network::{IDLE_CLIENTS, Network, VISITORS},
 };
 use crate::{
