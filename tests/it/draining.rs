@@ -412,3 +412,20 @@ fn the_backoff_of_a_kept_peer_does_not_delay_the_report_of_its_denial() {
         })
         .check(0..4);
 }
+
+#[test]
+fn a_stream_that_the_deadline_cuts_off_does_not_blame_the_network() {
+    with_server(|cx, server| async move {
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?.with_draining();
+        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
+        near.finish()?;
+        let mut far = incoming.next().await.unwrap().stream;
+        far.read_all(0).await?;
+        far.send(b"part").await?;
+
+        server.shutdown(5 * SECOND).await;
+        let error = far.send(b"rest").await.unwrap_err().to_string();
+        assert!(error.contains("by this node"), "{error}");
+        Ok(())
+    });
+}

@@ -29,7 +29,8 @@ impl Connection {
     }
 
     /// Closes the connection at once, because a shutdown has reached its deadline.
-    pub(crate) fn cut_off(&mut self, now: Instant) {
+    #[doc(hidden)]
+    pub fn cut_off(&mut self, now: Instant) {
         self.advance(now);
         self.closed(CloseReason::DrainTimeout);
     }

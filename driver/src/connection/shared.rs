@@ -229,6 +229,17 @@ impl Shared {
         self.wake_task();
     }
 
+    /// Ends the connection because a shutdown has reached its deadline.
+    pub(crate) fn cut_off(self: &Arc<Self>) {
+        let now = self.now();
+        self.update(|inner| {
+            if let Ok(core) = inner.core() {
+                core.cut_off(now);
+            }
+        });
+        self.kill();
+    }
+
     #[cold]
     pub(crate) fn wake_task(&self) {
         let mut woken = Woken::default();

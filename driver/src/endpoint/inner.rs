@@ -339,7 +339,7 @@ impl EndpointInner {
         if within(runtime, after(runtime, deadline), self.tasks.idle()).await.is_none() {
             cut();
             for connection in &self.live_connections() {
-                connection.kill();
+                connection.cut_off();
             }
             self.tasks.idle().await;
         }
