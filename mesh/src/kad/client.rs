@@ -343,6 +343,14 @@ impl Kademlia {
             }
         }
 
+        // The dial of a peer that has moved would wait at its old address until the request fails.
+        if let Goal::Peer(target) = query.goal
+            && !self.neighbours.contains_key(&target)
+            && let Some(candidate) = query.lookup.get_mut(&target).filter(|it| it.has_late_addrs())
+        {
+            self.commands.extend(candidate.commands(|source| self.neighbours.contains_key(source)));
+        }
+
         if query.goal == Goal::Providers {
             for provider in providers.iter().filter(is_other) {
                 self.handle_provider(id, provider, Some(peer));

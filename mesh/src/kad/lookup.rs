@@ -88,6 +88,11 @@ impl Candidate {
         })
     }
 
+    /// Whether further addresses have become known since its open request began.
+    pub(super) fn has_late_addrs(&self) -> bool {
+        self.state == State::Asked && self.addrs.len() > self.tried
+    }
+
     /// A peer that has moved is named with its old address by some servers, and with the new one by others.
     fn can_be_asked(&self) -> bool {
         self.state == State::New

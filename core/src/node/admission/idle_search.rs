@@ -19,7 +19,7 @@ pub(crate) struct IdleSearch {
 }
 
 impl IdleSearch {
-    pub(super) fn new(deadline: Instant, wanted: usize) -> Self {
+    pub(in crate::node) fn new(deadline: Instant, wanted: usize) -> Self {
         Self { deadline, is_second_round: false, unused: OrdMap::new(), wanted }
     }
 

@@ -73,7 +73,7 @@ impl Node {
 
     /// Begins to look for idle inbound connections, because a newcomer has found no place.
     pub(super) fn search_idle(&mut self) {
-        let wanted = self.config.max_inbound / IDLE_SHARE;
+        let wanted = self.places_to_free();
         if wanted == 0 || self.idle_search.is_some() {
             return;
         }
@@ -92,7 +92,7 @@ impl Node {
 
         let free = self.config.max_inbound.saturating_sub(self.connections.inbound());
         let free = free.min(self.config.max_connections.saturating_sub(self.connections.len()));
-        if candidates.is_empty() || free >= self.config.max_inbound / IDLE_SHARE {
+        if candidates.is_empty() || free >= self.places_to_free() {
             self.idle_search = None;
             return;
         }
@@ -110,6 +110,10 @@ impl Node {
         {
             self.trim_connection(id);
         }
+    }
+
+    fn places_to_free(&self) -> usize {
+        self.config.max_inbound.div_ceil(IDLE_SHARE)
     }
 
     fn can_close_if_idle(&self, id: ConnectionId) -> bool {

@@ -139,6 +139,16 @@ impl Node {
         self.advance_dial(Target::Peer(id));
     }
 
+    /// Adds an address of the book to the running dial of a peer, which may be waiting at one that the peer has left.
+    pub(in crate::node) fn extend_dial(&mut self, id: PeerId, addr: &Multiaddr) {
+        if self.book.dial_addrs(&id).any(|known| known == addr)
+            && let Some(dial) = self.dial_of(&Target::Peer(id))
+        {
+            dial.add(addr);
+            self.advance_dial(Target::Peer(id));
+        }
+    }
+
     /// Aborts every attempt of a dial.
     pub(in crate::node) fn abort_dial(&mut self, id: PeerId) {
         for connection in self.end_dial(id) {

@@ -193,6 +193,17 @@ impl Dial {
         }
     }
 
+    /// Queues an address last, unless the dial has had it already.
+    pub(crate) fn add(&mut self, addr: &Multiaddr) {
+        let running = self.race.attempts.iter().map(|attempt| &attempt.candidate);
+        let is_known = self.race.waiting.iter().chain(running).any(|candidate| candidate.origin == *addr)
+            || self.failed.iter().any(|failed| failed.addr == *addr);
+        if !is_known && self.taken < Self::MAX_ADDRS {
+            self.taken = self.taken.saturating_add(1);
+            self.race.waiting.push_back(Candidate { origin: addr.clone(), addr: addr.clone(), is_fallback: false });
+        }
+    }
+
     /// Whether every address has ended, except for fallbacks.
     pub(crate) fn has_only_fallbacks(&self) -> bool {
         self.race.waiting.iter().all(|queued| queued.is_fallback)

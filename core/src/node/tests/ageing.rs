@@ -224,3 +224,30 @@ fn a_full_node_closes_idle_connections_but_no_protected_or_active_one() {
     driver.sleep();
     assert_eq!(driver.node.poll_timeout(), None);
 }
+
+#[test]
+fn an_idle_connection_gives_way_even_if_it_has_the_only_place() {
+    let mut driver = Driver::new(Config { max_inbound: 1, reserved_connections: 0, ..Config::default() });
+    let id = driver.incoming(10);
+    driver.open(id, peer(10));
+    driver.call(|node, now| node.handle_incoming(now, endpoints(11))).map(drop).unwrap_err();
+
+    driver.answer_probes(|_| Stats::default());
+    driver.wait(Config::default().trim_grace);
+    driver.answer_probes(|_| Stats::default());
+    assert_eq!(driver.node.state(&peer(10)), PeerState::Draining);
+}
+
+#[test]
+fn a_dial_that_waits_at_an_old_address_tries_a_new_one_once() {
+    let mut driver = Driver::new(Config::default());
+    let source = driver.incoming(10);
+    driver.open(source, peer(10));
+    driver.call(|node, now| node.add_peer(now, peer(11), &[addr(11)], Intent::Persistent)).unwrap();
+
+    for told in [11, 12, 12] {
+        driver.call(|node, now| node.add_addr_from(now, &peer(10), peer(11), &addr(told)));
+        driver.wait(SECOND);
+    }
+    assert_eq!(Vec::from_iter(driver.dials.values().cloned()), [addr(11), addr(12)]);
+}

@@ -21,8 +21,8 @@ use crate::{
     connection::{CloseReason, ProtocolError},
     link::{ConnectionMessage, Mailbox, NodeMessage, Query, Report, SLOTS, ToConnection, ToNode},
     node::{
-        AttemptId, BanSubject, DialError, DialFailure, Endpoints, Event, Intent, Node, connections::entry,
-        peers::transition::DialState as RealEffort,
+        AttemptId, BanSubject, DialError, DialFailure, Endpoints, Event, Intent, Node,
+        admission::idle_search::IdleSearch, connections::entry, peers::transition::DialState as RealEffort,
     },
     yamux::Violation,
 };
@@ -56,7 +56,9 @@ impl StateMachineTest for NodeTest {
     type Reference = Reference;
 
     fn init_test(_: &Reference) -> World {
-        let driver = Driver::of(id_of(MYSELF), config());
+        let mut driver = Driver::of(id_of(MYSELF), config());
+        // The reference knows no streams, and so no idle connections. A search that never ends prevents all others.
+        driver.node.idle_search = Some(IdleSearch::new(Instant::NEVER, 0).into());
         World { driver, tasks: vec![], attempts: vec![], closed: BTreeMap::new(), told: vec![], calls: 0 }
     }
 

@@ -246,3 +246,15 @@ fn the_lookups_of_providers_end_with_their_search() {
     s.node.cancel(search);
     assert_eq!(s.node.queries.len(), 0);
 }
+
+#[test]
+fn the_node_learns_the_new_address_of_a_sought_peer_while_it_dials_the_old_one() {
+    let s = &mut Scene::knowing(&[1, 2]);
+    s.node.handle_disconnected(s.now, &peer_id(2));
+    s.find(Target::Peer(peer_id(2)), 1);
+
+    let moved = message(&[at(2, [10, 0, 9, 9])], &[]);
+    s.run(SECOND, |peer, _| (peer == 1).then(|| Ok(moved.clone())));
+    assert_eq!(s.unanswered.len(), 1);
+    assert!(s.learned.contains(&(peer_id(2), addr([10, 0, 9, 9]))));
+}
