@@ -86,7 +86,7 @@ pub enum NotStored {
     #[error("this node has no address at which peers of the DHT could reach it")]
     NoAddress,
     /// The servers have reset the announcement, and do not name this node as a provider.
-    #[error("the servers have refused the announcement; they are busy, or do not take such a key")]
+    #[error("the servers have refused the announcement; they are busy or full, or do not take such a key")]
     Refused,
 }
 

@@ -10,7 +10,9 @@ use super::{Key, key::Point, table::Table, wire::Kind};
 /// Time that a server has to stay connected first. A short-lived program then costs nothing.
 const DELAY: Duration = Duration::from_secs(2);
 /// Longest pause between two handovers to one server. Stops it from causing one with each new connection.
-const MAX_BACKOFF: Duration = Duration::from_secs(3600);
+///
+/// A server that has really restarted is empty meanwhile, so a longer pause would lose values in a rolling restart.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Maximum number of open requests. Stops silent strangers from using up the requests of the application.
 const MAX_OPEN: usize = 8;
 /// Minimum time between two records, for all servers together. Stops fresh identities from multiplying the requests.

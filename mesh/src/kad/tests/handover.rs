@@ -125,7 +125,7 @@ fn a_busy_server_is_asked_again_and_one_that_refuses_everything_is_given_up() {
 }
 
 #[test]
-fn a_server_that_keeps_reconnecting_is_served_ever_more_rarely() {
+fn a_server_that_keeps_reconnecting_is_served_about_once_a_minute() {
     let s = &mut server(&[1], Values::any());
     let mut sent = 0;
     for _ in 0..360 {
@@ -133,7 +133,18 @@ fn a_server_that_keeps_reconnecting_is_served_ever_more_rarely() {
         s.run(10 * SECOND, nothing);
         sent += s.receivers(Kind::PutValue).len();
     }
-    assert!((5..15).contains(&sent), "{sent}");
+    assert!((55..70).contains(&sent), "{sent}");
+}
+
+#[test]
+fn earlier_restarts_do_not_delay_the_values_of_a_server() {
+    let s = &mut server(&[1], Values::any());
+    for _ in 0..20 {
+        s.run(100 * SECOND, nothing);
+        s.reconnect(1);
+        s.run(3 * SECOND, nothing);
+        assert_eq!(s.receivers(Kind::PutValue), [1]);
+    }
 }
 
 #[test]
