@@ -89,7 +89,8 @@ pub fn new_identity() -> Result<Identity, IdentityError> {
 /// If several processes call this at once, all get the same identity. It deletes the temporary files that killed
 /// ones have left.
 ///
-/// In a host of `septa::sim::Test`, it uses no real file, and returns the identity of that host.
+/// In a host of `septa::sim::Test`, it uses no real file, and returns the identity of that host. In a process of such
+/// a test, the file is on the simulated disk, and the first one that it creates gets that identity.
 ///
 /// # Errors
 /// The file exists but holds no identity, and is left unchanged. Or it cannot be read or written.
@@ -98,7 +99,17 @@ pub fn load_or_create_identity(path: impl AsRef<Path>) -> Result<Identity, Ident
     if let Some(host) = simulated::current() {
         return Ok(host.stored_identity(path));
     }
+    let Some(process) = simulated::process() else { return load_or_save(path, new_identity) };
 
+    let identity = load_or_save(path, || process.unsaved_identity().map_or_else(new_identity, Ok))?;
+    process.identity_saved(&identity);
+    Ok(identity)
+}
+
+fn load_or_save(
+    path: &Path,
+    create: impl FnOnce() -> Result<Identity, IdentityError>,
+) -> Result<Identity, IdentityError> {
     match load_identity(path) {
         Err(IdentityError::Read { error, .. }) if error.kind() == ErrorKind::NotFound => {}
         loaded => {
@@ -109,7 +120,7 @@ pub fn load_or_create_identity(path: impl AsRef<Path>) -> Result<Identity, Ident
         }
     }
 
-    let identity = new_identity()?;
+    let identity = create()?;
     match save_identity(path, &identity) {
         Ok(()) => Ok(identity),
         Err(IdentityError::Exists { .. }) => load_identity(path),
