@@ -19,6 +19,11 @@ pub trait Environment: Send + Sync {
 
     /// Wakes the environment's own task, so that it looks for work that no cheap test shows.
     fn wake(&self) {}
+
+    /// Delivers SIGTERM, between two steps. Returns false if the program has no handler, and so ends at once.
+    fn terminate(&self) -> bool {
+        false
+    }
 }
 
 /// A task that is polled and dropped in an environment.

@@ -19,6 +19,8 @@ pub(crate) enum Event<'e> {
     Boot { host: HostId, life: u32 },
     /// A host crashes. Its tasks and sockets are dropped after this event.
     Crash { host: HostId },
+    /// The process of a host ends, but the host keeps its power. Its tasks and sockets are dropped after this event.
+    Stopped { host: HostId, how: &'e str },
     /// A task is about to be polled. Its host and name are only looked up for an export.
     Polled { task: TaskId, description: Option<(HostId, &'e str)> },
     /// An alarm wakes a task.

@@ -77,6 +77,13 @@ impl Executor {
         self.lock(|tasks| tasks.environments.insert(host, environment));
     }
 
+    /// See [`Environment::terminate`].
+    pub(crate) fn terminate(&self, host: HostId) -> bool {
+        let environment = self.lock(|tasks| tasks.environments.get(&host).cloned());
+        let _host = HostGuard::enter(host);
+        environment.is_some_and(|environment| environment.terminate())
+    }
+
     /// See [`Environment::wake_if_ready`].
     pub(crate) fn wake_ready_environments(&self) {
         self.lock(|tasks| {

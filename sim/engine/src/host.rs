@@ -4,6 +4,7 @@ use std::{
     fmt,
     net::IpAddr,
     sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
 };
 
 use septa_core::{Identity, Seed};
@@ -16,12 +17,17 @@ use crate::{
     clock::Clock,
     event::Event,
     history::{Checkable, History},
-    ids::{HostId, ip_of},
+    ids::{HostId, NO_HOST, ip_of},
     plan::Restart,
     report::Level,
     storage::SimStorage,
     world::World,
 };
+
+/// The time from SIGTERM until a process is killed, which is the default of Kubernetes.
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+pub(crate) type Callback = Box<dyn FnOnce() + Send>;
 
 /// The code that a host runs each time it starts, given the number of its life.
 pub(crate) type Program = Arc<dyn Fn(&Arc<World>, u32) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -57,8 +63,8 @@ impl Boot {
 /// A log whose entries appear in reports and are part of the trace hash.
 #[derive(Clone)]
 pub struct Journal {
-    world: Weak<World>,
-    host: HostId,
+    pub(crate) world: Weak<World>,
+    pub(crate) host: HostId,
 }
 
 impl Journal {
@@ -98,8 +104,10 @@ impl fmt::Debug for Boot {
 ///
 /// | state | next state | when |
 /// |---|---|---|
-/// | up | down | it [crashes](Self::crash) |
-/// | down, once or more | up | it was [started](Self::start) as often as it crashed |
+/// | running | terminating | it handles [SIGTERM](Self::terminate) |
+/// | running, terminating | stopped | its process [ends](Self::stop) |
+/// | any | powered off | it [loses power](Self::cut_power) |
+/// | stopped, powered off | running | it is neither [held](Self::hold) nor [disabled](Self::disable) |
 pub(crate) struct SimHost {
     pub(crate) id: HostId,
     pub(crate) name: String,
@@ -110,9 +118,17 @@ pub(crate) struct SimHost {
 
 struct State {
     seed: Seed,
-    /// The number of crashes so far. Runtimes of earlier lives are disabled.
+    /// The number of lives that have ended. Runtimes of earlier lives are disabled.
     life: u32,
-    active_crashes: u32,
+    phase: Phase,
+    /// The number of faults and restart delays that keep the host from starting.
+    holds: u32,
+    /// It has exited for good, or a program has stopped it. The end of a fault does not start it.
+    is_disabled: bool,
+    /// A program has cut it off.
+    is_isolated: bool,
+    /// One entry for each call that waits for the current termination.
+    on_stop: Vec<Callback>,
     /// The next start uses a new identity.
     is_new: bool,
     /// The Ed25519 seed of the current identity.
@@ -120,10 +136,36 @@ struct State {
     program: Option<Program>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Running,
+    Terminating,
+    /// The process has ended, but the system still has its unsynced writes.
+    Stopped,
+    PoweredOff,
+}
+
+impl Phase {
+    fn is_up(self) -> bool {
+        matches!(self, Self::Running | Self::Terminating)
+    }
+}
+
 impl SimHost {
     pub(crate) fn new(id: HostId, name: &str, mut seed: Seed, clock: Arc<Clock>, storage: Arc<SimStorage>) -> Self {
         let identity = draw_identity(&mut seed);
-        let state = State { seed, life: 0, active_crashes: 0, is_new: false, identity, program: None };
+        let state = State {
+            seed,
+            life: 0,
+            phase: Phase::Running,
+            holds: 0,
+            is_disabled: false,
+            is_isolated: false,
+            on_stop: Vec::new(),
+            is_new: false,
+            identity,
+            program: None,
+        };
         Self { id, name: name.to_owned(), clock, storage, state: Mutex::new(state) }
     }
 
@@ -147,7 +189,15 @@ impl SimHost {
     }
 
     pub(crate) fn is_up(&self) -> bool {
-        self.lock(|state| state.active_crashes == 0)
+        self.lock(|state| state.phase.is_up())
+    }
+
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.lock(|state| state.phase == Phase::Terminating)
+    }
+
+    pub(crate) fn replace_isolated(&self, is_isolated: bool) -> bool {
+        self.lock(|state| std::mem::replace(&mut state.is_isolated, is_isolated))
     }
 
     pub(crate) fn identity(&self) -> Identity {
@@ -158,32 +208,122 @@ impl SimHost {
         self.lock(|state| state.seed.child("runtime"))
     }
 
-    /// Crashes the host. Returns false if it was already down; it then needs one more start.
-    pub(crate) fn crash(&self, world: &World) -> bool {
-        let was_up = self.lock(|state| {
-            state.active_crashes += 1;
-            state.life += u32::from(state.active_crashes == 1);
-            state.active_crashes == 1
-        });
-        if was_up {
-            world.sink.emit(Event::Crash { host: self.id });
-            world.network.lose_connections_of(self.id);
-            world.executor.end_host(self.id);
-            for (path, how) in world.disks.crash(self.id) {
-                world.sink.emit(Event::DiskLoss { host: self.id, path: &path, how });
-            }
-        }
-        was_up
+    /// Keeps the host from starting until a matching call of [`start`](Self::start).
+    pub(crate) fn hold(&self) {
+        self.lock(|state| state.holds += 1);
     }
 
-    /// Ends one crash. The host starts after the last one, with a new identity if any of them asked for it.
+    /// Keeps the host from starting until it is [enabled](Self::enable).
+    pub(crate) fn disable(&self) {
+        self.lock(|state| state.is_disabled = true);
+    }
+
+    pub(crate) fn enable(&self, world: &Arc<World>) {
+        self.lock(|state| state.is_disabled = false);
+        self.start_if_free(world);
+    }
+
+    /// Holds the host and cuts its power. Returns false if the power was off.
+    pub(crate) fn crash(&self, world: &World) -> bool {
+        self.hold();
+        self.cut_power(world)
+    }
+
+    /// Ends the process and loses unsynced writes. Returns false if the power was off.
+    pub(crate) fn cut_power(&self, world: &World) -> bool {
+        let before = self.lock(|state| std::mem::replace(&mut state.phase, Phase::PoweredOff));
+        if before == Phase::PoweredOff {
+            return false;
+        }
+
+        world.sink.emit(Event::Crash { host: self.id });
+        if before.is_up() {
+            self.end_life(world);
+        }
+        for (path, how) in world.disks.crash(self.id) {
+            world.sink.emit(Event::DiskLoss { host: self.id, path: &path, how });
+        }
+        true
+    }
+
+    /// Sends SIGKILL. Returns false if the host was down.
+    pub(crate) fn kill(&self, world: &Arc<World>) -> bool {
+        self.stop(world, "is killed")
+    }
+
+    /// Ends only the process, and starts it again unless the host is held or disabled. Returns false if it was down.
+    pub(crate) fn stop(&self, world: &Arc<World>, how: &str) -> bool {
+        if !self.is_up() {
+            return false;
+        }
+
+        self.lock(|state| state.phase = Phase::Stopped);
+        world.sink.emit(Event::Stopped { host: self.id, how });
+        self.end_life(world);
+        self.start_if_free(world);
+        true
+    }
+
+    /// Sends SIGTERM, and kills the process after the grace period. Returns false if no signal was sent.
+    pub(crate) fn terminate(&self, world: &Arc<World>) -> bool {
+        // A supervisor sends it once. Many programs take a second one as an order to skip their shutdown.
+        if self.lock(|state| state.phase != Phase::Running) {
+            return false;
+        }
+        self.lock(|state| state.phase = Phase::Terminating);
+        if !world.executor.terminate(self.id) {
+            return self.stop(world, "is ended by SIGTERM, which it does not handle");
+        }
+
+        let id = self.id;
+        let life = self.life();
+        let grace_period = world.sleep(GRACE_PERIOD);
+        let weak = Arc::downgrade(world);
+        let kill = async move {
+            grace_period.await;
+            let Some(world) = weak.upgrade() else { return };
+            let host = world.host(id);
+            if host.life() == life {
+                host.stop(&world, &format!("is killed, since it still runs {GRACE_PERIOD:?} after SIGTERM"));
+            }
+        };
+        world.executor.spawn(NO_HOST, "grace period".to_owned(), Box::pin(kill));
+        true
+    }
+
+    /// Calls `done` as soon as the process is not shutting down.
+    pub(crate) fn after_termination(&self, done: Callback) {
+        if self.is_terminating() {
+            self.lock(|state| state.on_stop.push(done));
+        } else {
+            done();
+        }
+    }
+
+    fn end_life(&self, world: &World) {
+        self.lock(|state| state.life += 1);
+        world.network.lose_connections_of(self.id);
+        world.executor.end_host(self.id);
+        for done in self.lock(|state| std::mem::take(&mut state.on_stop)) {
+            done();
+        }
+    }
+
+    /// Ends one hold. The host starts after the last one, with a new identity if any of them asked for it.
     pub(crate) fn start(&self, world: &Arc<World>, restart: Restart) {
-        let comes_up = self.lock(|state| {
+        self.lock(|state| {
             state.is_new |= restart == Restart::New;
-            state.active_crashes = state.active_crashes.saturating_sub(1);
-            if state.active_crashes > 0 {
+            state.holds = state.holds.saturating_sub(1);
+        });
+        self.start_if_free(world);
+    }
+
+    fn start_if_free(&self, world: &Arc<World>) {
+        let comes_up = self.lock(|state| {
+            if state.phase.is_up() || state.holds > 0 || state.is_disabled {
                 return false;
             }
+            state.phase = Phase::Running;
             if std::mem::take(&mut state.is_new) {
                 state.identity = draw_identity(&mut state.seed);
                 self.storage.erase();

@@ -16,7 +16,7 @@ use crate::{
     ids::{HostId, NO_HOST},
     network::Stall,
     pipe::StallId,
-    plan::{Fault, FaultKind, Hosts, Timed},
+    plan::{Fault, FaultKind, Hosts, Restart, Timed},
     timer::SimTimer,
     world::World,
 };
@@ -240,6 +240,15 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
                 world.sink.fired(FaultKind::Crash, host.get());
             }
         }
+        Fault::Kill { host } | Fault::Terminate { host } => {
+            let kind = timed.fault.kind();
+            let host = world.host(host.get());
+            host.hold();
+            let has_struck = if kind == FaultKind::Kill { host.kill(world) } else { host.terminate(world) };
+            if has_struck {
+                world.sink.fired(kind, host.id);
+            }
+        }
         Fault::TornStore { host, restart } => world.tear_next_store(host.get(), timed.length, restart),
         Fault::ClockPause { host } => world.host(host.get()).clock.pause(number),
         Fault::CalendarJump { host, seconds } => world.host(host.get()).clock.jump(seconds),
@@ -264,6 +273,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         Fault::Path { host, how } => network.end_path_fault(number, host, how),
         Fault::Udp { .. } => world.udp.end_fault(number),
         Fault::Crash { host, restart } => world.host(host.get()).start(world, restart),
+        Fault::Kill { host } | Fault::Terminate { host } => world.host(host.get()).start(world, Restart::Same),
         Fault::ClockPause { host } => world.host(host.get()).clock.resume(number),
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.stop_drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.stop_lateness(by),

@@ -85,10 +85,10 @@ impl Recorder {
         match event {
             Event::Host { name } => self.add_host(now, name, true),
             Event::Boot { host, .. } => self.boot(now, host),
-            Event::Crash { host } => {
-                if let Some(life) = self.life(host) {
-                    life.to.get_or_insert(now);
-                }
+            Event::Crash { host } => self.end_life(now, host),
+            Event::Stopped { host, how } => {
+                self.note(now, host, Level::Info, how);
+                self.end_life(now, host);
             }
             // The size of a report does not grow with the steps of a run.
             Event::Polled { .. }
@@ -188,6 +188,12 @@ impl Recorder {
             self.omitted += 1;
         }
         lane.lives.push(Span { from: now, to: None });
+    }
+
+    fn end_life(&mut self, now: Instant, host: HostId) {
+        if let Some(life) = self.life(host) {
+            life.to.get_or_insert(now);
+        }
     }
 
     fn connect(&mut self, now: Instant, socket: u64, dialer: HostId, listener: HostId) {

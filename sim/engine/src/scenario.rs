@@ -303,7 +303,10 @@ impl<'p> Run<'p> {
 
     fn play_faults(&self) -> Result<(), Failed> {
         for timed in &self.plan.faults {
-            if let Fault::Crash { host, .. } | Fault::TornStore { host, .. } = timed.fault.unaimed()
+            if let Fault::Crash { host, .. }
+            | Fault::TornStore { host, .. }
+            | Fault::Kill { host }
+            | Fault::Terminate { host } = timed.fault.unaimed()
                 && self.simulation.lacks_program(host)
             {
                 return Err(Failed::NoProgram(timed.fault));
@@ -319,6 +322,7 @@ impl<'p> Run<'p> {
         self.simulation.play(&faults)?;
         self.simulation.run_for(self.plan.heal)?;
         self.simulation.heal_majority();
+        self.simulation.finish_terminations()?;
         let _ = self.healed.set(self.simulation.now());
         // Later faults of the scenario itself do not count for the plan.
         let _ = self.fired.set(self.simulation.faults_fired());

@@ -90,6 +90,7 @@ impl Trace {
             Event::Closed { socket, has_unread } => self.record(Kind::End, now, socket, &[has_unread.into()]),
             Event::Boot { host, life } => self.record(Kind::Boot, now, host.into(), &life.to_be_bytes()),
             Event::Crash { host } => self.record(Kind::Crash, now, host.into(), &[]),
+            Event::Stopped { host, .. } => self.record(Kind::Crash, now, host.into(), b"process"),
             Event::FaultBegins { fault } => self.record(Kind::Fault, now, 0, fault.to_string().as_bytes()),
             Event::FaultEnding { fault } => self.record(Kind::FaultEnd, now, 0, fault.to_string().as_bytes()),
             Event::Note { host, text } => self.record(Kind::Note, now, host.into(), text.as_bytes()),

@@ -1,7 +1,7 @@
 //! The shared state of a simulation.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     io,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
@@ -33,6 +33,8 @@ use crate::{
     udp::Udp,
 };
 
+type Deferred = Box<dyn FnOnce(&Arc<World>) + Send>;
+
 pub(crate) struct World {
     pub(crate) schedule: Arc<Schedule>,
     /// True time.
@@ -56,7 +58,9 @@ struct State {
     tears: BTreeMap<HostId, (Duration, Restart)>,
     /// Hosts whose store was torn in the current step.
     pending_crashes: Vec<HostId>,
-    /// Hosts that are down after a torn store. The code that removes an entry restarts its host.
+    /// The exits and commands of the current step, after which it is empty again.
+    deferred: VecDeque<Deferred>,
+    /// Hosts that are down after a torn store or an exit. The code that removes an entry restarts its host.
     restarts: BTreeMap<u64, (HostId, Restart)>,
     last_restart: u64,
     last_fault: u64,
@@ -82,6 +86,7 @@ impl World {
             provider: Arc::new(RustCrypto),
             tears: BTreeMap::new(),
             pending_crashes: Vec::new(),
+            deferred: VecDeque::new(),
             restarts: BTreeMap::new(),
             last_restart: 0,
             last_fault: 0,
@@ -165,7 +170,7 @@ impl World {
         self.sink.emit(Event::Polled { task, description });
     }
 
-    fn hosts(&self) -> Vec<Arc<SimHost>> {
+    pub(crate) fn hosts(&self) -> Vec<Arc<SimHost>> {
         self.lock(|state| state.hosts.values().cloned().collect())
     }
 
@@ -201,7 +206,7 @@ impl World {
         }
     }
 
-    /// Cancels the pending faults of connections and disks, and restarts the hosts that a torn store crashed.
+    /// Cancels the pending faults of connections and disks, and restarts the hosts that wait for that.
     pub(crate) fn cancel_faults(self: &Arc<Self>) {
         self.network.cancel_faults();
         self.sink.traffic.cancel_watches();
@@ -237,23 +242,38 @@ impl World {
             });
             let Some((host, (length, restart))) = next else { return };
             self.host(host).crash(self);
-            let (world, sleep) = (Arc::downgrade(self), self.sleep(length));
-            let place = self.lock(|state| {
-                state.last_restart += 1;
-                state.restarts.insert(state.last_restart, (host, restart));
-                state.last_restart
-            });
-            self.executor.spawn(
-                NO_HOST,
-                "restart".to_owned(),
-                Box::pin(async move {
-                    sleep.await;
-                    let Some(world) = Weak::upgrade(&world) else { return };
-                    if let Some((host, restart)) = world.lock(|state| state.restarts.remove(&place)) {
-                        world.host(host).start(&world, restart);
-                    }
-                }),
-            );
+            self.start_after(length, host, restart);
+        }
+    }
+
+    /// Ends one hold of a host after `delay`, or when the faults are cancelled.
+    pub(crate) fn start_after(self: &Arc<Self>, delay: Duration, host: HostId, restart: Restart) {
+        let world = Arc::downgrade(self);
+        let sleep = self.sleep(delay);
+        let place = self.lock(|state| {
+            state.last_restart += 1;
+            state.restarts.insert(state.last_restart, (host, restart));
+            state.last_restart
+        });
+        let start = async move {
+            sleep.await;
+            let Some(world) = Weak::upgrade(&world) else { return };
+            if let Some((host, restart)) = world.lock(|state| state.restarts.remove(&place)) {
+                world.host(host).start(&world, restart);
+            }
+        };
+        self.executor.spawn(NO_HOST, "restart".to_owned(), Box::pin(start));
+    }
+
+    /// Runs `work` at the end of this step.
+    pub(crate) fn defer(&self, work: Deferred) {
+        self.lock(|state| state.deferred.push_back(work));
+    }
+
+    /// Must not be called while a task runs.
+    pub(crate) fn run_deferred(self: &Arc<Self>) {
+        while let Some(work) = self.lock(|state| state.deferred.pop_front()) {
+            work(self);
         }
     }
 

@@ -67,7 +67,7 @@ impl Covered {
             self.longest_isolation.as_secs_f64(),
             summary.stats.lost_connections,
             summary.stats.connections,
-            fired(FaultKind::Crash) + fired(FaultKind::TornStore),
+            fired(FaultKind::Crash) + fired(FaultKind::TornStore) + fired(FaultKind::Kill),
         );
         let mut warn = |warning: &str| _ = writeln!(text, "  warning: {warning}");
         let hosts = summary.stats.hosts / summary.runs.max(1);
@@ -102,7 +102,8 @@ impl Covered {
             warn(&format!("no seed had these faults: {}; {advice}", names(&undrawn)));
         }
         let has_lost = summary.stats.lost_connections > 0 && self.longest_partition > KEEP_ALIVE_TIMEOUT;
-        if fired(FaultKind::Partition) > 0 && !has_lost {
+        // A client that isolates a host chooses the length itself.
+        if !requested.is_empty() && fired(FaultKind::Partition) > 0 && !has_lost {
             warn("no partition outlasted a connection, which takes 20 to 35 s by default; let faults last longer");
         }
         if let Some(runs) = summary.coverage().get(UNREAD) {

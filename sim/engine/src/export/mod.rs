@@ -114,6 +114,7 @@ impl Exporter {
             }
             Event::Boot { host, .. } => self.emit(moment, host, format_args!("starts")),
             Event::Crash { host } => self.emit(moment, host, format_args!("goes down")),
+            Event::Stopped { host, how } => self.emit(moment, host, format_args!("{how}")),
             Event::Polled { description: None, .. }
             | Event::TimerExpired
             | Event::Unsent { .. }

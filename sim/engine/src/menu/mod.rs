@@ -221,7 +221,7 @@ impl Menu {
         let is_series = rng.one_in(2);
         let periods = if is_series { series(at, self.length - at, rng) } else { vec![(at, length)] };
         // A supervisor restarts a process at once, and what it has forgotten matters most then.
-        let is_restart = matches!(first, Fault::Crash { .. } | Fault::TornStore { .. }) && rng.one_in(2);
+        let is_restart = first.kind().ends_process() && rng.one_in(2);
         let (moves, is_aimed) = (!rng.one_in(3), !rng.one_in(3));
         for (at, length) in periods {
             let length = if is_restart { rng.short_length(length) } else { length };
@@ -248,8 +248,8 @@ impl Menu {
     fn faults_at_once(&self, kind: FaultKind, nodes: Option<u32>, rng: &mut PlanRng) -> Vec<Fault> {
         use FaultKind::*;
         let on_all_hosts = match kind {
-            // A power failure.
-            Crash | Reboot => rng.one_in(8),
+            // A power failure, or a deployment.
+            Crash | Reboot | Kill | Terminate => rng.one_in(8),
             // These matter on one host only, such as the one that writes, and the menu cannot know which.
             TornStore | DiskFull | ClockDrift | CalendarJump => rng.one_in(2),
             _ => false,
@@ -314,6 +314,8 @@ impl Menu {
             FaultKind::Pause => host.map(|host| Fault::Pause { host }),
             FaultKind::UnevenLinks => Some(Fault::UnevenLinks),
             FaultKind::Reboot => host.map(|host| Fault::Crash { host, restart: Restart::Same }),
+            FaultKind::Kill => host.map(|host| Fault::Kill { host }),
+            FaultKind::Terminate => host.map(|host| Fault::Terminate { host }),
             FaultKind::Loss => udp(UdpFault::Loss(rng.size(100) as u8)),
             FaultKind::Repeat => udp(UdpFault::Repeat(rng.size(100) as u8)),
             FaultKind::Reorder => udp(UdpFault::Reorder(rng.short_length(Duration::from_millis(200)))),

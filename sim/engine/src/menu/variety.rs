@@ -10,7 +10,7 @@ use crate::plan::{Fault, FaultKind, Hosts, Plan, Timed};
 /// One kind can hide the bugs of another: clocks that were ever wrong no longer tie, and a crash clears a bad state.
 const FAMILIES: [&[FaultKind]; 3] = [
     &[FaultKind::Partition, FaultKind::Stall],
-    &[FaultKind::Crash, FaultKind::Reboot, FaultKind::TornStore],
+    &[FaultKind::Crash, FaultKind::Reboot, FaultKind::TornStore, FaultKind::Kill, FaultKind::Terminate],
     &[FaultKind::ClockDrift, FaultKind::CalendarJump, FaultKind::ClockPause],
 ];
 /// The periods of hosts in lockstep, in milliseconds.
@@ -84,7 +84,7 @@ impl Menu {
             let Some(&kind) = rng.choose(&self.aimable_kinds(host, nodes)) else { continue };
             // Some points are reached only once.
             let at = if rng.one_in(8) { Duration::ZERO } else { rng.duration_below(self.length - longest) };
-            let is_restart = kind == FaultKind::Crash && rng.one_in(2);
+            let is_restart = kind.ends_process() && rng.one_in(2);
             let length = if is_restart { rng.short_length(longest) } else { rng.length(longest) };
             let after = if rng.one_in(2) { 0 } else { rng.size(MAX_AIM / 2) as u16 };
             plan.insert(Timed { at, length, fault: Fault::Aimed { host, kind, after, points: Some(rng.points()) } });
@@ -105,6 +105,7 @@ impl Menu {
         if self.can_crash(host) {
             kinds.push(FaultKind::Crash);
         }
+        kinds.extend([FaultKind::Kill, FaultKind::Terminate].into_iter().filter(|kind| self.faults.contains(kind)));
         kinds
     }
 

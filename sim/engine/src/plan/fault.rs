@@ -63,7 +63,9 @@ pub enum Fault {
         /// How the dials fail.
         how: DialFault,
     },
-    /// Kills a host with all its tasks and connections, and restarts it when the fault ends. Lasting.
+    /// Cuts the power of a host, and restarts it when the fault ends. Lasting.
+    ///
+    /// Its tasks and connections end, and unsynced writes can be lost.
     Crash {
         /// The host that crashes.
         host: NonZeroU32,
@@ -147,14 +149,15 @@ pub enum Fault {
     },
     /// Gives each direction between two hosts a latency of its own, from 1/64 of the link's to all of it. Lasting.
     UnevenLinks,
-    /// Isolates, pauses or reboots a host right after it has read or written, and so within an exchange. Lasting.
+    /// Isolates, pauses or stops a host right after it has read or written, and so within an exchange. Lasting.
     ///
     /// The length counts from then. To create this fault, parse a [`Plan`](super::Plan).
     #[non_exhaustive]
     Aimed {
         /// The affected host.
         host: NonZeroU32,
-        /// [`Partition`](FaultKind::Partition), [`Pause`](FaultKind::Pause) or [`Crash`](FaultKind::Crash).
+        /// [`Partition`](FaultKind::Partition), [`Pause`](FaultKind::Pause), [`Crash`](FaultKind::Crash),
+        /// [`Kill`](FaultKind::Kill) or [`Terminate`](FaultKind::Terminate).
         kind: FaultKind,
         /// Number of further reads and writes of the host's sockets that happen first.
         after: u16,
@@ -200,6 +203,24 @@ pub enum Fault {
         host: NonZeroU32,
         /// The change.
         how: PathFault,
+    },
+    /// Kills the process of a host, and restarts it when the fault ends. Lasting.
+    ///
+    /// Unlike in a [crash](Self::Crash), unsynced writes stay. Its sockets are closed, and dials are refused.
+    #[doc(alias = "SIGKILL")]
+    #[non_exhaustive]
+    Kill {
+        /// The affected host.
+        host: NonZeroU32,
+    },
+    /// Sends SIGTERM to the process of a host, and restarts it when both it and the fault have ended. Lasting.
+    ///
+    /// A program without a handler ends at once. One that still runs after 30 s is [killed](Self::Kill).
+    #[doc(alias = "SIGTERM")]
+    #[non_exhaustive]
+    Terminate {
+        /// The affected host.
+        host: NonZeroU32,
     },
 }
 
@@ -277,6 +298,8 @@ impl Fault {
             Self::Udp { how, .. } => how.kind(),
             Self::Path { how, .. } => how.kind(),
             Self::Crash { .. } => FaultKind::Crash,
+            Self::Kill { .. } => FaultKind::Kill,
+            Self::Terminate { .. } => FaultKind::Terminate,
             Self::TornStore { .. } => FaultKind::TornStore,
             Self::ClockPause { .. } => FaultKind::ClockPause,
             Self::CalendarJump { .. } => FaultKind::CalendarJump,
@@ -302,7 +325,11 @@ impl Fault {
 
     /// Returns this fault [aimed](Self::Aimed) at its host's traffic, if it is one that can be.
     pub(crate) fn aimed(self, after: u16) -> Option<Self> {
-        let (Self::Isolate { host } | Self::Pause { host } | Self::Crash { host, restart: Restart::Same }) = self
+        let (Self::Isolate { host }
+        | Self::Pause { host }
+        | Self::Kill { host }
+        | Self::Terminate { host }
+        | Self::Crash { host, restart: Restart::Same }) = self
         else {
             return None;
         };
@@ -335,6 +362,8 @@ impl Fault {
         match kind {
             FaultKind::Partition => Self::Isolate { host },
             FaultKind::Pause => Self::Pause { host },
+            FaultKind::Kill => Self::Kill { host },
+            FaultKind::Terminate => Self::Terminate { host },
             _ => Self::Crash { host, restart: Restart::Same },
         }
     }
@@ -379,7 +408,7 @@ impl Fault {
                 Some("a delay of 0s has no effect")
             }
             // A crash has an effect even if the host restarts immediately.
-            Self::Crash { .. } | Self::TornStore { .. } | Self::Aimed { kind: FaultKind::Crash, .. } => None,
+            fault if fault.kind().ends_process() => None,
             fault if fault.lasts() && length.is_zero() => Some("this fault needs a duration, such as 'for 3s'"),
             _ => None,
         }
@@ -397,6 +426,8 @@ impl Fault {
             Self::Dial { to, .. } => (to, None),
             Self::Crash { host, .. }
             | Self::TornStore { host, .. }
+            | Self::Kill { host }
+            | Self::Terminate { host }
             | Self::ClockPause { host }
             | Self::CalendarJump { host, .. }
             | Self::ClockDrift { host, .. }

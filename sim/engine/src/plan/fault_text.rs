@@ -109,6 +109,8 @@ impl Fault {
             "router-restart" => Self::Path { host: words.host()?, how: PathFault::RouterRestart },
             "slow-link" => Self::Path { host: words.host()?, how: PathFault::SlowLink(bandwidth(words)?) },
             "crash" => Self::Crash { host: words.host()?, restart: words.one_of(&RESTARTS)? },
+            "kill" => Self::Kill { host: words.host()? },
+            "terminate" => Self::Terminate { host: words.host()? },
             "torn-store" => Self::TornStore { host: words.host()?, restart: words.one_of(&RESTARTS)? },
             "clock-pause" => Self::ClockPause { host: words.host()? },
             "calendar-jump" => Self::CalendarJump { host: words.host()?, seconds: signed(words.named("seconds")?)? },
@@ -218,6 +220,8 @@ impl fmt::Display for FaultKind {
             Self::ExtraIp => "extra-ip",
             Self::RouterRestart => "router-restart",
             Self::SlowLink => "slow-link",
+            Self::Kill => "kill",
+            Self::Terminate => "terminate",
         })
     }
 }
@@ -233,6 +237,8 @@ impl fmt::Display for Fault {
             Self::Dial { to, how } => write!(f, "dial {to} {}", name_of(&DIAL_FAULTS, how)),
             Self::Crash { host, restart } => write!(f, "crash {host} {}", name_of(&RESTARTS, restart)),
             Self::TornStore { host, restart } => write!(f, "torn-store {host} {}", name_of(&RESTARTS, restart)),
+            Self::Kill { host } => write!(f, "kill {host}"),
+            Self::Terminate { host } => write!(f, "terminate {host}"),
             Self::ClockPause { host } => write!(f, "clock-pause {host}"),
             Self::CalendarJump { host, seconds } => write!(f, "calendar-jump {host} seconds={seconds}"),
             Self::ClockDrift { host, ppm } => write!(f, "clock-drift {host} ppm={ppm}"),

@@ -83,6 +83,10 @@ pub enum FaultKind {
     RouterRestart,
     /// [`PathFault::SlowLink`].
     SlowLink,
+    /// [`Fault::Kill`].
+    Kill,
+    /// [`Fault::Terminate`].
+    Terminate,
 }
 
 impl FaultKind {
@@ -116,6 +120,11 @@ impl FaultKind {
     /// Returns the kinds of [`PathFault`], which the standard menu lacks.
     pub fn paths() -> Vec<Self> {
         vec![Self::BlockUdp, Self::BlockTcp, Self::NewIp, Self::ExtraIp, Self::RouterRestart, Self::SlowLink]
+    }
+
+    /// Whether the program of its host has to start again.
+    pub(crate) fn ends_process(self) -> bool {
+        matches!(self, Self::Crash | Self::Reboot | Self::TornStore | Self::Kill | Self::Terminate)
     }
 
     /// Whether it affects only TCP.

@@ -81,6 +81,8 @@ fn fault() -> impl Strategy<Value = Fault> {
         (host(), any::<i32>()).prop_map(|(host, ppm)| Fault::ClockDrift { host, ppm }),
         (host(), duration()).prop_map(|(host, by)| Fault::LateTimers { host, by }),
         host().prop_map(|host| Fault::SpuriousWakes { host }),
+        host().prop_map(|host| Fault::Kill { host }),
+        host().prop_map(|host| Fault::Terminate { host }),
         host().prop_map(|host| Fault::DiskFull { host }),
         (host(), duration()).prop_map(|(host, by)| Fault::SlowDisk { host, by }),
     ]

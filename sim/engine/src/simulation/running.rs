@@ -9,6 +9,7 @@ use std::{
 use super::{Simulation, sweeper::Sweeper};
 use crate::{
     event::Event,
+    host::GRACE_PERIOD,
     ids::{MAIN, NO_HOST},
     invariant::{Broken, NO_PANICS},
     panics,
@@ -81,9 +82,10 @@ impl Simulation {
         Err(Stalled::Endless { tasks: self.live_tasks() })
     }
 
-    /// Handles the crashes and panics that the last poll caused.
+    /// Handles the crashes, exits and panics that the last poll caused.
     fn clean_up(&self, is_panic_fatal: bool) {
         self.world.run_pending_crashes();
+        self.world.run_deferred();
         if is_panic_fatal && self.world.executor.has_panics() {
             self.blame_panics();
         }
@@ -120,6 +122,13 @@ impl Simulation {
             }
             self.run_for(left.min(every.max(Duration::from_nanos(1))))?;
         }
+    }
+
+    /// Runs the simulation until the processes that have got SIGTERM have ended.
+    pub(crate) fn finish_terminations(&self) -> Result<(), Stalled> {
+        let have_ended = || !self.world.hosts().iter().any(|host| host.is_terminating());
+        self.run_until(GRACE_PERIOD, Duration::from_millis(100), have_ended)?;
+        Ok(())
     }
 
     fn check(&self, step: u64, all: bool) -> Result<(), Broken> {

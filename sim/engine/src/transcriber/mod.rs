@@ -74,9 +74,10 @@ impl Transcriber {
 
             Event::FaultBegins { fault } => self.fault(now, LineKind::FaultBegins, fault),
             // The restart that follows says the same.
-            Event::FaultEnding { fault: Fault::Crash { .. } } => {}
+            Event::FaultEnding { fault: Fault::Crash { .. } | Fault::Kill { .. } | Fault::Terminate { .. } } => {}
             Event::FaultEnding { fault } if fault.lasts() => self.fault(now, LineKind::FaultEnds, fault),
             Event::Crash { host } => self.line(now, LineKind::Effect, &[host], "goes down"),
+            Event::Stopped { host, how } => self.line(now, LineKind::Effect, &[host], how),
             Event::Boot { host, life: 1.. } => self.line(now, LineKind::Effect, &[host], "starts again"),
             Event::DiskLoss { host, path, how } => {
                 self.line(now, LineKind::Log(Level::Warning), &[host], &format!("the crash {how} {}", path.display()));
