@@ -48,8 +48,10 @@ struct FaultFields {
 #[pymethods]
 impl Plan {
     #[new]
-    fn new(text: &str) -> PyResult<Self> {
+    #[pyo3(signature = (text, names = None))]
+    fn new(text: &str, names: Option<Vec<String>>) -> PyResult<Self> {
         let plan = text.parse::<plan::Plan>().map_err(|error| PyValueError::new_err(error.to_string()))?;
+        let plan = plan.with_numbers(&borrowed(&names.unwrap_or_default())).map_err(PyValueError::new_err)?;
         if plan.link != playable_link(plan.link) {
             return Err(PyValueError::new_err("of a link, only latency and jitter are simulated in Python"));
         }

@@ -143,6 +143,7 @@ impl fmt::Display for WithNames<'_> {
                 "a failing plan, with {left} of {all} faults, not proven smallest: gave up after {plays} plays:"
             )?;
         }
-        plan.with_names(names).lines().try_for_each(|line| writeln!(f, "  {line}"))
+        let text = plan.with_names(names) + &plan.footnotes();
+        text.lines().try_for_each(|line| writeln!(f, "  {line}"))
     }
 }

@@ -17,6 +17,7 @@ use crate::{
     invariant::NO_PANICS,
     panics,
     plan::{FaultKind, Plan, fault_with_names},
+    quiet::quietly,
     report::{Report, escape},
     sandbox::{Explanation, Job, Output, Played},
     scenario::transport_of,
@@ -92,13 +93,26 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
 
 /// Works like [`play`], and describes the run for people. `command` is the one that replays it.
 pub fn play_explained(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Explanation) {
-    let until = |last_step| without_export(scenario, plan, &Job::Explain { command: command.to_owned(), last_step });
-    let mut played = until(u64::MAX);
+    let explain_until = |last_step, adds_logger| {
+        without_export(scenario, plan, &Job::Explain { command: command.to_owned(), last_step, adds_logger })
+    };
+    let mut last_step = u64::MAX;
+    let mut played = explain_until(last_step, false);
     // A history is checked at the end of a run, when the transcript has long dropped the events before its violation.
     if let Err(Failed::Stalled(Stalled::Broken(broken))) = &played.outcome.result
         && broken.step < played.outcome.stats.steps
     {
-        played = until(broken.step);
+        last_step = broken.step;
+        played = explain_until(last_step, false);
+    }
+
+    // The crate `log` takes one logger for good, so ours would make the program's own setup fail. It is added only
+    // once the program is known to have none. It can still change the run, since arguments of `log!` are now evaluated.
+    if played.lacks_logger {
+        let logged = quietly(|| explain_until(last_step, true));
+        if logged.outcome == played.outcome {
+            played = logged;
+        }
     }
     (played.outcome, played.explanation.expect("the job asks for it"))
 }
@@ -161,7 +175,7 @@ pub fn perform(
     let export = simulation.take_export();
     tear_down(simulation, &mut outcome);
 
-    let mut played = Played { outcome, report: None, explanation: None, exported: None };
+    let mut played = Played { outcome, report: None, explanation: None, exported: None, lacks_logger: false };
     let report = |command| complete(recording.expect("it was started above"), scenario, &played.outcome, command);
     match job {
         Job::Play => {}
@@ -188,7 +202,7 @@ fn complete(mut recording: Report, scenario: &dyn Scenario, outcome: &Outcome, c
     Report {
         scenario: scenario.name().to_owned(),
         seed: outcome.plan.seed,
-        plan: outcome.plan.with_legend(&names),
+        plan: outcome.plan.with_legend(&names) + &outcome.plan.footnotes(),
         command: command.to_owned(),
         failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
         ..recording
@@ -213,6 +227,8 @@ fn write_footer(out: &mut Output, outcome: &Outcome) -> io::Result<()> {
 }
 
 fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Simulation) {
+    let numbered = plan.with_numbers(&scenario.host_names());
+    let plan = numbered.as_ref().unwrap_or(plan);
     let nodes = plan.nodes.unwrap_or_else(|| scenario.nodes());
     let mut run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.transport = transport_of(scenario, plan.seed);
@@ -221,7 +237,10 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
     if scenario.sandbox().is_some() {
         run.simulation.stop_at_standstill();
     }
-    let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
+    let result = catch_unwind(AssertUnwindSafe(|| match &numbered {
+        Ok(_) => scenario.play(&run).and_then(|()| run.confirm()),
+        Err(why) => Err(Failed::Unmet { wish: "the plan fits the scenario".to_owned(), why: why.clone() }),
+    }));
     let result = result.unwrap_or_else(|payload| {
         let message = run.simulation.log_panic(&panics::describe(&*payload));
         Err(Failed::Panicked(message))

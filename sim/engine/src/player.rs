@@ -16,7 +16,7 @@ use crate::{
     ids::{HostId, NO_HOST},
     network::Stall,
     pipe::StallId,
-    plan::{Fault, FaultKind, Hosts, Restart, Timed},
+    plan::{Fault, FaultKind, Hosts, Restart, Timed, number_hosts},
     timer::SimTimer,
     world::World,
 };
@@ -57,7 +57,7 @@ impl Player {
     pub(crate) fn new(world: &Arc<World>, faults: &[Timed]) -> Result<Arc<Self>, Unplayable> {
         let start = world.schedule.now();
         let mut cues = Vec::with_capacity(2 * faults.len());
-        for timed in faults {
+        for timed in &with_numbers(world, faults)? {
             if timed.fault.hosts().any(|host| world.find_host(host.get()).is_none()) {
                 return Err(Unplayable(timed.fault));
             }
@@ -212,6 +212,17 @@ impl Player {
     }
 }
 
+/// Replaces names in faults that do not come from a scenario's plan.
+fn with_numbers(world: &World, faults: &[Timed]) -> Result<Vec<Timed>, Unplayable> {
+    let hosts = world.hosts();
+    let names = Vec::from_iter(hosts.iter().map(|host| host.name.as_str()));
+    let mut numbered = Vec::new();
+    for timed in faults {
+        numbered.extend(number_hosts(timed, &names).map_err(|_| Unplayable(timed.fault))?);
+    }
+    Ok(numbered)
+}
+
 fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
     let (network, now) = (&world.network, world.schedule.now());
     match timed.fault {
@@ -256,7 +267,7 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
         Fault::FailPoint { points, percent } => world.fail_points.begin_fault(number, points, percent),
         Fault::Unhealed { .. } => begin(world, number, &Timed { fault: timed.fault.unaimed(), ..timed.clone() }),
-        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } | Fault::Lockstep { .. } => {}
+        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } | Fault::Lockstep { .. } | Fault::Named { .. } => {}
         Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.begin_fault(number, timed.fault),
     }
 }
@@ -287,6 +298,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         | Fault::Tamper { .. }
         | Fault::CalendarJump { .. }
         | Fault::Aimed { .. }
+        | Fault::Named { .. }
         | Fault::SpuriousWakes { .. } => {}
     }
 }

@@ -133,7 +133,7 @@ impl Recorder {
                     recorded.to = Some(now);
                 }
             }
-            Event::Fired { kind, from, to } => self.fired(kind, from, to),
+            Event::Fired { kind, from, to } => self.fired(now, kind, from, to),
             Event::Healed => self.heal = Some(now),
             Event::Note { host, text } => self.note(now, host, Level::Info, text),
             Event::Log { host, level, text } => self.note(now, host, level, text),
@@ -246,12 +246,17 @@ impl Recorder {
     /// Attributes an effect to the latest matching fault, preferably an active one.
     ///
     /// Some faults take effect after their end, such as a reset after N bytes.
-    fn fired(&mut self, kind: FaultKind, from: HostId, to: HostId) {
+    fn fired(&mut self, now: Instant, kind: FaultKind, from: HostId, to: HostId) {
         let may_be =
             |recorded: &&mut RecordedFault| recorded.fault.kind() == kind && affects(&recorded.fault, from, to);
         let candidates = self.faults.iter_mut().rev().filter(may_be);
         // Of equal candidates, `min_by_key` returns the first, which is the latest here.
         if let Some(recorded) = candidates.min_by_key(|recorded| recorded.to.is_some()) {
+            // A reset waits for its bytes, which can take minutes.
+            if kind == FaultKind::Reset && recorded.fired == 0 {
+                recorded.from = now;
+                recorded.to = recorded.to.map(|_| now);
+            }
             recorded.fired += 1;
         }
     }

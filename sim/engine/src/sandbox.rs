@@ -39,6 +39,8 @@ pub enum Job {
     Explain {
         /// The last step whose messages and log lines are shown.
         last_step: u64,
+        /// Whether the sandbox installs a logger for the crate `log`.
+        adds_logger: bool,
         /// The command that replays the run.
         command: String,
     },
@@ -53,6 +55,8 @@ pub struct Played {
     pub(crate) report: Option<Report>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) exported: Option<Exported>,
+    /// The run has installed no logger for the crate `log`, and its sandbox could add one.
+    pub lacks_logger: bool,
 }
 
 impl Played {

@@ -22,12 +22,15 @@ pub(crate) fn subscriber() -> Dispatch {
         return installed;
     }
 
+    let lines = fmt::layer().without_time().with_ansi(false).with_writer(Log(report::Level::Info));
+    Dispatch::new(tracing_subscriber::registry().with(lines).with(filter()))
+}
+
+pub(crate) fn filter() -> Targets {
     let requested =
         env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty()).and_then(|filter| filter.parse().ok());
     // The timeline already shows the connections that Septa would log.
-    let filter = requested.unwrap_or(Targets::new().with_default(Level::INFO).with_target("septa_", Level::WARN));
-    let lines = fmt::layer().without_time().with_ansi(false).with_writer(Log(report::Level::Info));
-    Dispatch::new(tracing_subscriber::registry().with(lines).with(filter))
+    requested.unwrap_or(Targets::new().with_default(Level::INFO).with_target("septa_", Level::WARN))
 }
 
 /// Writes to the terminal itself, because `cargo test` hides what `eprint!` writes in a test that passes.

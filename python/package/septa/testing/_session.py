@@ -109,7 +109,7 @@ class Session:
         if len(data) > MAX_PLAN_SIZE:
             raise ValueError(f"{path} is too long for a plan")
         try:
-            plan = Plan(data.decode())
+            plan = Plan(data.decode(), self._test.names)
         except ValueError as error:
             raise ValueError(printable(f"{path}: {error}")) from None
 

@@ -6,6 +6,7 @@ mod difference;
 mod files;
 mod options;
 mod points;
+mod progress;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,8 @@ use std::{
 
 use self::{
     options::{Options, USAGE},
-    session::{Caller, Session},
+    progress::Progress,
+    session::{Caller, Session, tell},
 };
 use crate::{output_file::quoted, scenario::Scenario};
 
@@ -34,7 +36,8 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 
 /// Runs a scenario with each of these seeds, several at once, and prints what they have covered.
 ///
-/// Some of the seeds that pass are played again, to prove that the application is deterministic.
+/// Some of the seeds that pass are played again, to prove that the application is deterministic. A check that takes
+/// more than 10 s shows its progress on stderr.
 ///
 /// The environment can change what is run. It applies to every check, so name one test when you set a plan or a file.
 ///
@@ -75,7 +78,7 @@ pub fn check_with(
 ) -> Result<(), String> {
     let options = &Options::of_environment(environment)?;
     files::check(options)?;
-    Session { scenario, options, caller: &Caller::Test(test_command()), tell }.run(seeds)
+    Session { scenario, options, caller: &Caller::Test(test_command()), tell, progress: Progress::default() }.run(seeds)
 }
 
 /// The command that runs the test of the current thread, as far as it is known.
@@ -86,11 +89,6 @@ fn test_command() -> String {
     let flags = if has_ignored { "--exact --include-ignored" } else { "--exact" };
     let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name} -- {flags}"));
     format!("cargo test{package}{}", test.unwrap_or_default())
-}
-
-/// Writes to the terminal itself, because `cargo test` hides what `eprint!` writes in a test that passes.
-fn tell(text: &str) {
-    let _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Is a whole program that [checks](check()) scenarios, with options for seeds, shards, a time budget and files.
@@ -138,7 +136,8 @@ fn main_with(
     options.budget = options.budget.map(|budget| budget / u32::try_from(chosen.len()).unwrap_or(u32::MAX));
     let mut failed = Vec::new();
     for scenario in chosen {
-        if let Err(failure) = (Session { scenario, options: &options, caller, tell }).run(DEFAULT_SEEDS) {
+        let session = Session { scenario, options: &options, caller, tell, progress: Progress::default() };
+        if let Err(failure) = session.run(DEFAULT_SEEDS) {
             tell(&format!("{failure}\n\n"));
             failed.push(scenario.name());
             // The named files keep the first failure.

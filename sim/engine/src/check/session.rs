@@ -1,13 +1,20 @@
 //! Plays the seeds or the plan of one scenario, and explains the result.
 #![allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that ends a campaign")]
 
-use std::{collections::BTreeMap, ops::Range, path::Path, time::Instant};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write},
+    ops::Range,
+    path::Path,
+    time::Instant,
+};
 
 use super::{
     advice,
     covered::Covered,
     difference, files,
     options::{Options, variable},
+    progress::{FIRST_INTERVAL, Progress},
 };
 use crate::{
     Campaign, Failed, Failure, Findings, Outcome, Scenario,
@@ -35,14 +42,18 @@ pub(super) struct Session<'s> {
     pub(super) caller: &'s Caller,
     /// Receives what is worth knowing besides a failure.
     pub(super) tell: &'s dyn Fn(&str),
+    pub(super) progress: Progress,
 }
 
 impl Session<'_> {
     /// Plays what the options say, or else `seeds`. The error explains the failure.
     pub(super) fn run(&self, seeds: Range<u64>) -> Result<(), String> {
+        self.progress.set("playing the first run");
+        let name = self.scenario.name();
+        let check = || self.progress.show_during(name, FIRST_INTERVAL, &tell, || self.run_chosen(seeds.clone()));
         match self.scenario.sandbox() {
-            Some(sandbox) => sandbox.check(self.scenario, &|| self.run_chosen(seeds.clone())),
-            None => self.run_chosen(seeds),
+            Some(sandbox) => sandbox.check(self.scenario, &check),
+            None => check(),
         }
     }
 
@@ -57,6 +68,8 @@ impl Session<'_> {
                     return Err(format!("{} is a plan of the scenario {other}, not of {name}", file.display()));
                 }
                 self.check_nodes(plan.nodes)?;
+                let plan =
+                    plan.with_numbers(&scenario.host_names()).map_err(|why| format!("{}: {why}", file.display()))?;
                 Plan { scenario: Some(name.to_owned()), ..plan }
             }
             (None, seed) => {
@@ -93,7 +106,13 @@ impl Session<'_> {
         let mut covered = Covered::new(menu.clone());
         let mut lowest = BTreeMap::new();
         let deadline = options.budget.and_then(|budget| Instant::now().checked_add(budget));
+
+        let progress = &self.progress;
+        let of_all = if deadline.is_some() { String::new() } else { format!(" of {}", campaign.len()) };
+        let mut played = 0_u64;
         let Findings { mut summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, _| {
+            played += 1;
+            progress.set(format!("{played}{of_all} seeds are played"));
             covered.add(outcome);
             lowest.insert(outcome.plan.seed, outcome.clone());
             if lowest.len() > MAX_REPLAYS {
@@ -115,12 +134,16 @@ impl Session<'_> {
         (self.tell)(&format!("{name}: {runs} seeds passed; {replays} were played again, and were the same\n{covered}"));
         self.show(&first)?;
         summary.faults.retain(|kind, _| scenario.requires_effect(*kind, &menu));
+        self.progress.set("trying the faults that had no effect in further seeds");
         let idle = campaign.confirm_never_fired(scenario, &summary, deadline);
         untested(&idle, &summary.never_seen()).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))
     }
 
     /// Fails if a run has failed, or if it has passed but differs when it is played again.
     fn judge(&self, outcome: Outcome) -> Result<(), String> {
+        let activity = if outcome.result.is_ok() { "replaying" } else { "shrinking the failure of" };
+        self.progress.set(format!("{activity} seed {}", outcome.plan.seed));
+
         let failure = match outcome.result {
             Ok(()) => Failure::of_replay(self.scenario, &outcome),
             Err(_) => Some(Failure::shrink(self.scenario, outcome)),
@@ -188,6 +211,11 @@ impl Session<'_> {
             }
         }
     }
+}
+
+/// Writes to the terminal itself, because `cargo test` hides what `eprint!` writes in a test that passes.
+pub(super) fn tell(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Describes what the scenario claims to test and has not.

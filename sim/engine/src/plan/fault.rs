@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{hosts::Hosts, kind::FaultKind, path::PathFault, points::Points};
+use super::{hosts::Hosts, kind::FaultKind, named::NamedText, path::PathFault, points::Points};
 use crate::site::SiteKind;
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
@@ -222,6 +222,10 @@ pub enum Fault {
         /// The affected host.
         host: NonZeroU32,
     },
+    /// A line whose hosts have names. It is replaced when it is played, since only a scenario knows their numbers.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    Named { text: NamedText, kind: FaultKind, lasts: bool },
 }
 
 /// A way to disturb datagrams.
@@ -290,7 +294,7 @@ impl Fault {
             Self::Pause { .. } | Self::Lockstep { .. } => FaultKind::Pause,
             Self::FailPoint { .. } => FaultKind::FailPoint,
             Self::UnevenLinks => FaultKind::UnevenLinks,
-            Self::Aimed { kind, .. } | Self::Unhealed { kind, .. } => *kind,
+            Self::Aimed { kind, .. } | Self::Unhealed { kind, .. } | Self::Named { kind, .. } => *kind,
             Self::Reset { .. } => FaultKind::Reset,
             Self::Fin { .. } => FaultKind::Fin,
             Self::Tamper { how, .. } => how.kind(),
@@ -319,6 +323,7 @@ impl Fault {
                 | Self::Fin { .. }
                 | Self::Tamper { .. }
                 | Self::CalendarJump { .. }
+                | Self::Named { lasts: false, .. }
                 | Self::Path { how: PathFault::RouterRestart, .. }
         )
     }
@@ -420,7 +425,7 @@ impl Fault {
         let (one, other) = match *self {
             Self::Split { one, other, .. } => return Vec::from_iter(one.iter().chain(other.iter())).into_iter(),
             Self::Lockstep { hosts, .. } => return Vec::from_iter(hosts.iter()).into_iter(),
-            Self::UnevenLinks | Self::FailPoint { .. } => return Vec::new().into_iter(),
+            Self::UnevenLinks | Self::FailPoint { .. } | Self::Named { .. } => return Vec::new().into_iter(),
             Self::Stall { from, to } | Self::Fin { from, to } | Self::Tamper { from, to, .. } => (from, Some(to)),
             Self::Partition { one, other } | Self::Reset { one, other, .. } => (one, Some(other)),
             Self::Dial { to, .. } => (to, None),

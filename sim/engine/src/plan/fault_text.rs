@@ -1,11 +1,12 @@
 //! Parses and formats faults.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use super::{
     fault::{DialFault, Fault, Restart, Tamper, UdpFault},
     hosts::{self, Hosts},
     kind::FaultKind,
+    named::{self, NamedText},
     path::PathFault,
     points::Points,
     text::{Words, Written, duration, name_of, number},
@@ -24,8 +25,48 @@ const MAX_SIDES: usize = 64;
 const RESTARTS: [(&str, Restart); 2] = [("same", Restart::Same), ("new", Restart::New)];
 
 impl Fault {
-    /// Parses the faults of one line. Only a split or a lockstep can need several.
-    pub(super) fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
+    /// Parses the text after the times of a line. Only a split or a lockstep can need several faults.
+    pub(super) fn parse(text: &str, length: Duration) -> Result<Vec<Self>, String> {
+        if named::has_names(text) {
+            return Ok(vec![Self::parse_named(text, length)?]);
+        }
+
+        let mut words = Words::new(text);
+        let faults = Self::read(&mut words)?;
+        if let Some(why) = faults.iter().find_map(|fault| fault.why_ineffective(length)) {
+            return Err(why.to_owned());
+        }
+        words.end()?;
+        Ok(faults)
+    }
+
+    /// Checks all but the names, by numbering them in the order in which they appear.
+    fn parse_named(text: &str, length: Duration) -> Result<Self, String> {
+        let mut numbers = BTreeMap::new();
+        let numbered = named::with_numbers(text, |name| {
+            let next = numbers.len() + 1;
+            Ok(*numbers.entry(name).or_insert(next))
+        })?;
+
+        let in_context = |why| format!("{why} ('{text}' was read as '{}')", numbered.trim_end());
+        let first = Self::parse(&numbered, length).map_err(in_context)?[0];
+        Ok(Self::Named { text: NamedText::new(text.to_owned()), kind: first.kind(), lasts: first.lasts() })
+    }
+
+    /// Explains the `after=N` in the text of this fault, if it has one.
+    pub(crate) fn explain_after(&self) -> Option<&'static str> {
+        match self {
+            Self::Reset { .. } | Self::Tamper { .. } => {
+                Some("after=N: the fault strikes a connection once N more bytes were sent in one direction")
+            }
+            Self::Aimed { after: 1.., .. } => {
+                Some("after=N: the fault strikes a host once it has read or written its sockets N more times")
+            }
+            _ => None,
+        }
+    }
+
+    fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
         if words.skip("split") {
             return Self::read_split(&words.rest());
         }
@@ -258,6 +299,7 @@ impl fmt::Display for Fault {
             Self::Aimed { after: 0, points: Some(points), .. } => write!(f, "{} {points}", self.unaimed()),
             Self::Aimed { after, points: Some(points), .. } => write!(f, "{} after={after} {points}", self.unaimed()),
             Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
+            Self::Named { text, .. } => text.fmt(f),
             Self::UnevenLinks => f.write_str("uneven-links"),
             Self::Udp { host, how } => write!(f, "udp {host} {how}"),
             Self::Path { host, how: PathFault::SlowLink(rate) } => write!(f, "slow-link {host} bandwidth={rate}"),

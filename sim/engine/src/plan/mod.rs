@@ -26,11 +26,15 @@
 //! Each line is one statement; empty lines and those that begin with `#` are ignored. Faults can be in any order. All
 //! of them must begin before the plan heals. Without a `heal` line, it heals one second after the last fault has ended.
 //! Faults without any effect are refused: those with no duration or amount, or between a host and itself.
+//!
+//! A fault can name its hosts, as in `split a, b -> c`, so the plan that a failure prints can be pasted. The names are
+//! looked up when the plan is played. Until then, [`Fault::hosts`] of such a fault is empty.
 
 mod fault;
 mod fault_text;
 mod hosts;
 mod kind;
+mod named;
 mod names;
 mod path;
 mod points;
@@ -46,6 +50,7 @@ pub use hosts::Hosts;
 pub use kind::FaultKind;
 #[doc(hidden)]
 pub use names::fault_with_names;
+pub(crate) use names::number_hosts;
 pub use path::PathFault;
 pub use points::Points;
 use text::{Words, Written, name_of};
@@ -151,8 +156,8 @@ impl Plan {
             "at" => {
                 let at = words.duration()?;
                 let length = if words.skip("for") { words.duration()? } else { Duration::ZERO };
-                for fault in Fault::read(&mut words)? {
-                    fault.why_ineffective(length).map_or(Ok(()), |why| Err(why.to_owned()))?;
+                let text = Vec::from_iter(words.remaining()).join(" ");
+                for fault in Fault::parse(&text, length)? {
                     self.faults.push(Timed { at, length, fault });
                 }
             }

@@ -1,18 +1,42 @@
-//! Shows plans with the names of their hosts. `names[0]` is the name of host 1.
+//! Converts between the numbers of hosts and their names. `names[0]` is the name of host 1.
 
-use super::{Plan, hosts};
+use std::collections::BTreeSet;
+
+use super::{Fault, Plan, Timed, hosts, named};
 
 impl Plan {
-    /// Returns the text of the plan with names in place of numbers. It is for people, and cannot be parsed.
+    /// Returns the text of the plan with names in place of numbers.
     #[doc(hidden)]
     pub fn with_names(&self, names: &[&str]) -> String {
+        let written = Vec::from_iter(names.iter().map(|name| named::written(name)));
+        let names = Vec::from_iter(written.iter().map(String::as_str));
+
         let mut text = Self { faults: Vec::new(), ..self.clone() }.to_string();
         for timed in &self.faults {
             let fault = timed.fault.to_string();
-            text += &timed.to_string().replace(&fault, &fault_with_names(&fault, names));
+            text += &timed.to_string().replace(&fault, &fault_with_names(&fault, &names));
             text.push('\n');
         }
         text
+    }
+
+    /// Returns the plan with numbers in place of names.
+    ///
+    /// # Errors
+    /// A name is not that of exactly one host.
+    #[doc(hidden)]
+    pub fn with_numbers(&self, names: &[&str]) -> Result<Self, String> {
+        let mut faults = Vec::new();
+        for timed in &self.faults {
+            faults.extend(number_hosts(timed, names)?);
+        }
+        Ok(Self { faults, ..self.clone() })
+    }
+
+    /// Returns comment lines that explain the parameters of its faults.
+    pub(crate) fn footnotes(&self) -> String {
+        let notes = BTreeSet::from_iter(self.faults.iter().filter_map(|timed| timed.fault.explain_after()));
+        notes.iter().map(|note| format!("# {note}\n")).collect()
     }
 
     /// Returns the text of the plan, followed by a comment with the name of each host.
@@ -24,6 +48,22 @@ impl Plan {
         }
         text
     }
+}
+
+/// Returns the faults that a fault with names stands for. Any other fault is returned as it is.
+pub(crate) fn number_hosts(timed: &Timed, names: &[&str]) -> Result<Vec<Timed>, String> {
+    let Fault::Named { text, .. } = timed.fault else { return Ok(vec![timed.clone()]) };
+    let numbered = named::with_numbers(text.0, |name| {
+        let mut matching = (1..).zip(names).filter(|(_, other)| named::quoted(other) == name);
+        match (matching.next(), matching.next()) {
+            (Some((number, _)), None) => Ok(number),
+            (Some(_), Some(_)) => Err(format!("'{text}': several hosts are named {name}; use numbers")),
+            (None, _) if names.is_empty() => Err(format!("'{text}': the scenario has no `host_names`; use numbers")),
+            (None, _) => Err(format!("'{text}': no host is named {name}; the names are {names:?}")),
+        }
+    })?;
+    let faults = Fault::parse(&numbered, timed.length)?;
+    Ok(faults.into_iter().map(|fault| Timed { fault, ..*timed }).collect())
 }
 
 /// Replaces the numbers of hosts in the text of a fault, where they are always the second word.

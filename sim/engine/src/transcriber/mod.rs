@@ -20,7 +20,7 @@ use crate::{
     event::Event,
     export::Sealed,
     ids::{HostId, end_of, index_of},
-    plan::Fault,
+    plan::{Fault, FaultKind},
     report::{
         Level,
         transcript::{Line, LineKind, Transcript},
@@ -72,6 +72,12 @@ impl Transcriber {
             Event::Note { host, text } => self.line(now, LineKind::Log(Level::Info), &[host], text),
             Event::Log { host, level, text } => self.line(now, LineKind::Log(level), &[host], text),
 
+            // A reset waits for its bytes, so it is shown when it strikes.
+            Event::FaultBegins { fault: Fault::Reset { .. } } => {}
+            Event::Fired { kind: FaultKind::Reset, from, to } => {
+                let [one, other] = [from.min(to), from.max(to)];
+                self.line(now, LineKind::FaultBegins, &[one, other], &format!("reset {one}-{other}"));
+            }
             Event::FaultBegins { fault } => self.fault(now, LineKind::FaultBegins, fault),
             // The restart that follows says the same.
             Event::FaultEnding { fault: Fault::Crash { .. } | Fault::Kill { .. } | Fault::Terminate { .. } } => {}

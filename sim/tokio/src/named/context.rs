@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    num::NonZeroU32,
     ops::Range,
     pin::{Pin, pin},
     sync::{
@@ -16,11 +17,15 @@ use std::{
 use septa_core::{AnyError, Identity, Instant, Multiaddr, PeerId, SeedStream};
 use septa_driver::{Disk, Node, NodeBuilder, Runtime, Storage, adapter::SimulatedHost, runtime::Elapsed};
 use septa_sim_engine::{
-    Boot,
+    Boot, Command,
     history::{Checkable, History},
 };
 
-use super::{progress::Progress, shared::Shared, signal::Signal};
+use super::{
+    progress::{Progress, STARTUP},
+    shared::Shared,
+    signal::Signal,
+};
 use crate::host::Host;
 
 pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync>;
@@ -28,6 +33,8 @@ pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + S
 /// The state that all hosts of one run have in common.
 pub(super) struct Common {
     pub(super) peers: BTreeMap<String, (PeerId, Multiaddr)>,
+    /// The name of each member, beginning with host 1, and whether it can go down.
+    pub(super) roster: Vec<(String, bool)>,
     pub(super) configure: Configure,
     pub(super) progress: Progress,
     /// Weak, because a shared value can hold a [`Context`].
@@ -144,17 +151,22 @@ impl Context {
 
     #[track_caller]
     fn find(&self, name: &str) -> &(PeerId, Multiaddr) {
-        let peers = &self.0.common.peers;
-        match peers.get(name) {
+        match self.0.common.peers.get(name) {
             Some(found) => found,
-            None => panic!("the test has no host named {name:?}; its names are {:?}", peers.keys()),
+            None => self.unknown(name),
         }
+    }
+
+    #[track_caller]
+    fn unknown(&self, name: &str) -> ! {
+        panic!("the test has no host named {name:?}; its names are {:?}", self.0.common.peers.keys())
     }
 
     /// Starts the faults, unless they have begun, and waits until they have ended.
     ///
     /// Afterwards every host is up and the network works. Connections may be gone, and a node whose dials have failed
-    /// may still wait before the next one. The exception is the [minority](Self::minority), if the test has one.
+    /// may still wait before the next one. The exceptions are the [minority](Self::minority), hosts that have exited,
+    /// and those that a program has [stopped](Self::crash) or [isolated](Self::isolate).
     pub async fn chaos(&self) {
         self.progress().chaos_requested.set();
         self.progress().chaos_ended.wait().await;
@@ -181,6 +193,80 @@ impl Context {
         self.chaos().await;
         self.progress().heal_requested.set();
         self.progress().healed.wait().await;
+    }
+
+    /// Cuts the power of a host, which can lose its unsynced writes. It stays down until [`restart`](Self::restart).
+    ///
+    /// This and the methods that follow work at any time, also with `.faults([])`. They return when they have taken
+    /// effect. The end of the drawn faults does not undo them, and shrinking does not remove them.
+    ///
+    /// # Panics
+    /// Panics if the test has no such name, or if it is that of a client.
+    pub async fn crash(&self, host: &str) {
+        self.command(host, Command::Crash, "cuts the power of").await;
+    }
+
+    /// Kills the process of a host, which keeps its unsynced writes. It stays down until [`restart`](Self::restart).
+    ///
+    /// # Panics
+    /// Panics if the test has no such name, or if it is that of a client.
+    #[doc(alias = "SIGKILL")]
+    pub async fn kill(&self, host: &str) {
+        self.command(host, Command::Kill, "kills").await;
+    }
+
+    /// Sends SIGTERM to a host, and waits until it has ended. It stays down until [`restart`](Self::restart).
+    ///
+    /// A program without a handler ends at once. One that still runs after 30 s is killed.
+    ///
+    /// # Panics
+    /// Panics if the test has no such name, or if it is that of a client.
+    #[doc(alias = "SIGTERM")]
+    pub async fn terminate(&self, host: &str) {
+        self.command(host, Command::Terminate, "sends SIGTERM to").await;
+    }
+
+    /// Starts a host again, and waits 100 ms so that it can listen. A running host is [killed](Self::kill) first.
+    ///
+    /// If a drawn fault keeps the host down, it starts only when that fault ends.
+    ///
+    /// # Panics
+    /// Panics if the test has no such name, or if it is that of a client.
+    #[doc(alias = "bounce")]
+    pub async fn restart(&self, host: &str) {
+        self.command(host, Command::Restart, "restarts").await;
+        self.sleep(STARTUP).await;
+    }
+
+    /// Silently cuts off a host or a client from all others, until [`reconnect`](Self::reconnect).
+    ///
+    /// # Panics
+    /// Panics if the test has no such name.
+    #[doc(alias = "partition")]
+    pub async fn isolate(&self, name: &str) {
+        self.command(name, Command::Isolate, "isolates").await;
+    }
+
+    /// Undoes all calls of [`isolate`](Self::isolate) for this name. Drawn partitions go on.
+    ///
+    /// # Panics
+    /// Panics if the test has no such name.
+    #[doc(alias = "repair")]
+    pub async fn reconnect(&self, name: &str) {
+        self.command(name, Command::Reconnect, "reconnects").await;
+    }
+
+    async fn command(&self, name: &str, command: Command, verb: &str) {
+        let mut roster = (1..).filter_map(NonZeroU32::new).zip(&self.0.common.roster);
+        let Some((number, (_, can_go_down))) = roster.find(|(_, (other, _))| other == name) else { self.unknown(name) };
+        let is_of_network = matches!(command, Command::Isolate | Command::Reconnect);
+        assert!(*can_go_down || is_of_network, "{name:?} is a client, which never goes down; make it a host");
+
+        self.note(&format!("{verb} {name}"));
+        let done = Arc::new(Signal::default());
+        let waiting = done.clone();
+        self.0.boot.control().command(number, command, move || done.set());
+        waiting.wait().await;
     }
 
     /// Returns the time of this host's monotonic clock, which faults can stop or make drift.

@@ -6,7 +6,7 @@ use septa_core::{AnyError, Format, multiaddr::Transport};
 use septa_sim_engine::{
     check_with,
     plan::{FaultKind, Plan},
-    play, play_explained,
+    play, play_explained, play_recorded,
 };
 use serde::{Deserialize, Serialize};
 
@@ -115,6 +115,18 @@ fn a_lost_response_is_shown_as_lost() {
 fn a_request_that_a_reset_cuts_short_is_shown_as_lost() {
     let plan = "heal 11s\nat 7s reset 1-2 after=5".parse().unwrap();
     assert_contains(&play_explained(&payments(), &plan, "").1.text, "customer -> bank (lost): /pay/1 {id: 2, ");
+}
+
+#[test]
+fn a_reset_is_shown_when_it_strikes() {
+    let test = payments();
+    let plan = "heal 11s\nat 7s reset 1-2 after=5".parse().unwrap();
+    let text = play_explained(&test, &plan, "").1.text;
+    let line = text.lines().find(|line| line.contains("reset bank <-> customer")).unwrap();
+    assert!(line.trim_start().starts_with("10."), "{text}");
+
+    let (_, report) = play_recorded(&test, &plan, "");
+    assert_eq!(report.faults[0].from.saturating_duration_since(report.begin).as_secs(), 10);
 }
 
 #[test]

@@ -53,7 +53,9 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
     let names = members.iter().map(|member| member.name.clone());
     let progress = Progress::new(names.collect(), clients.collect(), simulation.referee());
     let shared = Arc::new(Shared::default());
-    let common = Arc::new(Common { peers, configure: configure.clone(), progress, shared: Arc::downgrade(&shared) });
+    let roster = members.iter().map(|member| (member.name.clone(), member.role == Role::Host)).collect();
+    let common =
+        Arc::new(Common { peers, roster, configure: configure.clone(), progress, shared: Arc::downgrade(&shared) });
 
     for (member, key) in members.iter().zip(keys) {
         let launcher =

@@ -5,6 +5,8 @@ mod context;
 mod explanation_tests;
 mod member;
 mod paced;
+#[cfg(test)]
+mod plan_tests;
 mod progress;
 mod shared;
 mod signal;

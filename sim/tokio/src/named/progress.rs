@@ -14,7 +14,7 @@ use super::signal::Signal;
 use septa_sim_engine::{Failed, NO_HOST_FAILS, Referee, Run, Simulation, Stalled};
 
 /// How long dials wait at the start, so that every program can first read its disk and register its protocols.
-const STARTUP: Duration = Duration::from_millis(100);
+pub(super) const STARTUP: Duration = Duration::from_millis(100);
 /// The time from the last fault until `chaos` returns. Crashed hosts restart in it, and delayed bytes and resets arrive.
 const SETTLING: Duration = Duration::from_secs(1);
 

@@ -1,8 +1,10 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests are about such calls")]
 
+mod commands;
 mod escapes;
 mod faults;
 mod habits;
+mod logging;
 mod processes;
 mod storage;
 mod wakes;

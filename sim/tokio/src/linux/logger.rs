@@ -1,0 +1,58 @@
+//! Puts the records of the crate `log` into the log of their host.
+
+use log::{LevelFilter, Metadata, Record};
+use septa_sim_engine::{report::Level, sandbox::Job};
+use tracing_subscriber::filter::Targets;
+
+use crate::{host::Host, logs};
+
+/// Installs the logger of a run's process, if the job asks for it.
+pub(super) fn install_for(job: &Job) {
+    if matches!(job, Job::Explain { adds_logger: true, .. })
+        && log::set_logger(Box::leak(Box::new(Logger(logs::filter())))).is_ok()
+    {
+        log::set_max_level(max_level());
+    }
+}
+
+/// Whether all records are dropped, as they are until a program sets up its logging.
+pub(super) fn is_missing() -> bool {
+    log::max_level() == LevelFilter::Off
+}
+
+/// Returns the most verbose level that the filter passes, so that no other record's arguments are evaluated.
+fn max_level() -> LevelFilter {
+    let filter = logs::filter();
+    let most_verbose = filter.iter().map(|(_, level)| level).chain(filter.default_level()).max();
+    let passed = log::Level::iter().filter(|level| most_verbose.is_some_and(|most| in_tracing(*level) <= most));
+    passed.max().map_or(LevelFilter::Off, |level| level.to_level_filter())
+}
+
+fn in_tracing(level: log::Level) -> tracing::Level {
+    match level {
+        log::Level::Error => tracing::Level::ERROR,
+        log::Level::Warn => tracing::Level::WARN,
+        log::Level::Info => tracing::Level::INFO,
+        log::Level::Debug => tracing::Level::DEBUG,
+        log::Level::Trace => tracing::Level::TRACE,
+    }
+}
+
+struct Logger(Targets);
+
+impl log::Log for Logger {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.0.would_enable(metadata.target(), &in_tracing(metadata.level()))
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if self.enabled(record.metadata())
+            && let Some(host) = Host::current()
+        {
+            let level = if record.level() <= log::Level::Warn { Level::Warning } else { Level::Info };
+            host.log(level, &format!("{} {}: {}", record.level(), record.target(), record.args()));
+        }
+    }
+
+    fn flush(&self) {}
+}

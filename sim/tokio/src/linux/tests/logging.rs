@@ -1,0 +1,50 @@
+//! The crate `log` in explanations.
+
+use septa_sim_engine::{play, play_explained};
+
+use super::{assert_contains, hosting, plan};
+
+#[test]
+fn records_appear_with_their_host_and_level() {
+    let test = hosting(|cx| async move {
+        log::info!(target: "shop", "opened");
+        log::debug!(target: "shop", "not evaluated: {:?}", cx.fail("evaluated"));
+        Err("on purpose".into())
+    });
+    assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: INFO shop: opened");
+}
+
+#[test]
+fn a_record_that_would_change_the_run_is_left_out() {
+    let test = hosting(|cx| async move {
+        log::warn!("{}", cx.random(0..u64::MAX));
+        Err(cx.random(0..u64::MAX).to_string().into())
+    });
+    assert_eq!(play_explained(&test, &plan(""), "").0, play(&test, &plan("")));
+}
+
+struct OwnLogger;
+
+impl log::Log for OwnLogger {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        eprintln!("own: {}", record.args());
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+fn a_program_keeps_its_own_logger() {
+    let test = hosting(|_| async {
+        if log::set_logger(&OwnLogger).is_ok() {
+            log::set_max_level(log::LevelFilter::Debug);
+        }
+        log::debug!("a detail");
+        Ok(())
+    });
+    assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: own: a detail");
+}
