@@ -79,11 +79,11 @@ impl SimFileSystem {
         self.world.disks.with(self.host.id, || self.host.draw_seed(), work)
     }
 
-    fn is_alive(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         self.host.life() == self.life && !self.world.is_crashing(self.host.id)
     }
 
-    fn access<T>(&self, work: impl FnOnce(&mut Tree) -> io::Result<T>) -> io::Result<T> {
+    pub(crate) fn access<T>(&self, work: impl FnOnce(&mut Tree) -> io::Result<T>) -> io::Result<T> {
         if !self.is_alive() {
             let is_down = !self.host.is_up() || self.world.is_crashing(self.host.id);
             if self.is_blocking && is_down && current_host() == self.host.id {
@@ -98,7 +98,11 @@ impl SimFileSystem {
         result
     }
 
-    fn change(&self, operation: fmt::Arguments<'_>, work: impl FnOnce(&mut Tree) -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn change<T>(
+        &self,
+        operation: fmt::Arguments<'_>,
+        work: impl FnOnce(&mut Tree) -> io::Result<T>,
+    ) -> io::Result<T> {
         let result = self.access(work);
         let error = result.as_ref().err().map(io::Error::kind);
         if self.is_alive() {
@@ -107,7 +111,7 @@ impl SimFileSystem {
         result
     }
 
-    fn read_from(&self, target: impl Target, range: Range<u64>) -> io::Result<Vec<u8>> {
+    fn read_from<'a>(&self, target: impl Into<Target<'a>>, range: Range<u64>) -> io::Result<Vec<u8>> {
         self.access(|tree| {
             let bytes = tree.read(target)?;
             let [start, end] = [range.start, range.end].map(|offset| offset.min(bytes.len() as u64) as usize);
@@ -115,32 +119,36 @@ impl SimFileSystem {
         })
     }
 
-    fn write_with(
+    pub(crate) fn write_with<T>(
         &self,
         path: &Path,
         write: FileWrite<'_>,
-        work: impl FnOnce(&mut Tree) -> io::Result<()>,
-    ) -> io::Result<()> {
+        work: impl FnOnce(&mut Tree) -> io::Result<T>,
+    ) -> io::Result<T> {
         let (verb, len) = match write {
             FileWrite::Append(bytes) => ("appends to", bytes.len() as u64),
             FileWrite::Replace(bytes) | FileWrite::At(_, bytes) => ("writes", bytes.len() as u64),
             FileWrite::Create { .. } => ("creates", 0),
             FileWrite::SetLen(len) => ("resizes", len),
         };
-        self.change(format_args!("{verb} {} ({len} bytes)", path.display()), work)?;
+        let written = self.change(format_args!("{verb} {} ({len} bytes)", path.display()), work)?;
         if self.world.is_to_tear(self.host.id) {
             let this = self.clone();
             self.run_after(SYNC_TIMEOUT, "torn store", move || this.tear());
         }
-        Ok(())
+        Ok(written)
     }
 
-    fn sync_target(&self, target: impl Target, path: &Path) -> io::Result<()> {
+    pub(crate) fn sync_time(&self) -> Duration {
+        self.duration(SYNC_TIME)
+    }
+
+    pub(crate) fn sync_with(&self, path: &Path, sync: impl FnOnce(&mut Tree) -> io::Result<()>) -> io::Result<()> {
         // Blocking work can have several syncs, and the crash must be able to fall on each of them.
         if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
             self.tear();
         }
-        self.change(format_args!("syncs {}", path.display()), |tree| tree.sync(target))
+        self.change(format_args!("syncs {}", path.display()), sync)
     }
 
     /// Crashes the host at the end of this step, if `torn-store` is waiting for it.
@@ -175,7 +183,7 @@ impl FileSystem for SimFileSystem {
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
-        self.sync_target(path, path)
+        self.sync_with(path, |tree| tree.sync(path))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
@@ -233,9 +241,9 @@ impl FileHandle for OpenFile {
         if let Some(sleep) = VIRTUAL_SLEEP.get()
             && self.disk.is_alive()
         {
-            sleep(self.disk.duration(SYNC_TIME));
+            sleep(self.disk.sync_time());
         }
-        self.disk.sync_target(&self.handle, &self.path)
+        self.disk.sync_with(&self.path, |tree| tree.sync(&self.handle))
     }
 
     fn stat(&self) -> io::Result<FileStat> {

@@ -260,6 +260,7 @@ impl SimHost {
         self.lock(|state| state.phase = Phase::Stopped);
         world.sink.emit(Event::Stopped { host: self.id, how });
         self.end_life(world);
+        world.disks.close_files(self.id);
         self.start_if_free(world);
         true
     }

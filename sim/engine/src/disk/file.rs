@@ -1,19 +1,16 @@
 //! The content of one file: what a program reads, and what would survive a crash.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 use crate::rng::LazyRng;
 
 #[derive(Default)]
 pub(super) struct File {
     pub(super) bytes: Vec<u8>,
-    pub(super) is_executable: bool,
     /// The number of changes so far.
     pub(super) changes: u64,
     /// Alive while the file is locked.
     pub(super) lock: Weak<()>,
-    /// Each open handle has a clone.
-    pub(super) handles: Arc<()>,
     synced: Vec<u8>,
     /// The changes that lead from `synced` to `bytes`.
     unsynced: Vec<Change>,
@@ -25,10 +22,6 @@ pub(super) enum Change {
 }
 
 impl File {
-    pub(super) fn new(is_executable: bool) -> Self {
-        Self { is_executable, ..Self::default() }
-    }
-
     pub(super) fn change(&mut self, change: Change) {
         change.apply(&mut self.bytes);
         self.changes += 1;
@@ -41,7 +34,6 @@ impl File {
 
     /// Keeps, loses or tears each unsynced change, or loses them all. Returns whether the content has changed.
     pub(super) fn crash(&mut self, loses_all: bool, rng: &mut LazyRng) -> bool {
-        self.lock = Weak::new();
         if self.unsynced.is_empty() {
             return false;
         }
@@ -59,11 +51,15 @@ impl Change {
     fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Self::SetLen(len) => {
-                content.resize(*len, 0);
-                content.shrink_to_fit();
+                extend_with_zeros(content, *len);
+                content.truncate(*len);
+                // An exact fit would copy a file each time that it grows by a step.
+                if *len < content.capacity() / 2 {
+                    content.shrink_to_fit();
+                }
             }
             Self::Write { offset, bytes } => {
-                content.resize(content.len().max(*offset), 0);
+                extend_with_zeros(content, *offset);
                 let (over, beyond) = bytes.split_at(bytes.len().min(content.len() - offset));
                 content[*offset..][..over.len()].copy_from_slice(over);
                 content.extend_from_slice(beyond);
@@ -88,4 +84,9 @@ impl Change {
             (_, intact) => vec![intact],
         }
     }
+}
+
+/// Without optimisation, `Vec::resize` writes one byte at a time.
+fn extend_with_zeros(content: &mut Vec<u8>, len: usize) {
+    content.extend_from_slice(&vec![0; len.saturating_sub(content.len())]);
 }

@@ -3,9 +3,12 @@
 #[cfg(test)]
 mod blocking_tests;
 mod file;
+mod namespace;
+mod node;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod volume;
 
 use std::{
     collections::BTreeMap,
@@ -14,9 +17,11 @@ use std::{
     time::Duration,
 };
 
+pub use namespace::{Handle, Target};
+pub use node::{Attributes, Kind, Metadata, NewNode};
 use septa_core::Seed;
-pub use tree::DISK_SIZE;
-pub(crate) use tree::{Handle, Target, Tree};
+pub(crate) use tree::Tree;
+pub use volume::DISK_SIZE;
 
 use crate::{ids::HostId, plan::Fault, rng::LazyRng};
 
@@ -62,6 +67,13 @@ impl Disks {
     /// Returns each path that the crash has changed, and how.
     pub(crate) fn crash(&self, host: HostId) -> Vec<(PathBuf, &'static str)> {
         lock(&self.trees).get_mut(&host).map(Tree::crash).unwrap_or_default()
+    }
+
+    /// Handles the end of a host's process. Its unsynced changes stay, and a later crash can still lose them.
+    pub(crate) fn close_files(&self, host: HostId) {
+        if let Some(tree) = lock(&self.trees).get_mut(&host) {
+            tree.close_files();
+        }
     }
 
     pub(crate) fn erase(&self, host: HostId) {

@@ -7,7 +7,10 @@ use std::{
 use septa_core::Seed;
 use septa_driver::runtime::FileWrite::{Append, At, Replace};
 
-use super::tree::{DISK_SIZE, MAX_UNSYNCED, OVERHEAD, Tree};
+use super::{
+    tree::Tree,
+    volume::{DISK_SIZE, MAX_UNSYNCED, OVERHEAD},
+};
 use crate::rng::LazyRng;
 
 fn rng(seed: u8) -> LazyRng {

@@ -1,0 +1,178 @@
+//! A host's disk with the operations that the system calls of a process need. For `septa-sim-tokio`.
+
+use std::{
+    ffi::OsString,
+    io, mem,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use septa_driver::runtime::FileWrite;
+
+pub use crate::disk::{Attributes, Handle, Kind, Metadata, NewNode, Target};
+use crate::{blocking_files::current_file_system, disk::Tree, file_system::SimFileSystem};
+
+/// The disk, as one process sees it. A `label` is the path that stands for a handle in exports.
+pub struct ProcessDisk(SimFileSystem);
+
+/// Puts files on a new disk. No fault strikes them.
+pub struct Installer<'t>(&'t mut Tree);
+
+impl Installer<'_> {
+    /// Creates a folder and its parents.
+    pub fn add_folder(&mut self, path: &Path) -> io::Result<()> {
+        self.0.create_dir_all(path)
+    }
+
+    /// Creates or replaces a file in an existing folder.
+    pub fn add_file(&mut self, path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+        self.0.write(path, FileWrite::Replace(bytes))?;
+        self.0.attributes_mut(path.into())?.mode = mode;
+        Ok(())
+    }
+}
+
+impl ProcessDisk {
+    /// Returns the disk of the host whose code runs on this thread.
+    pub fn current() -> Option<Self> {
+        // The caller stops a thread whose host has crashed, so no reaction to that error needs an excuse.
+        Some(Self(SimFileSystem { is_blocking: false, ..current_file_system().ok()?? }))
+    }
+
+    /// Whether the process still runs. Otherwise, all operations fail.
+    pub fn is_alive(&self) -> bool {
+        self.0.is_alive()
+    }
+
+    /// Whether `disk-full` is active.
+    pub fn is_full_by_fault(&self) -> bool {
+        self.0.access(|tree| Ok(tree.is_full)).unwrap_or(false)
+    }
+
+    /// Calls `install` if no earlier process has used this disk, and makes its files durable.
+    pub fn install(&self, install: impl FnOnce(&mut Installer<'_>) -> io::Result<()>) -> io::Result<()> {
+        self.0.access(self.stamped(|tree| {
+            if !mem::replace(&mut tree.is_installed, true) {
+                tree.is_full = false;
+                install(&mut Installer(tree))?;
+                tree.sync_all();
+            }
+            Ok(())
+        }))
+    }
+
+    pub fn open(&self, target: Target<'_>) -> io::Result<Handle> {
+        self.0.access(|tree| tree.open(target))
+    }
+
+    /// Returns `None` if only the last name of the path is missing.
+    pub fn kind(&self, target: Target<'_>) -> io::Result<Option<Kind>> {
+        self.0.access(|tree| tree.kind(target))
+    }
+
+    pub fn metadata(&self, target: Target<'_>) -> io::Result<Metadata> {
+        self.0.access(|tree| tree.metadata(target))
+    }
+
+    /// Changes the attributes of a node. In those that `change` gets, `changed` is the current time.
+    pub fn set_attributes(&self, target: Target<'_>, change: impl FnOnce(&mut Attributes)) -> io::Result<()> {
+        self.0.access(self.stamped(|tree| {
+            change(tree.attributes_mut(target)?);
+            Ok(())
+        }))
+    }
+
+    /// Returns the content of a folder, sorted by name.
+    pub fn entries(&self, folder: Target<'_>) -> io::Result<Vec<(OsString, Metadata)>> {
+        self.0.access(|tree| tree.entries(folder))
+    }
+
+    pub fn read_link(&self, target: Target<'_>) -> io::Result<PathBuf> {
+        self.0.access(|tree| tree.read_link(target))
+    }
+
+    pub fn path_of_folder(&self, folder: Target<'_>) -> io::Result<PathBuf> {
+        self.0.access(|tree| tree.path_of_folder(folder))
+    }
+
+    pub fn set_working_folder(&self, folder: Target<'_>) -> io::Result<()> {
+        self.0.access(|tree| tree.set_working_folder(folder))
+    }
+
+    /// Returns the number of bytes that can still be written.
+    pub fn available(&self) -> io::Result<usize> {
+        self.0.access(|tree| Ok(tree.available()))
+    }
+
+    pub fn read_at(&self, handle: &Handle, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.access(|tree| {
+            let mut rest = tree.read(handle)?.get(offset.try_into().unwrap_or(usize::MAX)..).unwrap_or_default();
+            io::Read::read(&mut rest, buffer)
+        })
+    }
+
+    /// Writes as many bytes as fit, and returns their number. Fails if none fits.
+    pub fn write_at(&self, handle: &Handle, label: &Path, offset: u64, bytes: &[u8]) -> io::Result<usize> {
+        let write = self.stamped(|tree| tree.write_at(handle, offset, bytes));
+        self.0.write_with(label, FileWrite::At(offset, bytes), write)
+    }
+
+    pub fn resize(&self, handle: &Handle, label: &Path, len: u64) -> io::Result<()> {
+        self.0.write_with(label, FileWrite::SetLen(len), self.stamped(|tree| tree.resize(handle, len)))
+    }
+
+    /// Draws the time that the caller must let pass before a sync.
+    pub fn sync_time(&self) -> Duration {
+        self.0.sync_time()
+    }
+
+    pub fn sync(&self, handle: &Handle, label: &Path) -> io::Result<()> {
+        self.0.sync_with(label, |tree| tree.sync(handle))
+    }
+
+    pub fn sync_all(&self) -> io::Result<()> {
+        self.0.sync_with(Path::new("all files"), |tree| {
+            tree.sync_all();
+            Ok(())
+        })
+    }
+
+    pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {
+        let create = self.stamped(|tree| tree.create(target, new));
+        self.0.change(format_args!("creates {}", label_of(target)), create)
+    }
+
+    pub fn create_unnamed(&self, new: NewNode) -> io::Result<Handle> {
+        self.0.access(self.stamped(|tree| tree.create_unnamed(new)))
+    }
+
+    pub fn link(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
+        let link = self.stamped(|tree| tree.link(from, to));
+        self.0.change(format_args!("links {} as {}", label_of(from), label_of(to)), link)
+    }
+
+    pub fn rename(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
+        let rename = self.stamped(|tree| tree.rename(from, to));
+        self.0.change(format_args!("renames {} to {}", label_of(from), label_of(to)), rename)
+    }
+
+    pub fn remove(&self, target: Target<'_>) -> io::Result<()> {
+        self.0.change(format_args!("removes {}", label_of(target)), self.stamped(|tree| tree.remove(target)))
+    }
+
+    /// Gives the host's time to the changes of `work`.
+    fn stamped<T>(&self, work: impl FnOnce(&mut Tree) -> T) -> impl FnOnce(&mut Tree) -> T {
+        let now = self.0.host.clock.unix_time();
+        move |tree| {
+            tree.set_time(now);
+            work(tree)
+        }
+    }
+}
+
+fn label_of(target: Target<'_>) -> std::path::Display<'_> {
+    match target {
+        Target::Open(_) => Path::new("an open file").display(),
+        Target::Path { path, .. } => path.display(),
+    }
+}
