@@ -16,17 +16,22 @@ use std::{
 };
 
 use septa_core::Instant;
-use septa_driver::runtime::Socket;
 
 use crate::{
     ids::{HostId, NO_HOST, ip_of},
     network::{Held, Network},
     plan::DialFault,
     schedule::{Alarm, AlarmId},
+    socket::Endpoint,
 };
 
-/// Dials from a host of the plain private network.
-pub(crate) async fn dial(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
+/// Dials from a host of the private network. A plain socket has chosen its local address before.
+pub(crate) async fn dial(
+    network: &Arc<Network>,
+    host: HostId,
+    plain_local: Option<&SocketAddr>,
+    remote: SocketAddr,
+) -> io::Result<Endpoint> {
     let to = network.host_of(host, remote.ip()).ok_or(io::ErrorKind::HostUnreachable)?;
     Transit::new(network, host, to, false).await;
     let fault = network.dial_fault(host, to, remote);
@@ -43,7 +48,7 @@ pub(crate) async fn dial(network: &Arc<Network>, host: HostId, remote: SocketAdd
     if !is_accepted {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    network.connect((host, to), remote, fault == Some(DialFault::BacklogFull))
+    network.connect((host, to), plain_local, remote, fault == Some(DialFault::BacklogFull))
 }
 
 /// Never returns if an end has lost its address during the handshake.

@@ -28,9 +28,9 @@ pub(crate) enum Event<'e> {
     /// A timer of a host reported its expiry.
     TimerExpired,
     /// A dial failed.
-    DialFailed { dialer: HostId, remote: SocketAddr, why: io::ErrorKind },
+    DialFailed { dialer: HostId, remote: SocketAddr, why: io::ErrorKind, is_plain: bool },
     /// A connection was made. The socket and the first port are the dialer's.
-    Connected { socket: u64, dialer: HostId, listener: HostId, ports: [u16; 2] },
+    Connected { socket: u64, dialer: HostId, listener: HostId, ports: [u16; 2], is_plain: bool },
     /// A socket accepted `bytes` to send. If a fault changed them, `tampered` is sent instead.
     Sent { socket: u64, bytes: &'e [u8], tampered: Option<&'e [u8]> },
     /// A socket will never send these bytes of a write, because its connection has failed.

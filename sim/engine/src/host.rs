@@ -237,6 +237,7 @@ impl SimHost {
         }
 
         world.sink.emit(Event::Crash { host: self.id });
+        world.network.power_off(self.id);
         if before.is_up() {
             self.end_life(world);
         }
@@ -333,6 +334,7 @@ impl SimHost {
             true
         });
         if comes_up {
+            world.network.power_on(self.id);
             self.boot(world);
         }
     }

@@ -3,21 +3,21 @@
 mod datagrams;
 mod faults;
 mod paths;
+pub(crate) mod ports;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     io,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
-    task::{Context, Poll, Waker},
+    task::Waker,
 };
 
 use septa_core::{Instant, Seed};
-use septa_driver::runtime::Socket;
 
 pub(crate) use self::faults::{Held, Stall};
+use self::ports::{Bound, Ports};
 use crate::{
-    acceptor::SimAcceptor,
     event::Event,
     growth,
     ids::{HostId, host_at, ip_of},
@@ -28,13 +28,11 @@ use crate::{
     rng::LazyRng,
     schedule::Schedule,
     sink::Sink,
-    socket::{Direction, Wire},
+    socket::{Direction, Endpoint, Wire},
 };
 
-/// Maximum number of connections that wait for an accept, per listener; further ones are refused.
-const BACKLOG: usize = 128;
-/// The first of the ports that are chosen when port 0 is requested.
-pub(crate) const FIRST_FREE_PORT: u16 = 49152;
+/// The least capacity of a plain connection. Programs rely on Linux's buffers, as when both ends write before they read.
+const MIN_PLAIN_CAPACITY: usize = 64 * 1024;
 
 pub(crate) struct Network {
     /// True time, which all data in transit uses, unlike the clocks of hosts.
@@ -49,15 +47,14 @@ struct State {
     seed: Seed,
     /// The settings of new connections.
     common: Arc<Common>,
-    listeners: BTreeMap<Port, Listening>,
-    /// The port that leads to any listener of a host.
-    forwarded_port: Option<u16>,
+    ports: Ports,
     names: BTreeMap<String, Vec<IpAddr>>,
     txt: BTreeMap<String, Vec<String>>,
-    next_port: BTreeMap<HostId, u16>,
     connections: Vec<Connection>,
     last_connection: u64,
     is_cut: bool,
+    /// The processes whose machine has no power. It answers nothing.
+    powered_off: BTreeSet<HostId>,
     /// Blocked directions between hosts, one entry for each fault.
     stalls: Vec<Stall>,
     /// Faults that prevent dials to a host, one entry for each fault.
@@ -80,14 +77,13 @@ struct Connection {
     wire: Weak<Wire>,
 }
 
-#[derive(Default)]
-struct Listening {
-    bound: Option<IpAddr>,
-    /// Whether dials can begin at its port.
-    is_shared: bool,
-    backlog: VecDeque<Socket>,
-    errors: VecDeque<io::ErrorKind>,
-    waker: Option<Waker>,
+/// How a connection begins.
+#[derive(Clone, Copy)]
+pub(crate) struct Opening {
+    /// The listener resets it at once.
+    pub(crate) is_reset: bool,
+    /// At least one end is a [plain socket](crate::plain).
+    pub(crate) is_plain: bool,
 }
 
 impl Network {
@@ -98,14 +94,13 @@ impl Network {
         let state = State {
             seed,
             common: Arc::new(common),
-            listeners: BTreeMap::new(),
-            forwarded_port: None,
+            ports: Ports::default(),
             names: BTreeMap::new(),
             txt: BTreeMap::new(),
-            next_port: BTreeMap::new(),
             connections: Vec::new(),
             last_connection: 0,
             is_cut: false,
+            powered_off: BTreeSet::new(),
             stalls: Vec::new(),
             dial_faults: Vec::new(),
             throttles: BTreeMap::new(),
@@ -149,6 +144,14 @@ impl Network {
         Ok(addrs.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 
+    /// Returns the addresses of a name. Parsers of URLs and resolvers change its case.
+    pub(crate) fn addresses_of(&self, name: &str) -> Option<Vec<IpAddr>> {
+        self.lock(|state| {
+            let similar = || Some(state.names.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))?.1);
+            state.names.get(name).or_else(similar).cloned()
+        })
+    }
+
     pub(crate) fn add_txt(&self, name: &str, records: Vec<String>) {
         self.lock(|state| state.txt.insert(name.to_owned(), records));
     }
@@ -183,59 +186,25 @@ impl Network {
     pub(crate) fn fail_accepts(&self, addr: SocketAddr, kind: io::ErrorKind, count: usize) -> bool {
         let accepting = self.lock(|state| {
             let host = host_at(addr.ip())?;
-            let listening = state.listeners.get_mut(&port_of(host, addr))?;
+            let listening = state.ports.listener_at(host, addr)?;
             listening.errors.extend(std::iter::repeat_n(kind, count));
             Some(listening.waker.take())
         });
         accepting.inspect(|waker| waker.iter().for_each(Waker::wake_by_ref)).is_some()
     }
 
-    pub(crate) fn listen(self: &Arc<Self>, host: HostId, addr: SocketAddr) -> io::Result<SimAcceptor> {
-        let ip = addr.ip();
-        let own = ip.is_unspecified() || ip.is_loopback() || self.topology(|topology| topology.can_bind(host, ip));
-        if !own {
-            return Err(io::ErrorKind::AddrNotAvailable.into());
+    pub(crate) fn check_bindable(&self, host: HostId, ip: IpAddr) -> io::Result<()> {
+        let is_own = ip.is_unspecified() || ip.is_loopback() || self.topology(|topology| topology.can_bind(host, ip));
+        if is_own { Ok(()) } else { Err(io::ErrorKind::AddrNotAvailable.into()) }
+    }
+
+    /// Returns the address from which a host sends to `remote` by default.
+    pub(crate) fn source_for(&self, host: HostId, remote: IpAddr) -> IpAddr {
+        match remote {
+            IpAddr::V4(ip) if ip.is_loopback() => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(ip) if ip.is_loopback() => remote,
+            _ => self.topology(|topology| topology.own_ip(host, remote.is_ipv6())),
         }
-        let port = self.lock(|state| {
-            let port = if addr.port() == 0 { state.free_port(host)? } else { addr.port() };
-            let place = port_of(host, SocketAddr::new(ip, port));
-            if state.listeners.contains_key(&place) {
-                return Err(io::Error::from(io::ErrorKind::AddrInUse));
-            }
-            state.listeners.insert(place, Listening { bound: Some(ip), ..Listening::default() });
-            Ok(port)
-        })?;
-        Ok(SimAcceptor::new(self.clone(), host, SocketAddr::new(ip, port)))
-    }
-
-    pub(crate) fn poll_accept(
-        &self,
-        host: HostId,
-        local: SocketAddr,
-        cx: &mut Context<'_>,
-    ) -> Poll<io::Result<Socket>> {
-        self.lock(|state| {
-            let Some(listening) = state.listeners.get_mut(&port_of(host, local)) else {
-                return Poll::Ready(Err(io::ErrorKind::NotConnected.into()));
-            };
-            if let Some(kind) = listening.errors.pop_front() {
-                return Poll::Ready(Err(kind.into()));
-            }
-            match listening.backlog.pop_front() {
-                Some(socket) => Poll::Ready(Ok(socket)),
-                None => {
-                    // Listeners usually wait, and an empty queue would keep its memory.
-                    listening.backlog = VecDeque::new();
-                    listening.waker = Some(cx.waker().clone());
-                    Poll::Pending
-                }
-            }
-        })
-    }
-
-    pub(crate) fn unlisten(&self, host: HostId, local: SocketAddr) {
-        // Waiting connections are dropped after the lock is released.
-        drop(self.lock(|state| state.listeners.remove(&port_of(host, local))));
     }
 
     /// The host with an address, as seen from another host.
@@ -258,20 +227,29 @@ impl Network {
         self.lock(|state| state.is_accepting(to, remote))
     }
 
+    pub(crate) fn has_plain_listener(&self, to: HostId, remote: SocketAddr) -> bool {
+        self.lock(|state| state.has_plain_listener(to, remote))
+    }
+
     /// Creates a connection. If the listener's queue is full, the listener resets it.
     pub(crate) fn connect(
         &self,
         (host, to): (HostId, HostId),
+        plain_local: Option<&SocketAddr>,
         remote: SocketAddr,
         is_full: bool,
-    ) -> io::Result<Socket> {
+    ) -> io::Result<Endpoint> {
         let (near, far, waker) = self.lock(|state| {
             if !state.is_accepting(to, remote) {
                 return Err(io::Error::from(io::ErrorKind::ConnectionRefused));
             }
             let local_ip = if remote.ip().is_loopback() { remote.ip() } else { ip_of(host, remote.is_ipv6()) };
-            let local = SocketAddr::new(local_ip, state.free_port(host)?);
-            let (_, near, far) = state.pair(self, (host, local), (to, remote), is_full);
+            let local = match plain_local {
+                Some(local) => *local,
+                None => SocketAddr::new(local_ip, state.ports.free_port(host)?),
+            };
+            let is_plain = plain_local.is_some() || state.has_plain_listener(to, remote);
+            let (_, near, far) = state.pair(self, (host, local), (to, remote), Opening { is_reset: is_full, is_plain });
             let listening = state.listener_for(to, remote).filter(|_| !is_full);
             match listening {
                 Some(listening) => {
@@ -288,13 +266,7 @@ impl Network {
     }
 
     pub(crate) fn forward_port(&self, port: u16) {
-        self.lock(|state| state.forwarded_port = Some(port));
-    }
-
-    pub(crate) fn share_port(&self, host: HostId, local: SocketAddr) {
-        self.lock(|state| {
-            _ = state.listeners.entry(port_of(host, local)).and_modify(|listening| listening.is_shared = true)
-        });
+        self.lock(|state| state.ports.forwarded = Some(port));
     }
 
     /// Returns the local address of a dial. Port 0 in `from` stands for a free one.
@@ -305,9 +277,9 @@ impl Network {
             if is_chosen { from.ip() } else { topology.own_ip(host, remote.is_ipv6()) }
         });
         let ip = if remote.ip().is_loopback() { remote.ip() } else { own };
-        self.lock(|state| match state.listeners.get(&(host, port, remote.is_ipv6())) {
-            Some(listening) if !listening.is_shared => Err(io::ErrorKind::AddrInUse.into()),
-            _ => Ok(SocketAddr::new(ip, if port == 0 { state.free_port(host)? } else { port })),
+        self.lock(|state| match state.ports.listener_at(host, SocketAddr::new(ip, port)) {
+            Some(listening) if !listening.binding.reuses_port => Err(io::ErrorKind::AddrInUse.into()),
+            _ => Ok(SocketAddr::new(ip, if port == 0 { state.ports.free_port(host)? } else { port })),
         })
     }
 
@@ -316,19 +288,23 @@ impl Network {
         &self,
         from: (HostId, SocketAddr),
         to: (HostId, SocketAddr),
-        is_reset: bool,
-    ) -> (Arc<Wire>, Socket, Socket) {
-        self.lock(|state| state.pair(self, from, to, is_reset))
+        opening: Opening,
+    ) -> (Arc<Wire>, Endpoint, Endpoint) {
+        self.lock(|state| state.pair(self, from, to, opening))
     }
 
     /// Queues a socket at the listener of its address, which must exist.
-    pub(crate) fn offer(&self, host: HostId, socket: Socket) {
+    pub(crate) fn offer(&self, host: HostId, socket: Endpoint) {
         let waker = self.lock(|state| {
             let listening = state.listener_for(host, socket.local)?;
             listening.backlog.push_back(socket);
             listening.waker.take()
         });
         waker.into_iter().for_each(Waker::wake);
+    }
+
+    pub(crate) fn ports<T>(&self, f: impl FnOnce(&mut Ports) -> T) -> T {
+        self.lock(|state| f(&mut state.ports))
     }
 
     pub(crate) fn topology<T>(&self, f: impl FnOnce(&mut Topology) -> T) -> T {
@@ -346,33 +322,15 @@ impl Network {
 
 impl State {
     fn is_accepting(&mut self, to: HostId, remote: SocketAddr) -> bool {
-        self.listener_for(to, remote).is_some_and(|listening| listening.backlog.len() < BACKLOG)
+        self.listener_for(to, remote).is_some_and(|listening| listening.has_room())
     }
 
-    /// Returns the listener that a dial of `remote` reaches.
-    fn listener_for(&mut self, to: HostId, remote: SocketAddr) -> Option<&mut Listening> {
-        let port = port_of(to, remote);
-        let bound = self.listeners.get(&port).and_then(|listening| listening.bound);
-        if bound.is_some_and(|ip| ip == remote.ip() || ip.is_unspecified()) {
-            return self.listeners.get_mut(&port);
-        }
-        if self.forwarded_port != Some(remote.port()) {
-            return None;
-        }
-        let (_, first) = self.listeners.range_mut((to, 0, false)..=(to, u16::MAX, true)).next()?;
-        Some(first)
+    fn has_plain_listener(&mut self, to: HostId, remote: SocketAddr) -> bool {
+        self.listener_for(to, remote).is_some_and(|listening| listening.is_plain)
     }
 
-    fn free_port(&mut self, host: HostId) -> io::Result<u16> {
-        let next = self.next_port.entry(host).or_insert(FIRST_FREE_PORT);
-        for _ in FIRST_FREE_PORT..=u16::MAX {
-            let port = *next;
-            *next = next.checked_add(1).unwrap_or(FIRST_FREE_PORT);
-            if [false, true].iter().all(|is_ipv6| !self.listeners.contains_key(&(host, port, *is_ipv6))) {
-                return Ok(port);
-            }
-        }
-        Err(io::ErrorKind::AddrNotAvailable.into())
+    fn listener_for(&mut self, to: HostId, remote: SocketAddr) -> Option<&mut Bound> {
+        self.ports.listener_for(to, remote, (self.last_connection / 2) as usize)
     }
 
     fn pair(
@@ -380,30 +338,46 @@ impl State {
         network: &Network,
         (from, local): (HostId, SocketAddr),
         (to, remote): (HostId, SocketAddr),
-        is_reset: bool,
-    ) -> (Arc<Wire>, Socket, Socket) {
+        Opening { is_reset, is_plain }: Opening,
+    ) -> (Arc<Wire>, Endpoint, Endpoint) {
         self.last_connection += 2;
-        let (there, mut back) = (self.pipe(from, to), self.pipe(to, from));
+        let is_loopback = is_plain && from == to;
+        let common = if is_plain { self.plain_link(is_loopback) } else { self.common.clone() };
+        let there = self.pipe(common.clone(), (from, to), is_loopback);
+        let mut back = self.pipe(common, (to, from), is_loopback);
         let id = self.last_connection;
         if is_reset {
             back.reset(network.now());
         }
         let wire = Wire::new(network.sink.clone(), id, there, back);
         self.connections.retain(|between| between.wire.strong_count() > 0);
-        growth::make_room(&mut self.connections);
-        self.connections.push(Connection { dialer: from, listener: to, wire: Arc::downgrade(&wire) });
+        // Faults find their connections in this list.
+        if !is_loopback {
+            growth::make_room(&mut self.connections);
+            self.connections.push(Connection { dialer: from, listener: to, wire: Arc::downgrade(&wire) });
+        }
         network.sink.emit(Event::Connected {
             socket: id,
             dialer: from,
             listener: to,
             ports: [local.port(), remote.port()],
+            is_plain,
         });
-        let (near, far) = wire.sockets(local, remote);
+        let (near, far) = wire.endpoints(local, remote);
         (wire, near, far)
     }
 
-    fn pipe(&mut self, from: HostId, to: HostId) -> Pipe {
-        let mut pipe = Pipe::new(self.common.clone(), (from, to), LazyRng::new(self.seed.child("pipe")));
+    fn plain_link(&self, is_loopback: bool) -> Arc<Common> {
+        let mut options = if is_loopback { LinkOptions::default() } else { self.common.options };
+        options.capacity = options.capacity.max(MIN_PLAIN_CAPACITY);
+        Arc::new(Common { options, ..Common::clone(&self.common) })
+    }
+
+    fn pipe(&mut self, common: Arc<Common>, (from, to): (HostId, HostId), is_loopback: bool) -> Pipe {
+        let mut pipe = Pipe::new(common, (from, to), LazyRng::new(self.seed.child("pipe")));
+        if is_loopback {
+            return pipe;
+        }
         if self.is_cut {
             pipe.stall(None);
         }
@@ -413,11 +387,4 @@ impl State {
         pipe.throttle(self.throttle(from, to));
         pipe
     }
-}
-
-/// A port of a host. IPv4 and IPv6 have separate ports; the last part is true for IPv6.
-type Port = (HostId, u16, bool);
-
-fn port_of(host: HostId, addr: SocketAddr) -> Port {
-    (host, addr.port(), addr.is_ipv6())
 }

@@ -3,7 +3,9 @@
 mod ending;
 mod faults;
 mod in_flight;
+mod injection;
 mod line;
+mod plain;
 mod tampering;
 mod unsent;
 
@@ -22,18 +24,20 @@ use septa_core::Instant;
 use crate::{
     ids::{HostId, NO_HOST},
     link::{LinkOptions, Unevenness},
-    plan::{FaultKind, Tamper},
+    plan::FaultKind,
     rng::LazyRng,
     schedule::{Alarm, AlarmId, Schedule},
     sink::Sink,
 };
 use ending::Ending;
 use faults::Faults;
-pub(crate) use faults::StallId;
+pub(crate) use faults::{Receiver, StallId};
 use in_flight::InFlight;
+pub(crate) use plain::Received;
 use unsent::UnsentLimit;
 
 /// The state shared by all pipes that were created with the same options.
+#[derive(Clone)]
 pub(crate) struct Common {
     pub(crate) schedule: Arc<Schedule>,
     pub(crate) sink: Arc<Sink>,
@@ -146,20 +150,25 @@ impl Pipe {
         }
         let limit = self.common.options.read_cut.limit(&mut self.rng).min(out.len());
         let count = self.in_flight.as_mut().map_or(0, |in_flight| in_flight.take(now, &mut out[..limit]));
+        self.make_room(count);
+        Poll::Ready(Ok(count))
+    }
+
+    /// Lets the writer go on after `count` bytes were read.
+    fn make_room(&mut self, count: usize) {
         self.in_flight.take_if(|in_flight| in_flight.len() == 0);
         if count > 0
             && let Some(writer) = self.writer.take()
         {
             writer.wake();
         }
-        Poll::Ready(Ok(count))
     }
 
     /// The arrival time of the next unread bytes, of the FIN after them, or of a reset.
     fn next_arrival(&self) -> Option<Instant> {
         let bytes = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
         let Some(ending) = &self.ending else { return bytes };
-        [bytes.or(ending.end), ending.reset].into_iter().flatten().min()
+        [bytes.or(ending.end.filter(|_| !ending.is_end_received)), ending.reset].into_iter().flatten().min()
     }
 
     /// Returns the closing state, and creates it if needed.
@@ -226,13 +235,17 @@ impl Pipe {
         }
     }
 
+    fn room(&self) -> usize {
+        let held = self.in_flight.as_ref().map_or(0, |in_flight| in_flight.len());
+        self.common.options.capacity.max(1).saturating_sub(held)
+    }
+
     /// Accepts a prefix of `data`.
     pub(crate) fn write(&mut self, cx: &mut Context<'_>, now: Instant, data: &[u8]) -> Poll<io::Result<Written>> {
         if self.has_ended() {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let held = self.in_flight.as_ref().map_or(0, |in_flight| in_flight.len());
-        let room = self.common.options.capacity.max(1).saturating_sub(held);
+        let room = self.room();
         if room == 0 && !data.is_empty() {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;
@@ -298,10 +311,15 @@ impl Pipe {
     ///
     /// Returns false if it has no effect.
     pub(crate) fn reset(&mut self, now: Instant) -> bool {
+        self.reset_from(now, now)
+    }
+
+    /// Works like [`reset`](Self::reset), for a reset that is sent at `sent`.
+    pub(crate) fn reset_from(&mut self, sent: Instant, now: Instant) -> bool {
         if self.has_reset() {
             return false;
         }
-        self.ending().reset = Some(self.occupy_line(now, 0));
+        self.ending().reset = Some(self.occupy_line(sent.max(now), 0));
         self.notify_reader(now);
         self.notify_writer(now);
         !self.is_abandoned
@@ -323,107 +341,11 @@ impl Pipe {
         self.forget_writer();
     }
 
-    /// Blocks all arrivals until [`resume`](Self::resume) was called for every stall.
-    pub(crate) fn stall(&mut self, why: Option<StallId>) {
-        let faults = self.faults.get_or_insert_default();
-        faults.stalls += 1;
-        faults.idle_stalls.extend(why);
-    }
-
-    /// Ends one stall.
-    pub(crate) fn resume(&mut self, why: Option<StallId>, now: Instant) {
-        self.count_held_back(now);
-        if let Some(faults) = &mut self.faults {
-            faults.idle_stalls.retain(|idle| Some(*idle) != why);
-            faults.stalls = faults.stalls.saturating_sub(1);
-        }
-        self.notify_reader(now);
-        self.notify_writer(now);
-    }
-
-    pub(crate) fn limit_idle(&mut self, now: Instant, max: Option<std::time::Duration>) {
-        self.faults.get_or_insert_default().max_idle = max;
-        self.last_arrival = self.last_arrival.max(now);
-    }
-
-    /// Whether it has been idle for longer than its limit.
-    pub(crate) fn has_expired(&self, now: Instant) -> bool {
-        self.faults
-            .as_ref()
-            .and_then(|faults| faults.max_idle)
-            .is_some_and(|max| now > self.last_arrival.saturating_add(max))
-    }
-
-    /// Resets the connection after `bytes` more bytes, unless an earlier reset is planned.
-    pub(crate) fn plan_reset(&mut self, bytes: u64) {
-        let after = self.carried.saturating_add(bytes);
-        let planned = &mut self.faults.get_or_insert_default().planned_reset;
-        *planned = Some(planned.map_or(after, |other| other.min(after)));
-    }
-
-    /// Cancels planned resets and tampering.
-    pub(crate) fn cancel_faults(&mut self) {
-        if let Some(faults) = &mut self.faults {
-            faults.tampering.cancel_faults();
-            faults.planned_reset = None;
-        }
-    }
-
-    /// Cancels the planned reset of a connection that is already reset.
-    pub(crate) fn forget_planned_reset(&mut self) {
-        self.faults.iter_mut().for_each(|faults| faults.planned_reset = None);
-    }
-
-    /// Resets this direction if it has reached its byte limit, and counts the fault if a plan set the limit.
-    ///
-    /// If it returns true, the caller resets the other direction.
-    pub(crate) fn reset_if_exhausted(&mut self, now: Instant) -> bool {
-        let planned = self.faults.as_mut().and_then(|faults| faults.planned_reset.take_if(|at| self.carried >= *at));
-        let is_planned = planned.is_some();
-        if !is_planned && self.common.options.reset_after.is_none_or(|limit| self.carried < limit) {
-            return false;
-        }
-        let is_new = self.reset(now);
-        if is_new && is_planned {
-            self.common.sink.fired_between(FaultKind::Reset, self.from, self.to);
-        }
-        is_new
-    }
-
-    /// Injects a FIN, and counts the fault if it has an effect.
-    pub(crate) fn cut_short(&mut self, now: Instant) {
-        if !self.has_ended() && !self.has_reset() && !self.is_abandoned {
-            self.finish(now);
-            self.common.sink.fired_between(FaultKind::Fin, self.from, self.to);
-        }
-    }
-
-    /// Plans to corrupt the data after `after` more bytes.
-    pub(crate) fn tamper(&mut self, how: Tamper, after: u64) {
-        let after = self.carried.saturating_add(after);
-        self.faults.get_or_insert_default().tampering.add(after, how);
-    }
-
-    /// Counts the stalls that withhold an arrival from a waiting task.
-    fn count_held_back(&mut self, now: Instant) {
-        if self.faults.as_ref().is_none_or(|faults| faults.idle_stalls.is_empty()) {
-            return;
-        }
-        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
-        let reader_waits = self.reader.is_some() && is_due(self.next_arrival());
-        let other_waits = self.other_writer.as_ref().is_some_and(|other| other.waker.is_some());
-        let writer_waits = other_waits && is_due(self.hangup_arrival());
-        if reader_waits || writer_waits {
-            let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
-            let idle = self.faults.iter_mut().flat_map(|faults| faults.idle_stalls.drain(..));
-            idle.for_each(|stall| fired(stall.kind));
-        }
-    }
-
     /// Whether unread bytes have arrived.
     pub(crate) fn has_unread(&self, now: Instant) -> bool {
-        let arrival = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
-        arrival.is_some_and(|arrives| arrives <= now) && !self.is_stalled() && !self.is_reset(now)
+        let Some(in_flight) = &self.in_flight else { return false };
+        let has_arrival = in_flight.next_arrival().is_some_and(|arrives| arrives <= now) && !self.is_stalled();
+        (has_arrival || in_flight.received() > 0) && !self.is_reset(now)
     }
 
     /// Wakes the reader at the next arrival. Called when something was sent or a stall ended.

@@ -13,7 +13,8 @@ use septa_driver::runtime::{
 };
 
 use crate::{
-    dial::dial, event::Event, file_system::SimFileSystem, host::SimHost, interfaces, nat, timer::SimTimer, world::World,
+    acceptor::SimAcceptor, dial::dial, event::Event, file_system::SimFileSystem, host::SimHost, interfaces, nat,
+    timer::SimTimer, udp::SimUdpSocket, world::World,
 };
 
 /// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
@@ -35,12 +36,19 @@ impl SimRuntime {
             alive?;
             let network = &world.network;
             let dialed = if from.port() == 0 && !network.topology(|topology| topology.is_involved(host, remote.ip())) {
-                dial(network, host, remote).await
+                dial(network, host, None, remote).await
             } else {
                 // Boxed, so that the many plain dials stay small.
-                Box::pin(nat::dial::dial(network, |time| world.sleep(time), (host, from), remote)).await
+                Box::pin(async {
+                    let local = network.bind(host, from, remote)?;
+                    nat::dial::dial(network, |time| world.sleep(time), (host, local), remote, false).await
+                })
+                .await
             };
-            dialed.inspect_err(|error| network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() }))
+            if let Err(error) = &dialed {
+                network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind(), is_plain: false });
+            }
+            dialed.map(Socket::from)
         })
     }
 
@@ -105,7 +113,7 @@ impl Runtime for SimRuntime {
         let (network, id, alive) = (self.world.network.clone(), self.host.id, self.check_alive());
         Box::pin(async move {
             alive?;
-            network.listen(id, addr).map(|acceptor| Box::new(acceptor) as Box<dyn Acceptor>)
+            SimAcceptor::listen(network, id, addr).map(|acceptor| Box::new(acceptor) as Box<dyn Acceptor>)
         })
     }
 
@@ -123,7 +131,7 @@ impl Runtime for SimRuntime {
         let (udp, host, alive) = (self.world.udp.clone(), self.host.clone(), self.check_alive());
         Box::pin(async move {
             alive?;
-            udp.bind(host, &bind)
+            SimUdpSocket::bind(udp, host, &bind)
         })
     }
 

@@ -94,10 +94,10 @@ impl Trace {
             Event::FaultBegins { fault } => self.record(Kind::Fault, now, 0, fault.to_string().as_bytes()),
             Event::FaultEnding { fault } => self.record(Kind::FaultEnd, now, 0, fault.to_string().as_bytes()),
             Event::Note { host, text } => self.record(Kind::Note, now, host.into(), text.as_bytes()),
-            Event::DialFailed { dialer, remote, why } => {
+            Event::DialFailed { dialer, remote, why, .. } => {
                 self.record(Kind::Dial, now, dialer.into(), format!("{remote} {why:?}").as_bytes());
             }
-            Event::Connected { socket, dialer, listener, ports: [local, remote] } => {
+            Event::Connected { socket, dialer, listener, ports: [local, remote], .. } => {
                 let numbers = [socket, dialer.into(), listener.into(), local.into(), remote.into()];
                 self.record(Kind::Dial, now, dialer.into(), numbers.map(u64::to_be_bytes).as_flattened());
             }

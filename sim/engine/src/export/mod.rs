@@ -126,7 +126,7 @@ impl Exporter {
             Event::Alarm { host, is_late } => {
                 self.emit(moment, host, format_args!("an alarm goes off{}", if is_late { ", late" } else { "" }));
             }
-            Event::DialFailed { dialer, remote, why } => {
+            Event::DialFailed { dialer, remote, why, .. } => {
                 self.emit(moment, dialer, format_args!("cannot dial {remote}: {why}"));
             }
             Event::Datagram { host, to, bytes, .. } => {

@@ -48,7 +48,12 @@ fn a_line_says_when_and_where_and_what() {
         Event::Polled { task: 0, description: Some((0, "the scenario")) },
         Event::Fired { kind, from: 1, to: 2 },
         Event::Fired { kind, from: 1, to: 1 },
-        Event::DialFailed { dialer: 2, remote: ([10, 0, 0, 7], 4001).into(), why: io::ErrorKind::ConnectionRefused },
+        Event::DialFailed {
+            dialer: 2,
+            remote: ([10, 0, 0, 7], 4001).into(),
+            why: io::ErrorKind::ConnectionRefused,
+            is_plain: false,
+        },
     ];
     events.into_iter().for_each(|event| exporter.handle(Instant::from_nanos(1_000_000_002), event));
     let (done, _) = exporter.finish().unwrap();
@@ -113,8 +118,13 @@ fn a_file_that_cannot_be_written_is_told_at_the_end() {
 #[test]
 fn of_too_many_sockets_the_last_are_not_taken_apart() {
     let (mut exporter, page) = exporter();
-    let connected =
-        |number: usize| Event::Connected { socket: 2 * number as u64, dialer: 1, listener: 2, ports: [1, 2] };
+    let connected = |number: usize| Event::Connected {
+        socket: 2 * number as u64,
+        dialer: 1,
+        listener: 2,
+        ports: [1, 2],
+        is_plain: false,
+    };
     for number in 1..=MAX_SOCKETS / 2 {
         exporter.handle(Instant::EPOCH, connected(number));
     }

@@ -8,13 +8,12 @@ use std::{
     io,
     net::SocketAddr,
     pin::pin,
-    sync::Arc,
+    sync::{Arc, Weak},
     task::{Poll, Waker},
     time::Duration,
 };
 
 use septa_core::multiaddr::Transport::Tcp;
-use septa_driver::runtime::Socket;
 
 use super::{
     sockets::{Dialing, Tuple},
@@ -23,8 +22,9 @@ use super::{
 use crate::{
     dial::{Transit, failure_of, hang_if_vacant},
     ids::{HostId, NO_HOST},
-    network::Network,
+    network::{Network, Opening},
     plan::DialFault,
+    socket::Endpoint,
 };
 
 /// Ends a dial, however its future ends.
@@ -36,24 +36,25 @@ impl Drop for Registration<'_> {
     }
 }
 
-/// Dials from an address, in which port 0 stands for a free one. `sleep` waits on the simulation's own clock.
+/// Dials from a bound address. `sleep` waits on the simulation's own clock.
 pub(crate) async fn dial<S: Future<Output = ()>>(
     network: &Arc<Network>,
     sleep: impl Fn(Duration) -> S,
-    (host, from): (HostId, SocketAddr),
+    (host, local): (HostId, SocketAddr),
     remote: SocketAddr,
-) -> io::Result<Socket> {
-    let local = network.bind(host, from, remote)?;
+    is_plain: bool,
+) -> io::Result<Endpoint> {
     let tuple = (Inner::new(host, local), remote);
     network.sockets(|sockets| {
         sockets.connected.retain(|_, wire| wire.strong_count() > 0);
-        if sockets.dialing.contains_key(&tuple) || sockets.connected.contains_key(&tuple) {
+        let former = sockets.connected.get(&tuple).and_then(Weak::upgrade);
+        if sockets.dialing.contains_key(&tuple) || former.is_some_and(|wire| !wire.is_forgotten_by(host)) {
             return Err(io::Error::from(io::ErrorKind::AddrNotAvailable));
         }
         Ok(_ = sockets.dialing.insert(tuple, Dialing::default()))
     })?;
     let _registration = Registration(network, tuple);
-    let mut requests = pin!(request(network, sleep, (host, local), remote));
+    let mut requests = pin!(request(network, sleep, (host, local), remote, is_plain));
     poll_fn(|cx| {
         let crossed = network.sockets(|sockets| {
             let dialing = sockets.dialing.get_mut(&tuple)?;
@@ -70,7 +71,8 @@ async fn request<S: Future<Output = ()>>(
     sleep: impl Fn(Duration) -> S,
     (host, local): (HostId, SocketAddr),
     remote: SocketAddr,
-) -> io::Result<Socket> {
+    is_plain: bool,
+) -> io::Result<Endpoint> {
     let send = || network.topology(|topology| topology.send((network.now(), Tcp), (host, local), remote));
     let mut pause = Duration::from_secs(1);
     loop {
@@ -90,7 +92,7 @@ async fn request<S: Future<Output = ()>>(
                     continue;
                 }
                 let is_full = fault == Some(DialFault::BacklogFull);
-                return connect(network, [(host, local, remote), (to, target, source)], is_full);
+                return connect(network, [(host, local, remote), (to, target, source)], is_full, is_plain);
             }
         }
         sleep(pause).await;
@@ -99,7 +101,12 @@ async fn request<S: Future<Output = ()>>(
 }
 
 /// Connects two ends, each given as its host and the local and remote address of its socket.
-fn connect(network: &Arc<Network>, ends: [(HostId, SocketAddr, SocketAddr); 2], is_full: bool) -> io::Result<Socket> {
+fn connect(
+    network: &Arc<Network>,
+    ends: [(HostId, SocketAddr, SocketAddr); 2],
+    is_full: bool,
+    is_plain: bool,
+) -> io::Result<Endpoint> {
     let ([(host, local, remote), (to, target, source)], now) = (ends, network.now());
     let tuples = ends.map(|(host, local, remote)| (Inner::new(host, local), remote));
     let is_crossing =
@@ -107,7 +114,9 @@ fn connect(network: &Arc<Network>, ends: [(HostId, SocketAddr, SocketAddr); 2], 
     if !is_crossing && !network.is_accepting(to, target) {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    let (wire, near, mut far) = network.pair((host, local), (to, remote), is_full && !is_crossing);
+    let is_plain = is_plain || network.has_plain_listener(to, target);
+    let opening = Opening { is_reset: is_full && !is_crossing, is_plain };
+    let (wire, near, mut far) = network.pair((host, local), (to, remote), opening);
     (far.local, far.remote) = (target, source);
     let lifetimes =
         tuples.map(|(inner, remote)| network.topology(|topology| topology.attach(now, inner, remote, &wire)));

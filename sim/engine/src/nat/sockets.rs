@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Weak, task::Waker};
 
-use septa_driver::runtime::Socket;
-
 use super::topology::Inner;
-use crate::socket::Wire;
+use crate::socket::{Endpoint, Wire};
 
 /// A port of a host, and the address at the other end as that host sees it.
 pub(super) type Tuple = (Inner, SocketAddr);
@@ -19,6 +17,6 @@ pub(crate) struct Sockets {
 #[derive(Default)]
 pub(super) struct Dialing {
     /// The connection that the other end's request has made.
-    pub(super) socket: Option<Socket>,
+    pub(super) socket: Option<Endpoint>,
     pub(super) waker: Option<Waker>,
 }

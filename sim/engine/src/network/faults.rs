@@ -55,6 +55,29 @@ impl Network {
         self.wake_held_dials();
     }
 
+    /// Silences the machine of a process. Other hosts close their connections when they crash.
+    pub(crate) fn power_off(&self, host: HostId) {
+        if self.lock(|state| state.ports.processes.contains(&host) && state.powered_off.insert(host)) {
+            for input in self.directions(|(_, to)| to == host) {
+                input.power_off_receiver();
+            }
+        }
+    }
+
+    /// Lets a machine answer again. It resets its former connections when they carry something.
+    pub(crate) fn power_on(&self, host: HostId) {
+        if self.lock(|state| state.powered_off.remove(&host)) {
+            for input in self.directions(|(_, to)| to == host) {
+                input.power_on_receiver();
+            }
+            self.wake_held_dials();
+        }
+    }
+
+    pub(crate) fn has_power(&self, host: HostId) -> bool {
+        self.lock(|state| !state.powered_off.contains(&host))
+    }
+
     /// Resets every connection.
     pub(crate) fn reset_all(&self) {
         for way in self.directions(|_| true).iter() {
@@ -112,7 +135,8 @@ impl Network {
             let cut_way =
                 |stall: &Stall| Some((stall.why.kind, *ways.iter().find(|way| stall.cuts_tcp(way.0, way.1))?));
             let mut held_by = state.stalls.iter().filter_map(cut_way).peekable();
-            if held_by.peek().is_none() && !state.is_cut {
+            let has_power = ways.iter().all(|(_, to)| !state.powered_off.contains(to));
+            if held_by.peek().is_none() && !state.is_cut && has_power {
                 if let Some(place) = held.place.take() {
                     state.held_dials.remove(&place);
                 }

@@ -11,6 +11,8 @@ pub(super) struct Ending {
     pub(super) reset: Option<Instant>,
     /// When the reader's end learns that the other socket is closed.
     pub(super) closed: Option<Instant>,
+    /// A plain socket has taken in the FIN.
+    pub(super) is_end_received: bool,
     /// A read has failed with the reset. A later stall does not undo that.
     pub(super) has_failed: bool,
     /// Writes of the reader's end fail. A later stall does not undo that.

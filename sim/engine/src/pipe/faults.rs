@@ -1,11 +1,11 @@
 //! The faults of a pipe.
 
-use std::time::Duration;
+use std::{task::Waker, time::Duration};
 
 use super::tampering::Tampering;
 use crate::{link::Throttle, plan::FaultKind};
 
-/// Active and planned faults. A pipe without faults does not allocate it.
+/// Active and planned faults. A pipe without faults or plain sockets does not allocate it.
 #[derive(Default)]
 pub(super) struct Faults {
     /// The number of active stalls. Neither end is notified of them.
@@ -18,6 +18,29 @@ pub(super) struct Faults {
     /// How long a router keeps the mapping of the connection without traffic.
     pub(super) max_idle: Option<Duration>,
     pub(super) throttle: Option<Throttle>,
+    pub(super) receiver: Receiver,
+    /// The wakers of the plain sockets at the ends, whose timers depend on stalls and on the receiver.
+    pub(super) plain_sender: Option<Waker>,
+    pub(super) plain_reader: Option<Waker>,
+}
+
+/// What the reader's host does with data that arrives.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Receiver {
+    #[default]
+    Open,
+    /// The socket is shut down in both directions, so data resets the connection.
+    ShutDown,
+    /// It answers nothing.
+    PoweredOff,
+    /// It has forgotten the connection, and answers with a reset.
+    Rebooted,
+}
+
+impl Receiver {
+    pub(crate) fn has_lost_power(self) -> bool {
+        matches!(self, Self::PoweredOff | Self::Rebooted)
+    }
 }
 
 /// Identifies a fault that stalls pipes. Several of one kind may be active.

@@ -10,7 +10,9 @@ use septa_core::Instant;
 #[derive(Default)]
 pub(super) struct InFlight {
     bytes: VecDeque<u8>,
-    /// Divides the bytes by arrival time.
+    /// The number of the first bytes that a plain socket has taken in.
+    received: usize,
+    /// Divides the other bytes by arrival time.
     segments: VecDeque<Segment>,
 }
 
@@ -25,7 +27,7 @@ impl InFlight {
         self.bytes.len()
     }
 
-    /// The arrival time of the first byte.
+    /// The arrival time of the first byte that was not received.
     pub(super) fn next_arrival(&self) -> Option<Instant> {
         self.segments.front().map(|segment| segment.arrives)
     }
@@ -51,17 +53,47 @@ impl InFlight {
                 self.segments.pop_front();
             }
         }
-        self.take_bytes(&mut out[..count]);
+        self.copy_to(&mut out[..count]);
+        self.bytes.drain(..count);
         count
     }
 
+    pub(super) fn received(&self) -> usize {
+        self.received
+    }
+
+    /// Counts the bytes that have arrived as received.
+    pub(super) fn receive(&mut self, now: Instant) {
+        while let Some(segment) = self.segments.front().filter(|segment| segment.arrives <= now) {
+            self.received += segment.len;
+            self.segments.pop_front();
+        }
+    }
+
+    /// Copies received bytes into `out`, and returns their number.
+    pub(super) fn peek(&self, out: &mut [u8]) -> usize {
+        let count = self.received.min(out.len());
+        self.copy_to(&mut out[..count]);
+        count
+    }
+
+    /// Removes received bytes.
+    pub(super) fn consume(&mut self, count: usize) {
+        self.received -= count;
+        self.bytes.drain(..count);
+    }
+
+    pub(super) fn lose_unreceived(&mut self) {
+        self.bytes.truncate(self.received);
+        self.segments.clear();
+    }
+
     /// Fills `out` with the first bytes. There must be enough.
-    fn take_bytes(&mut self, out: &mut [u8]) {
+    fn copy_to(&self, out: &mut [u8]) {
         let (first, second) = self.bytes.as_slices();
         let in_first = out.len().min(first.len());
         let (from_first, from_second) = out.split_at_mut(in_first);
         from_first.copy_from_slice(&first[..in_first]);
         from_second.copy_from_slice(&second[..from_second.len()]);
-        self.bytes.drain(..out.len());
     }
 }

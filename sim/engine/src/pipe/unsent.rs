@@ -19,7 +19,7 @@ impl Pipe {
         self.unsent_limit.get_or_insert_default().bytes = bytes;
     }
 
-    pub(super) fn forget_unsent_limit(&mut self) {
+    pub(crate) fn forget_unsent_limit(&mut self) {
         if let Some(id) = self.unsent_limit.take().and_then(|limit| limit.alarm) {
             self.common.schedule.stop(id);
         }

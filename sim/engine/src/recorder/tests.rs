@@ -87,7 +87,8 @@ fn the_oldest_note_makes_room_for_the_next_and_a_long_one_is_cut() {
 #[test]
 fn the_oldest_connection_makes_room_for_the_next() {
     let mut recorder = recorder();
-    let connect = |number: u64| Event::Connected { socket: 2 * number, dialer: 1, listener: 2, ports: [1, 2] };
+    let connect =
+        |number: u64| Event::Connected { socket: 2 * number, dialer: 1, listener: 2, ports: [1, 2], is_plain: false };
     for number in 1..=MAX_CONNECTIONS as u64 {
         recorder.handle(at(1), connect(number));
     }
@@ -177,7 +178,7 @@ fn of_several_faults_it_was_the_last_that_still_lasts() {
 #[test]
 fn a_broken_pipe_is_no_end_of_a_connection() {
     let mut recorder = recorder();
-    recorder.handle(at(1), Event::Connected { socket: 2, dialer: 1, listener: 2, ports: [1, 2] });
+    recorder.handle(at(1), Event::Connected { socket: 2, dialer: 1, listener: 2, ports: [1, 2], is_plain: false });
     recorder.handle(at(2), Event::Failed { socket: 2, why: io::ErrorKind::BrokenPipe, is_write: true });
     assert_eq!(report(&recorder).connections[0].closed, None);
     recorder.handle(at(3), Event::Failed { socket: 2, why: io::ErrorKind::ConnectionReset, is_write: true });

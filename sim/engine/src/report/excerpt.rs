@@ -9,6 +9,7 @@ use super::{
 // Each kind of row has its own limit, so that heartbeats cannot displace the log.
 const MAX_LOG_LINES: usize = 12;
 const MAX_MESSAGES: usize = 6;
+const MAX_SOCKET_LINES: usize = 4;
 const MAX_FAULT_LINES: usize = 6;
 /// Maximum number of characters shown of a log line or a message.
 const LINE_LIMIT: usize = 200;
@@ -17,6 +18,7 @@ const LINE_LIMIT: usize = 200;
 pub(crate) fn excerpt(report: &Report, transcript: &Transcript) -> String {
     let mut log_lines = MAX_LOG_LINES;
     let mut messages = MAX_MESSAGES;
+    let mut socket_lines = MAX_SOCKET_LINES;
     let mut fault_lines = MAX_FAULT_LINES;
     let mut lines = Vec::new();
     let mut has_gap = false;
@@ -27,6 +29,7 @@ pub(crate) fn excerpt(report: &Report, transcript: &Transcript) -> String {
             Entry::Line(line) => match line.kind {
                 LineKind::Log(_) => Some(&mut log_lines),
                 LineKind::FaultBegins | LineKind::FaultEnds | LineKind::Effect => Some(&mut fault_lines),
+                LineKind::Socket => Some(&mut socket_lines),
                 LineKind::Connection => None,
             },
         };
@@ -41,7 +44,7 @@ pub(crate) fn excerpt(report: &Report, transcript: &Transcript) -> String {
     }
 
     let mut text = transcript.flood.as_ref().map(|flood| wording::flood(report, flood)).unwrap_or_default();
-    if log_lines < MAX_LOG_LINES || messages < MAX_MESSAGES {
+    if log_lines < MAX_LOG_LINES || messages < MAX_MESSAGES || socket_lines < MAX_SOCKET_LINES {
         text += if has_gap { "the last few " } else { "the " };
         text += "log lines, messages and faults:\n";
         text.extend(lines.into_iter().rev());

@@ -154,7 +154,7 @@ impl<'d> Diagram<'d> {
             LineKind::Log(Level::Info) => "logged",
             LineKind::Log(Level::Warning) => "warned",
             LineKind::FaultBegins | LineKind::FaultEnds | LineKind::Effect => "struck",
-            LineKind::Connection => "connected",
+            LineKind::Connection | LineKind::Socket => "connected",
         };
         let mut dots = String::new();
         for host in &line.hosts {

@@ -67,6 +67,8 @@ pub(crate) enum LineKind {
     /// A consequence of a fault for a host, such as a restart.
     Effect,
     Connection,
+    /// A dial or a close of a plain socket.
+    Socket,
 }
 
 /// Many messages in little time, up to the end of the run.

@@ -24,6 +24,18 @@ impl Simulation {
         self.world.network.add_txt(name, records);
     }
 
+    /// Makes a host a process: no port is forwarded to it, and its peers are not told of a power loss.
+    #[doc(hidden)]
+    pub fn mark_process(&self, host: u32) {
+        self.world.network.ports(|ports| ports.processes.insert(host));
+    }
+
+    /// Keeps back the datagrams of plain sockets, or sends them. Unlike QUIC, a program need not repeat its first one.
+    #[doc(hidden)]
+    pub fn hold_plain_datagrams(&self, is_holding: bool) {
+        self.world.udp.hold(is_holding);
+    }
+
     /// Silently stops delivery on all connections. Dials hang. Datagrams are lost.
     pub fn cut_network(&self) {
         self.world.network.set_cut(true);

@@ -1,10 +1,14 @@
 //! Follows one connection: which messages each end sends, and whether the other end reads them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io::ErrorKind,
+};
 
 use septa_core::Instant;
 
 use super::{
+    plain::Plain,
     protocols::Payload,
     rows::{RowId, Rows},
     stream::Stream,
@@ -29,6 +33,9 @@ pub(super) struct Connection {
     /// By the end that sends.
     directions: [Direction; 2],
     streams: Streams,
+    plain: Option<Plain>,
+    /// A plain socket has reported an error, so its close needs no line.
+    pub(super) has_failed: bool,
 }
 
 struct Direction {
@@ -61,8 +68,31 @@ struct Records {
 }
 
 impl Connection {
-    pub(super) fn new(hosts: [usize; 2]) -> Self {
-        Self { hosts, directions: [Wire::dialer(), Wire::listener()].map(Direction::new), streams: Streams::default() }
+    pub(super) fn new(hosts: [usize; 2], plain_port: Option<u16>) -> Self {
+        Self {
+            hosts,
+            directions: [Wire::dialer(), Wire::listener()].map(Direction::new),
+            streams: Streams::default(),
+            plain: plain_port.map(Plain::new),
+            has_failed: false,
+        }
+    }
+
+    /// Describes how an end of a plain connection was closed, or why it has failed.
+    pub(super) fn describe_plain_end(&self, end: usize, error: Option<ErrorKind>) -> Option<String> {
+        let port = self.plain.as_ref()?.port;
+        let side = ["dialer", "listener"][end];
+        let how = match error {
+            None => format!("closed by the {side}"),
+            Some(ErrorKind::NetworkDown) => format!("the {side} has lost power, and its peer is not told"),
+            Some(error) => format!("{error} at the {side}"),
+        };
+        let [there, back] = self.directions.each_ref().map(|direction| direction.sent);
+        Some(format!("tcp/{port} {how}, after {there} bytes to the listener and {back} back"))
+    }
+
+    fn may_be_libp2p(&self, end: usize) -> bool {
+        self.plain.as_ref().is_none_or(|plain| plain.may_be_libp2p(end))
     }
 
     /// Notes that a fault replaces the next bytes that an end sends.
@@ -78,6 +108,13 @@ impl Connection {
         let hosts = [self.hosts[end], self.hosts[1 - end]];
         let direction = &mut self.directions[end];
         direction.sent += bytes.len() as u64;
+        if let Some(plain) = &mut self.plain
+            && let Some(row) = plain.send(now, end, hosts, bytes, rows)
+        {
+            // Without encryption, changed bytes are read like any others.
+            direction.damaged_at = None;
+            return direction.await_read(direction.sent, row, rows);
+        }
 
         while let Some(unframed) = direction.unframer.next_payload(&mut bytes) {
             let mut records = Records::default();
@@ -96,6 +133,9 @@ impl Connection {
 
     /// Shows the messages of a failed write as lost. The end can try the same bytes again, so only the first counts.
     pub(super) fn fail_to_send(&mut self, now: Instant, end: usize, bytes: &[u8], sealed: &Sealed, rows: &mut Rows) {
+        if !self.may_be_libp2p(end) {
+            return;
+        }
         let direction = &mut self.directions[end];
         if direction.has_failed || bytes.is_empty() {
             return;

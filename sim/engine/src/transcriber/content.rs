@@ -39,6 +39,20 @@ impl Content {
         self.len -= len;
     }
 
+    /// Returns the first line, if that is text, and the length. Other bytes are usually encrypted or compressed.
+    pub(super) fn summarize(&self, protocol: &str, formatter: Formatter<'_>) -> String {
+        if self.kept.len() == self.len
+            && let Some(text) = formatter(protocol, &self.kept)
+        {
+            return text;
+        }
+        let unit = if self.len == 1 { "byte" } else { "bytes" };
+        match self.kept.split(|byte| *byte == b'\n').next().and_then(text) {
+            Some(line) => format!("({} {unit}) {}", self.len, line.trim_end()),
+            None => format!("({} {unit})", self.len),
+        }
+    }
+
     /// Describes the content. If it is a write to a stream of unknown framing, it can have several messages.
     pub(super) fn describe(&self, protocol: &str, is_write: bool, formatter: Formatter<'_>) -> String {
         if self.kept.len() < self.len {

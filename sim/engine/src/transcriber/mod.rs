@@ -4,6 +4,7 @@
 
 mod connection;
 mod content;
+mod plain;
 mod protocols;
 mod rows;
 mod stream;
@@ -11,7 +12,7 @@ mod stream;
 mod tests;
 mod websocket;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 
 use septa_core::Instant;
 
@@ -46,7 +47,12 @@ pub(crate) struct Transcriber {
 impl Transcriber {
     pub(crate) fn handle(&mut self, now: Instant, event: Event<'_>) {
         match event {
-            Event::Connected { socket, dialer, listener, .. } => self.connect(now, socket, [dialer, listener]),
+            Event::Connected { socket, dialer, listener, ports: [_, port], is_plain } => {
+                self.connect(now, socket, [dialer, listener], is_plain.then_some(port));
+            }
+            Event::DialFailed { dialer, remote, why, is_plain: true } => {
+                self.line(now, LineKind::Socket, &[dialer], &format!("cannot connect to {remote}: {why}"));
+            }
             Event::Sent { socket, bytes, tampered } => {
                 let Some(connection) = self.connections.get_mut(&(socket / 2)) else { return };
                 if let Some(tampered) = tampered {
@@ -65,8 +71,8 @@ impl Transcriber {
                     connection.read(now, end_of(socket), count, &mut self.rows);
                 }
             }
-            Event::Failed { socket, why, is_write: false } => self.close(now, socket, &why.to_string()),
-            Event::Closed { socket, .. } => self.close(now, socket, "connection closed"),
+            Event::Failed { socket, why, is_write: false } => self.close(now, socket, Some(why)),
+            Event::Closed { socket, .. } => self.close(now, socket, None),
             Event::Datagram { to, .. } => self.has_opaque_traffic |= to.port() != MDNS_PORT,
 
             Event::Note { host, text } => self.line(now, LineKind::Log(Level::Info), &[host], text),
@@ -97,25 +103,39 @@ impl Transcriber {
         Transcript { rows: self.rows.finish(formatter), has_opaque_traffic: self.has_opaque_traffic, flood }
     }
 
-    fn connect(&mut self, now: Instant, socket: u64, hosts: [HostId; 2]) {
+    fn connect(&mut self, now: Instant, socket: u64, hosts: [HostId; 2], plain_port: Option<u16>) {
         let [Some(dialer), Some(listener)] = hosts.map(index_of) else { return };
         if self.connections.len() == MAX_CONNECTIONS {
             self.has_opaque_traffic = true;
             return;
         }
-        self.connections.insert(socket / 2, Connection::new([dialer, listener]));
-        self.line(now, LineKind::Connection, &hosts, "connected");
+        self.connections.insert(socket / 2, Connection::new([dialer, listener], plain_port));
+        match plain_port {
+            Some(port) => self.line(now, LineKind::Socket, &hosts, &format!("tcp/{port} connected")),
+            None => self.line(now, LineKind::Connection, &hosts, "connected"),
+        }
     }
 
-    fn close(&mut self, now: Instant, socket: u64, why: &str) {
+    fn close(&mut self, now: Instant, socket: u64, error: Option<ErrorKind>) {
         let Some(connection) = self.connections.get_mut(&(socket / 2)) else { return };
-        if connection.open_ends() == 2 {
-            let line = Line { kind: LineKind::Connection, hosts: connection.hosts.to_vec(), text: why.to_owned() };
+        let end = end_of(socket);
+        if let Some(text) = connection.describe_plain_end(end, error) {
+            if error.is_some() || (connection.open_ends() == 2 && !connection.has_failed) {
+                self.rows.add_line(now, Line { kind: LineKind::Socket, hosts: connection.hosts.to_vec(), text });
+            }
+            if error.is_some() {
+                // A plain socket can still read the bytes that came before the error.
+                connection.has_failed = true;
+                return self.rows.mark_fault();
+            }
+        } else if connection.open_ends() == 2 {
+            let text = error.map_or("connection closed".to_owned(), |error| error.to_string());
+            let line = Line { kind: LineKind::Connection, hosts: connection.hosts.to_vec(), text };
             self.rows.add_line(now, line);
             // A reset or a partition can end a connection long after it began.
             self.rows.mark_fault();
         }
-        connection.close(end_of(socket), &mut self.rows);
+        connection.close(end, &mut self.rows);
         if connection.open_ends() == 0 {
             self.connections.remove(&(socket / 2));
         }

@@ -4,6 +4,8 @@ use septa_core::{protobuf, varint};
 
 use super::content::{Content, Formatter};
 
+/// With the port, it names the protocol of a plain connection. Those of libp2p begin with a slash.
+const PLAIN: &str = "tcp/";
 const GROUP: &str = "/septa/group/1.0.0";
 const SHARED: &str = "/septa/shared/1.0.0";
 /// The length of a channel's rejection, which tells it from a receipt.
@@ -29,10 +31,19 @@ pub(super) struct Payload {
 }
 
 impl Payload {
+    /// Returns what a plain socket has written.
+    pub(super) fn plain(port: u16, content: Content) -> Self {
+        let protocol = format!("{PLAIN}{port}");
+        Self { protocol, label: String::new(), content: Some(content), is_write: true, is_housekeeping: false }
+    }
+
     pub(super) fn describe(&self, formatter: Formatter<'_>) -> String {
         let Some(content) = &self.content else { return self.label.clone() };
         if self.is_housekeeping {
             return format!("({} bytes)", content.len);
+        }
+        if self.protocol.starts_with(PLAIN) {
+            return content.summarize(&self.protocol, formatter);
         }
         let text = content.describe(&self.protocol, self.is_write, formatter);
         if self.label.is_empty() { text } else { format!("{}: {text}", self.label) }

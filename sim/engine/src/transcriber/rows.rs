@@ -65,7 +65,7 @@ impl Rows {
     pub(super) fn add_line(&mut self, now: Instant, line: Line) {
         let share = match line.kind {
             LineKind::Log(_) => self.share_or(Share::Log(line.hosts.first().copied()), Share::Log(None)),
-            LineKind::Connection => Share::Connections,
+            LineKind::Connection | LineKind::Socket => Share::Connections,
             LineKind::FaultBegins | LineKind::FaultEnds | LineKind::Effect => Share::Faults,
         };
         self.add(now, share.clone(), Item::Line(line));
@@ -99,6 +99,14 @@ impl Rows {
             false => self.share_or(Share::Protocol(Some(route.protocol.clone())), Share::Protocol(None)),
         };
         self.add(now, share, Item::Message { route, payload, delivery: Delivery::InFlight })
+    }
+
+    /// Adds bytes to a message, which is then in flight again.
+    pub(super) fn append(&mut self, id: RowId, bytes: &[u8]) {
+        if let Some(Kept { item: Item::Message { payload, delivery, .. }, .. }) = self.kept.get_mut(&id) {
+            payload.content.get_or_insert_default().extend(bytes);
+            *delivery = Delivery::InFlight;
+        }
     }
 
     pub(super) fn settle(&mut self, id: RowId, settled: Delivery) {

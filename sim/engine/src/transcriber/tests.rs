@@ -39,7 +39,7 @@ fn write(rows: &mut Rows, protocol: &str, text: &str) {
 }
 
 fn connected(socket: u64) -> Event<'static> {
-    Event::Connected { socket, dialer: 1, listener: 2, ports: [1, 1] }
+    Event::Connected { socket, dialer: 1, listener: 2, ports: [1, 1], is_plain: false }
 }
 
 /// Returns what a dialer sends with Noise: one record for each of these writes to a stream.
