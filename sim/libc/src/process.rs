@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::functions::duration_at;
+use crate::abi::duration_of;
 
 /// The exit code of a Rust program that panics.
 const PANICKED: i32 = 101;
@@ -75,6 +75,15 @@ pub fn cpu_time_of(process: i32) -> Option<Duration> {
     // SAFETY: all pointers are to local variables of the right types.
     unsafe {
         let is_read = libc::clock_getcpuclockid(process, &mut clock) == 0 && libc::clock_gettime(clock, &mut time) == 0;
-        if is_read { duration_at(&time) } else { None }
+        if is_read { duration_of(time).ok() } else { None }
     }
+}
+
+/// Makes C's `printf` write each line at once. Otherwise a line would reach the log of another host, or none.
+pub fn buffer_c_output_by_line() {
+    unsafe extern "C" {
+        static mut stdout: *mut libc::FILE;
+    }
+    // SAFETY: glibc sets up the stream before `main`, and allows a change of its mode at any time.
+    unsafe { libc::setvbuf(stdout, ptr::null_mut(), libc::_IOLBF, 0) };
 }

@@ -34,6 +34,9 @@ const SELF_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of printed lines that are quoted for an abort. Rust names a stack overflow or a failed allocation in them.
 const LAST_LINES: usize = 2;
 
+/// The trap is missing for all tests of a program or for none, so one warning is enough.
+static TRAP_WARNING: Once = Once::new();
+
 pub(crate) struct Isolation {
     origin: Origin,
     worker: OnceLock<io::Result<Worker>>,
@@ -44,6 +47,7 @@ pub(crate) struct Isolation {
     is_checking: AtomicBool,
     has_shown: AtomicBool,
     file_warning: Once,
+    fact_warning: Once,
 }
 
 impl Isolation {
@@ -57,6 +61,7 @@ impl Isolation {
             is_checking: AtomicBool::new(false),
             has_shown: AtomicBool::new(false),
             file_warning: Once::new(),
+            fact_warning: Once::new(),
         }
     }
 
@@ -116,6 +121,12 @@ impl Isolation {
         if let Some((host, path)) = answer.real_file {
             let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::fs`";
             self.file_warning.call_once(|| warn(name, &format!("'{host}' used the real file {path:?}. {advice}")));
+        }
+        if let Some(warning) = answer.real_fact {
+            self.fact_warning.call_once(|| warn(name, &warning));
+        }
+        if let Some(warning) = answer.missing_trap {
+            TRAP_WARNING.call_once(|| warn(name, &warning));
         }
         Ok((answer.played, wire::text_of(&files.export)?))
     }

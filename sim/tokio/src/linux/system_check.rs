@@ -43,11 +43,22 @@ pub(super) fn run(simulation: &Simulation) -> Result<Draws, String> {
     let check = SelfCheck::new(simulation);
     // Real clocks would stop tokio's timers too, so they come first.
     clocks(&check)?;
+    trap()?;
     check.tokio()?;
 
     let blocking = async { tokio::task::spawn_blocking(|| thread::sleep(NAP)).await.is_ok() };
     check.expect_of_tokio("work from `spawn_blocking` does not end", blocking)?;
     Ok(Draws::draw())
+}
+
+/// An emulator could accept the request for the trap, and ignore it.
+fn trap() -> Result<(), String> {
+    // rustix makes this call without libc.
+    let direct = rustix::process::getpid().as_raw_nonzero().get().cast_unsigned();
+    if septa_sim_libc::is_trapping() && direct != std::process::id() {
+        return Err("this system claims to trap system calls, but does not. Set SEPTA_TRAP=off".to_owned());
+    }
+    Ok(())
 }
 
 fn clocks(check: &SelfCheck<'_>) -> Result<(), String> {

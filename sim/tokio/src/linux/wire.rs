@@ -58,6 +58,10 @@ pub(super) struct Answer {
     pub(super) played: Played,
     /// The first use of a real file, as the name of the host and the path.
     pub(super) real_file: Option<(String, String)>,
+    /// The warning about the first read of a file that describes the real machine.
+    pub(super) real_fact: Option<String>,
+    /// The warning of a run whose system calls were not trapped.
+    pub(super) missing_trap: Option<String>,
 }
 
 /// The supervisor's report of a run that has not reached its end.

@@ -1,6 +1,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests are about such calls")]
 
 mod commands;
+mod comparison;
 mod escapes;
 mod faults;
 mod habits;

@@ -1,0 +1,26 @@
+//! Decodes the calls on descriptors that are specific to neither sockets nor files.
+
+pub(crate) mod calls;
+mod creation;
+mod operations;
+mod real;
+mod waits;
+
+use crate::{
+    abi::{Answer, Syscall, is_virtual},
+    kernel::{Kernel, Machine},
+};
+
+/// # Safety
+/// The call must be valid.
+pub(crate) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &Syscall) -> Option<Answer> {
+    // SAFETY: see above.
+    unsafe {
+        let answer = if is_virtual(call.int(0)) {
+            operations::decode(kernel, machine, call)
+        } else {
+            real::decode(kernel, machine, call)
+        };
+        answer.or_else(|| waits::decode(machine, call)).or_else(|| creation::decode(machine, call))
+    }
+}

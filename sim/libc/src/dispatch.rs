@@ -1,0 +1,34 @@
+//! Decides what becomes of a system call: it is simulated, or known to be harmless, or refused.
+//!
+//! An allocator makes system calls while it holds its lock. So a decoder must not allocate for a call that stays real.
+
+use crate::{
+    abi::{Answer, Syscall},
+    basic, clocks, descriptors, futex, harmless,
+    kernel::Kernel,
+    machine, real_files, refusals, system_files,
+    trap::signals as trap_signals,
+};
+
+/// Answers a call. Each decoder returns `None` for the calls that it leaves to the later ones.
+///
+/// # Safety
+/// The call must be valid.
+pub(crate) unsafe fn dispatch(kernel: &dyn Kernel, call: &Syscall) -> Answer {
+    // SAFETY: each of these functions needs only that the call is valid.
+    unsafe {
+        if harmless::is_of_allocator(call) {
+            return call.real();
+        }
+        let Some(machine) = kernel.machine() else { return basic::answer(kernel, call) };
+        clocks::decode(kernel, call)
+            .or_else(|| futex::decode(kernel, call))
+            .or_else(|| machine::decode(kernel, machine, call))
+            .or_else(|| system_files::decode(kernel, machine, call))
+            .or_else(|| descriptors::decode(kernel, machine, call))
+            .or_else(|| real_files::decode(kernel, call))
+            .or_else(|| trap_signals::decode(machine, call))
+            .or_else(|| harmless::decode(call))
+            .unwrap_or_else(|| Err(refusals::refuse(machine, call.number)))
+    }
+}

@@ -1,0 +1,38 @@
+//! The two ways to define a function of libc.
+
+/// An argument that is only passed on.
+pub(super) type Opaque = *mut std::ffi::c_void;
+
+/// Defines functions of libc. A body runs only on a thread with a kernel, and returns `None` to call the original.
+/// An `otherwise` block does the same for the other threads.
+macro_rules! replace {
+    ($(fn $name:ident($kernel:ident $(, $argument:ident: $type:ty)* $(,)?) -> $result:ty $body:block $(otherwise $real:block)?)*) => {$(
+        #[unsafe(no_mangle)]
+        unsafe extern "C" fn $name($($argument: $type),*) -> $result {
+            type Function = unsafe extern "C" fn($($type),*) -> $result;
+            static ORIGINAL: $crate::original::Original = $crate::original::Original::new(concat!(stringify!($name), "\0"));
+
+            if let Some(Some(result)) = $crate::kernel::with_kernel(|$kernel| $body) {
+                return result;
+            }
+            $(if let Some(result) = $real {
+                return result;
+            })?
+            // SAFETY: the original has this signature, and the caller upholds its contract.
+            unsafe { std::mem::transmute::<*mut std::ffi::c_void, Function>(ORIGINAL.address())($($argument),*) }
+        }
+    )*};
+}
+
+/// Defines functions of libc that are one system call. That is faster than the trap, and also works without it.
+macro_rules! system_calls {
+    ($(fn $name:ident($($argument:ident: $type:ty),* $(,)?) -> $result:ty = $number:ident($($value:expr),* $(,)?);)*) => {
+        replace! {$(
+            fn $name(kernel $(, $argument: $type)*) -> $result {
+                let call = $crate::abi::Syscall::new(libc::$number, &[$($value as usize),*]);
+                // SAFETY: the function has the contract of the system call, and the caller upholds it.
+                Some($crate::abi::c_result(unsafe { $crate::dispatch::dispatch(kernel, &call) }) as $result)
+            }
+        )*}
+    };
+}

@@ -1,0 +1,41 @@
+//! Decides whether a run traps the system calls that pass no replaced function of libc.
+
+use std::{env, fs};
+
+/// Turns the trap off, with the value `off`.
+const VARIABLE: &str = "SEPTA_TRAP";
+
+const NOT_COVERED: &str = "\
+Calls through libc's usual functions are still simulated. Direct system calls (rustix, and so smol) and those within \
+glibc (C's locks and stdio) are real or fail, and the simulator does not notice. A process cannot use `std::fs`";
+
+/// Enables the trap for this process.
+///
+/// # Errors
+/// A warning that tells why there is no trap, and what the run does not cover.
+pub(super) fn enable() -> Result<(), String> {
+    let result = if env::var_os(VARIABLE).is_some_and(|value| value == "off") {
+        Err("SEPTA_TRAP is off")
+    } else if fs::read_to_string("/proc/self/status").is_ok_and(|status| has_tracer(&status)) {
+        // It would stop at each trapped call.
+        Err("a debugger is attached")
+    } else {
+        septa_sim_libc::enable_trap()
+    };
+    result.map_err(|reason| format!("system calls are not trapped, because {reason}. {NOT_COVERED}"))
+}
+
+fn has_tracer(status: &str) -> bool {
+    status.lines().find_map(|line| line.strip_prefix("TracerPid:")).is_some_and(|pid| pid.trim() != "0")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tracer_is_found_in_the_status_of_the_process() {
+        assert!(has_tracer("PPid:\t7\nTracerPid:\t10\nUid:\t0\n"));
+        assert!(!has_tracer("PPid:\t7\nTracerPid:\t0\nUid:\t0\n"));
+    }
+}
