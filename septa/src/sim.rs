@@ -33,7 +33,8 @@
 //! they are three virtual minutes of partitions, resets, reboots, pauses, failing disks and wrong clocks.
 //! [`Test::faults`] chooses other [kinds](FaultKind).
 //!
-//! Each seed is one run, and decides the faults, the links and the order of tasks. If a seed fails, [`Test::check`] prints
+//! Each seed is one run, and decides the faults, the links, and the order of hosts and threads. Tokio runs the tasks
+//! of a host in its own order, so races between them are not searched. If a seed fails, [`Test::check`] prints
 //! the error, the fewest faults that cause it, and a command that replays the run. [`check()`] lists the environment
 //! variables that choose other seeds, and [`main()`] makes a program for long campaigns.
 //!

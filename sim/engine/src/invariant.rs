@@ -45,6 +45,8 @@ const GIST: (usize, usize) = (12, 100);
 /// Returns the first words of a message without their digits, which identify a failure across runs.
 pub(crate) fn gist(text: &str) -> String {
     let (words, characters) = GIST;
+    // The hints that follow a message differ between runs with the same bug.
+    let text = text.split("\nhint").next().unwrap_or_default();
     let without_digits = |word: &str| word.chars().filter(|letter| !letter.is_ascii_digit()).collect::<String>();
     let words: Vec<String> =
         panics::without_location(text).split_whitespace().take(words).map(without_digits).collect();

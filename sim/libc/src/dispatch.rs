@@ -3,18 +3,31 @@
 //! An allocator makes system calls while it holds its lock. So a decoder must not allocate for a call that stays real.
 
 use crate::{
-    abi::{Answer, Syscall},
+    abi::{Answer, Errno, Syscall},
     basic, clocks, descriptors, futex, harmless,
     kernel::Kernel,
-    machine, real_files, refusals, system_files,
+    machine, real_files, refusals, signals, system_files, threads,
     trap::signals as trap_signals,
 };
 
-/// Answers a call. Each decoder returns `None` for the calls that it leaves to the later ones.
+/// Answers a call.
 ///
 /// # Safety
 /// The call must be valid.
 pub(crate) unsafe fn dispatch(kernel: &dyn Kernel, call: &Syscall) -> Answer {
+    // SAFETY: see above.
+    let answer = unsafe { decode(kernel, call) };
+    if let (Err(Errno(libc::EAGAIN)), Some(threads)) = (answer, kernel.threads()) {
+        threads.count_poll();
+    }
+    answer
+}
+
+/// Each decoder returns `None` for the calls that it leaves to the later ones.
+///
+/// # Safety
+/// The call must be valid.
+unsafe fn decode(kernel: &dyn Kernel, call: &Syscall) -> Answer {
     // SAFETY: each of these functions needs only that the call is valid.
     unsafe {
         if harmless::is_of_allocator(call) {
@@ -23,6 +36,8 @@ pub(crate) unsafe fn dispatch(kernel: &dyn Kernel, call: &Syscall) -> Answer {
         let Some(machine) = kernel.machine() else { return basic::answer(kernel, call) };
         clocks::decode(kernel, call)
             .or_else(|| futex::decode(kernel, call))
+            .or_else(|| threads::decode(kernel.threads()?, call))
+            .or_else(|| signals::decode(kernel.signals()?, || machine.process_id(), call))
             .or_else(|| machine::decode(kernel, machine, call))
             .or_else(|| system_files::decode(kernel, machine, call))
             .or_else(|| descriptors::decode(kernel, machine, call))

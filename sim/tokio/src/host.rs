@@ -8,14 +8,24 @@ use std::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
-use septa_core::{Identity, Seed};
+use septa_core::{Identity, Instant, Seed};
 use septa_driver::{
     Runtime, Storage,
     adapter::{SimulatedHost, replace_simulated_host},
 };
 use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee, describe_panic, report::Level};
+use tokio::runtime::Handle;
+
+use crate::{
+    hints::{self, STATICS},
+    profile::Profile,
+};
+
+/// A failure this early in a life is taken for one of the program's setup.
+const SETUP_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Host>>> = const { RefCell::new(None) };
@@ -25,6 +35,13 @@ thread_local! {
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) runtime: Arc<dyn Runtime>,
+    /// It is a whole program, of [`Test::process`](crate::Test::process).
+    pub(crate) is_process: bool,
+    profile: Arc<Profile>,
+    started: Instant,
+    restarts: u32,
+    /// The runtime of tokio that the host's other tasks can use. A process has none until it lends its own.
+    pub(crate) tokio: OnceLock<Handle>,
     journal: Journal,
     pub(crate) referee: Referee,
     /// The encoded identity, since an `Identity` cannot be cloned.
@@ -41,9 +58,15 @@ pub(crate) struct Host {
 
 impl Host {
     pub(crate) fn new(name: &str, boot: &Boot, referee: Referee) -> Arc<Self> {
+        let profile = Profile::of(name);
         Arc::new(Self {
             name: name.to_owned(),
             runtime: boot.runtime.clone(),
+            is_process: profile.is_process,
+            profile,
+            started: boot.runtime.now(),
+            restarts: boot.restarts,
+            tokio: OnceLock::new(),
             journal: boot.journal.clone(),
             referee,
             key: Mutex::new(boot.identity.to_protobuf().to_vec()),
@@ -65,11 +88,19 @@ impl Host {
     }
 
     pub(crate) fn identity(&self) -> Identity {
+        self.profile.has_taken_key.store(true, Ordering::Relaxed);
         Identity::from_protobuf(&self.key()).expect("an identity was encoded")
     }
 
     pub(crate) fn set_identity(&self, identity: &Identity) {
         *self.key() = identity.to_protobuf().to_vec();
+    }
+
+    /// Returns a seed for this life. It draws nothing, so the randomness that the program sees stays the same.
+    #[allow(dead_code, reason = "only Linux needs it")]
+    pub(crate) fn seed_for(&self, purpose: &str) -> Seed {
+        let of_host = *self.key().last_chunk().expect("a key has more than 32 bytes");
+        Seed::from_bytes(of_host).child(&format!("{purpose} {}", self.restarts))
     }
 
     pub(crate) fn has_node(&self) -> bool {
@@ -82,6 +113,29 @@ impl Host {
         }
     }
 
+    /// Lets the tasks that the caller is about to spawn use the caller's runtime of tokio.
+    pub(crate) fn lend_tokio(&self) {
+        if let Ok(tokio) = Handle::try_current() {
+            self.tokio.get_or_init(|| tokio);
+        }
+    }
+
+    /// Names statics as a possible cause, if the program fails in a setup that has run before.
+    pub(crate) fn suspect_statics(&self) {
+        let has_run_before = self.restarts > 0 || self.profile.has_siblings;
+        if !has_run_before || self.runtime.now().saturating_duration_since(self.started) > SETUP_TIME {
+            return;
+        }
+        let hint =
+            format!("{STATICS}. If it keeps settings or a node in one, as with `OnceLock::set`, that is the cause.");
+        if self.is_process {
+            hints::add(format!("'{}' failed as it started. {hint}", self.name));
+        } else {
+            // Tests compare the errors of these hosts, so their text stays as it is.
+            self.log(Level::Warning, &format!("hint: {hint}"));
+        }
+    }
+
     fn key(&self) -> MutexGuard<'_, Vec<u8>> {
         self.key.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -90,6 +144,7 @@ impl Host {
 impl SimulatedHost for Host {
     fn runtime_for_node(&self) -> Arc<dyn Runtime> {
         self.has_node.store(true, Ordering::Relaxed);
+        self.lend_tokio();
         self.runtime.clone()
     }
 
@@ -108,6 +163,20 @@ impl SimulatedHost for Host {
     fn storage(&self, path: &Path) -> Option<Arc<dyn Storage>> {
         let is_first = self.storage_file.get_or_init(|| path.to_owned()) == path;
         is_first.then(|| self.storage.clone())
+    }
+
+    fn is_process(&self) -> bool {
+        self.is_process
+    }
+
+    fn unsaved_identity(&self) -> Option<Identity> {
+        if self.profile.has_saved_key.load(Ordering::Relaxed) { None } else { Some(self.identity()) }
+    }
+
+    fn identity_saved(&self, identity: &Identity) {
+        if identity.to_protobuf()[..] == self.key()[..] {
+            self.profile.has_saved_key.store(true, Ordering::Relaxed);
+        }
     }
 }
 
@@ -131,6 +200,10 @@ pub(crate) fn blame_panic(panic: &PanicHookInfo<'_>) {
     if let Some(host) = Host::current()
         && !host.is_killed.load(Ordering::Relaxed)
     {
+        if host.profile.allows_panics {
+            return host.log(Level::Warning, &format!("an allowed panic: {}", describe_panic(panic)));
+        }
+        host.suspect_statics();
         host.referee.blame(NO_PANICS, format!("{}: {}", host.name, describe_panic(panic)));
     }
 }

@@ -1,10 +1,13 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod exit;
 /// The fallback of other systems is tested on Linux too.
 #[cfg(all(test, target_os = "linux"))]
 #[path = "platform.rs"]
+#[allow(dead_code, reason = "`Test` calls the functions of the real platform")]
 mod fallback;
+mod hints;
 mod host;
 mod isolated;
 mod logs;
@@ -14,6 +17,7 @@ mod named;
     path = "linux/mod.rs"
 )]
 mod platform;
+mod profile;
 #[doc(hidden)]
 pub mod rust_libp2p;
 mod self_check;

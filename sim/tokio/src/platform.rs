@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use crate::{
+    exit::{Main, OnExit},
     host::{Host, blame_panic},
     logs,
     self_check::{self, SelfCheck},
@@ -33,6 +34,23 @@ const STAYS_REAL: &str = "\
 on this system, only Septa and tokio's tasks and timers are simulated. std's clocks, `rand`, the order of `HashMap`
   and `select!`, `spawn_blocking`, threads, sockets and files stay real, and runs share their statics. So a bug can stay
   hidden, and a seed may not replay. Run this test on 64-bit Linux with glibc too";
+
+pub(crate) const HAS_PROCESSES: bool = false;
+
+pub(crate) fn check_processes() -> Result<(), String> {
+    Ok(())
+}
+
+pub(crate) fn start_process(_main: Main, _on_exit: OnExit) {
+    unreachable!("a test with a process is not valid here");
+}
+
+/// Nothing is known about the tasks and threads of a host.
+pub(crate) fn describe_waits(_name: &str) -> Option<String> {
+    None
+}
+
+pub(crate) fn suspect_abandoned_locks() {}
 
 pub(crate) struct Isolation {
     self_check: OnceLock<Result<(), String>>,

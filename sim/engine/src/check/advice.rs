@@ -6,8 +6,8 @@ use crate::{Failed, Stalled};
 const FOR_PANICS: [(&str, &str); 5] = [
     ("context of a Tokio", USE_A_TEST),
     ("Cannot start a runtime from within", SPLIT_MAIN),
-    ("global default trace dispatcher has already been set", SPLIT_MAIN),
-    ("SetLoggerError", SPLIT_MAIN),
+    ("global default trace dispatcher has already been set", USE_TRY_INIT),
+    ("SetLoggerError", USE_TRY_INIT),
     ("only when running on the multi-threaded runtime", USE_SPAWN_BLOCKING),
 ];
 
@@ -17,10 +17,15 @@ hint: tokio runs in the hosts of a `septa::sim::Test`, and in those of a scenari
 ";
 const SPLIT_MAIN: &str = "\
 hint: each host already has a runtime and a log. Keep `#[tokio::main]` and the setup of logging in `main`, and simulate
-  the `async fn` that it calls.
+  the `async fn` that it calls. Or run the whole `main` with `Test::process`.
+";
+const USE_TRY_INIT: &str = "\
+hint: the logger is a static, which hosts share, and which a restart does not reset. Use `try_init`, or let only a
+  `Test::process` set it, since each start of a process has its own.
 ";
 const USE_SPAWN_BLOCKING: &str = "\
 hint: the tasks of a host share one thread, as in `#[tokio::test]`. Use `spawn_blocking` instead of `block_in_place`.
+  A `Test::process` can have a runtime with several threads.
 ";
 const LET_TIME_PASS: &str = "\
 hint: some links have no latency, so a loop must sleep for virtual time to pass. If the run is only long, call

@@ -25,6 +25,10 @@ system_calls! {
 replace! {
     // This is the most frequent call, so it skips the dispatch.
     fn clock_gettime(kernel, id: clockid_t, out: *mut timespec) -> c_int {
+        // Allocators read the coarse clocks while they hold their locks, so those reads must not block.
+        if let (libc::CLOCK_MONOTONIC | libc::CLOCK_REALTIME, Some(threads)) = (id, kernel.threads()) {
+            threads.count_poll();
+        }
         let call = Syscall { number: libc::SYS_clock_gettime, arguments: [id as usize, out as usize, 0, 0, 0, 0] };
         // SAFETY: the caller provides room for a `timespec`.
         Some(c_result(unsafe { clocks::decode(kernel, &call) }?) as c_int)

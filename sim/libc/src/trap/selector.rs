@@ -24,6 +24,7 @@ static RESTORER: AtomicUsize = AtomicUsize::new(0);
 thread_local! {
     // They have no destructor and no lazy initialiser, so the address of the selector is valid until the thread is gone.
     static SELECTOR: Cell<bool> = const { Cell::new(false) };
+    static SIGNAL_STACK: Cell<*mut libc::c_void> = const { Cell::new(ptr::null_mut()) };
     static IS_REGISTERED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -78,11 +79,24 @@ fn register(restorer: usize) -> bool {
 fn enlarge_signal_stack() {
     let access = libc::PROT_READ | libc::PROT_WRITE;
     let kind = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
-    // SAFETY: the system chooses an unused address, and the memory is never unmapped. Only a signal touches it.
+    // SAFETY: the system chooses an unused address, and the memory stays while it is the stack. Only a signal touches it.
     unsafe {
         let ss_sp = libc::mmap(ptr::null_mut(), SIGNAL_STACK_LEN, access, kind, -1, 0);
         if ss_sp != libc::MAP_FAILED {
+            SIGNAL_STACK.set(ss_sp);
             libc::sigaltstack(&libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_LEN }, ptr::null_mut());
+        }
+    }
+}
+
+/// Frees the signal stack of a thread that ends.
+pub(crate) fn free_signal_stack() {
+    let ss_sp = SIGNAL_STACK.replace(ptr::null_mut());
+    let disabled = libc::stack_t { ss_sp, ss_flags: libc::SS_DISABLE, ss_size: SIGNAL_STACK_LEN };
+    // SAFETY: the memory is this thread's own, and is unmapped only once Linux has stopped using it.
+    unsafe {
+        if !ss_sp.is_null() && libc::sigaltstack(&disabled, ptr::null_mut()) == 0 {
+            libc::munmap(ss_sp, SIGNAL_STACK_LEN);
         }
     }
 }

@@ -140,7 +140,8 @@ impl Isolation {
                 (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}", self.step_timeout))
             }
             Cause::Deadlock => {
-                let advice = "Look for `block_on`, a blocking `recv`, or a lock that is held across an `.await`";
+                let advice = "Look for `block_on`, a blocking `recv`, or a lock that is held across an `.await`. Hosts share \
+                              their statics, so a global lock or pool can belong to another host, or to one that has crashed";
                 (NO_HANG, format!("blocked the thread that all its tasks share. {advice}"))
             }
             Cause::Exit(code) => (NO_ABORT, format!("exited with code {code}")),

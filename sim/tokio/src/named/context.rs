@@ -1,8 +1,9 @@
 //! The handle through which a program uses its simulated host.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
     num::NonZeroU32,
     ops::Range,
     pin::{Pin, pin},
@@ -14,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{AnyError, Identity, Instant, Multiaddr, PeerId, SeedStream};
+use septa_core::{AnyError, Identity, Instant, Multiaddr, PeerId, SeedStream, multiaddr::Transport};
 use septa_driver::{Disk, Node, NodeBuilder, Runtime, Storage, adapter::SimulatedHost, runtime::Elapsed};
 use septa_sim_engine::{
     Boot, Command,
@@ -28,11 +29,17 @@ use super::{
 };
 use crate::host::Host;
 
+/// The port of each [`Context::node`].
+pub(super) const PORT: u16 = 4001;
+
 pub(super) type Configure = Arc<dyn Fn(&Context, NodeBuilder) -> NodeBuilder + Send + Sync>;
 
 /// The state that all hosts of one run have in common.
 pub(super) struct Common {
-    pub(super) peers: BTreeMap<String, (PeerId, Multiaddr)>,
+    pub(super) peers: BTreeMap<String, (PeerId, IpAddr)>,
+    pub(super) transport: Transport,
+    /// The hosts whose peer IDs a program has asked for.
+    pub(super) looked_up: Mutex<BTreeSet<String>>,
     /// The name of each member, beginning with host 1, and whether it can go down.
     pub(super) roster: Vec<(String, bool)>,
     pub(super) configure: Configure,
@@ -117,7 +124,8 @@ impl Context {
 
     /// Returns the identity of this host, for a program that takes one as a parameter. It stays the same after a crash.
     ///
-    /// `septa::load_or_create_identity` returns the same, and the host's first `septa::start` uses it.
+    /// `septa::load_or_create_identity` returns the same, and the host's first `septa::start` uses it. In a
+    /// [process](crate::Test::process), only the first key file gets it.
     pub fn identity(&self) -> Identity {
         self.0.host.identity()
     }
@@ -129,14 +137,24 @@ impl Context {
 
     /// Returns the address of a host or a client, with its peer ID. It stays the same after a crash.
     ///
-    /// Its port is 4001. If the host listens elsewhere, TCP connections are forwarded to its lowest port.
+    /// Its port is 4001. If the host listens elsewhere, TCP connections are forwarded to its lowest port. Nothing is
+    /// forwarded to a [process](crate::Test::process), so use [`address_at`](Self::address_at) for its port.
     ///
     /// # Panics
     /// Panics if the test has no such name.
     #[track_caller]
     pub fn address(&self, name: &str) -> Multiaddr {
-        let (_, address) = self.find(name);
-        address.clone()
+        self.address_at(name, PORT)
+    }
+
+    /// Returns the [address](Self::address) of a host with another port, such as the fixed one of a program.
+    ///
+    /// # Panics
+    /// Panics if the test has no such name.
+    #[track_caller]
+    pub fn address_at(&self, name: &str, port: u16) -> Multiaddr {
+        let (peer, ip) = *self.find(name);
+        self.0.common.transport.at((ip, port).into()).with_peer(peer).expect("it names no other peer")
     }
 
     /// Returns the peer ID of a host or a client. It depends on the seed, and stays the same after a crash.
@@ -150,7 +168,8 @@ impl Context {
     }
 
     #[track_caller]
-    fn find(&self, name: &str) -> &(PeerId, Multiaddr) {
+    fn find(&self, name: &str) -> &(PeerId, IpAddr) {
+        self.0.common.looked_up.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned());
         match self.0.common.peers.get(name) {
             Some(found) => found,
             None => self.unknown(name),
@@ -297,6 +316,7 @@ impl Context {
     /// The run waits for the task only if a client awaits the returned handle.
     pub fn spawn(&self, task: impl Future<Output = Result<(), AnyError>> + Send + 'static) -> Task {
         self.0.has_spawned.store(true, Ordering::Relaxed);
+        self.0.host.lend_tokio();
         let finished = Arc::new(Signal::default());
         let handle = Task(finished.clone());
         let cx = self.clone();
@@ -312,6 +332,7 @@ impl Context {
 
     /// Fails the run, as if this host's program had returned the error. It is for code that cannot return one.
     pub fn fail(&self, error: impl Into<AnyError>) {
+        self.0.host.suspect_statics();
         self.progress().fail(self.name(), &*error.into());
     }
 

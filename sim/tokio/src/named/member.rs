@@ -1,22 +1,59 @@
 //! Starts the hosts and clients of a test.
 
-use std::{collections::BTreeMap, pin::Pin, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    panic::Location,
+    pin::Pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use send_wrapper::SendWrapper;
 use septa_core::{AnyError, Identity};
-use septa_sim_engine::{Boot, Run};
+use septa_sim_engine::{Boot, Control, Run};
 
 use super::{
-    context::{Common, Configure, Context},
+    context::{Common, Configure, Context, PORT},
     paced::paced,
     progress::Progress,
     shared::Shared,
 };
-use crate::host::Host;
+use crate::{
+    exit::{Exit, Report},
+    hints,
+    host::Host,
+    platform,
+    profile::Profile,
+};
 
-const PORT: u16 = 4001;
+/// The time from an exit to the next start. It keeps a process that always fails from flooding the run.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) type Program = Arc<dyn Fn(Context) -> Pin<Box<dyn Future<Output = Result<(), AnyError>>>> + Send + Sync>;
+type LocalFuture = Pin<Box<dyn Future<Output = Result<(), AnyError>>>>;
+
+#[derive(Clone)]
+pub(super) enum Program {
+    /// It runs as a task, with a runtime of tokio that the simulator provides.
+    Task(Arc<dyn Fn(Context) -> LocalFuture + Send + Sync>),
+    /// It runs on the main thread of a process.
+    Main(Arc<dyn Fn(Context) -> Report + Send + Sync>),
+}
+
+impl Program {
+    pub(super) fn of_future<F>(program: impl Fn(Context) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), AnyError>> + 'static,
+    {
+        Self::Task(Arc::new(move |cx| Box::pin(program(cx))))
+    }
+}
+
+/// The failures of hosts that do not fail the run.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Supervision {
+    pub(super) restarts_on_exit: bool,
+    pub(super) allows_panics: bool,
+}
 
 /// Members are numbered in this order, so that the targets of each kind of fault are the first ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,10 +68,31 @@ pub(super) struct Member {
     pub(super) role: Role,
     pub(super) name: String,
     pub(super) program: Program,
+    pub(super) added_at: &'static Location<'static>,
+}
+
+impl Member {
+    pub(super) fn is_process(&self) -> bool {
+        matches!(self.program, Program::Main(_))
+    }
+
+    fn profile(&self, all: &[Self], supervision: Supervision) -> Profile {
+        Profile {
+            is_process: self.is_process(),
+            allows_panics: supervision.allows_panics && self.role == Role::Host,
+            has_siblings: self.is_process() && all.iter().any(|other| other.is_process() && other.name != self.name),
+            ..Profile::default()
+        }
+    }
 }
 
 /// Adds the members to the simulation of a run.
-pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure) -> Arc<Common> {
+pub(super) fn boot_all(
+    run: &Run<'_>,
+    members: &[Member],
+    configure: &Configure,
+    supervision: Supervision,
+) -> Arc<Common> {
     let simulation = &run.simulation;
     simulation.forward_port(PORT);
     let mut keys = Vec::new();
@@ -43,10 +101,13 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
         let key = simulation.draw_seed(&member.name).secret_stream().next_key();
         let peer = Identity::from_ed25519_seed(key).peer_id();
         let ip = simulation.ip(number);
-        let address = run.transport.at((ip, PORT).into()).with_peer(peer).expect("it names no other peer");
         simulation.add_name(&member.name, vec![ip]);
-        peers.insert(member.name.clone(), (peer, address));
+        peers.insert(member.name.clone(), (peer, ip));
         keys.push(key);
+        member.profile(members, supervision).declare(&member.name);
+        if member.is_process() {
+            simulation.mark_process(number);
+        }
     }
 
     let clients = members.iter().filter(|member| member.role != Role::Host).map(|member| member.name.clone());
@@ -54,12 +115,24 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
     let progress = Progress::new(names.collect(), clients.collect(), simulation.referee());
     let shared = Arc::new(Shared::default());
     let roster = members.iter().map(|member| (member.name.clone(), member.role == Role::Host)).collect();
-    let common =
-        Arc::new(Common { peers, roster, configure: configure.clone(), progress, shared: Arc::downgrade(&shared) });
+    let common = Arc::new(Common {
+        peers,
+        roster,
+        transport: run.transport,
+        looked_up: Mutex::default(),
+        configure: configure.clone(),
+        progress,
+        shared: Arc::downgrade(&shared),
+    });
 
     for (member, key) in members.iter().zip(keys) {
-        let launcher =
-            Arc::new(Launcher { member: member.clone(), key, common: common.clone(), _shared: shared.clone() });
+        let launcher = Arc::new(Launcher {
+            member: member.clone(),
+            key,
+            supervision,
+            common: common.clone(),
+            _shared: shared.clone(),
+        });
         simulation.boot(&member.name, move |boot| launcher.clone().live(boot));
     }
     common
@@ -69,6 +142,7 @@ pub(super) fn boot_all(run: &Run<'_>, members: &[Member], configure: &Configure)
 struct Launcher {
     member: Member,
     key: [u8; 32],
+    supervision: Supervision,
     common: Arc<Common>,
     /// Keeps the shared values until the simulation has dropped its tasks.
     _shared: Arc<Shared>,
@@ -78,18 +152,52 @@ impl Launcher {
     async fn live(self: Arc<Self>, boot: Boot) {
         let host = Host::current().expect("a scenario that plays a `Test` must be wrapped in `Isolated`");
         host.set_identity(&Identity::from_ed25519_seed(self.key));
+        let control = boot.control();
         let cx = Context::new(host, boot, self.common.clone());
 
-        // As in `#[tokio::main]`, the future stays on one thread.
-        let program = SendWrapper::new((self.member.program)(cx.clone()));
-        match paced(&*cx.runtime(), program).await {
-            Ok(()) => cx.progress().returned(cx.name()),
-            Err(error) => cx.fail(error),
-        }
-        if cx.is_empty() {
-            cx.node();
+        match self.member.program.clone() {
+            Program::Task(program) => {
+                // As in `#[tokio::main]`, the future stays on one thread.
+                let future = SendWrapper::new(program(cx.clone()));
+                run_task(&cx, future).await;
+            }
+            Program::Main(main) => {
+                let of_main = cx.clone();
+                let service = Service { cx: cx.clone(), control, is_restarted: self.supervision.restarts_on_exit };
+                platform::start_process(Box::new(move || main(of_main)), Box::new(move |exit| service.exited(&exit)));
+            }
         }
         // The context holds the node, which must outlive the program.
         std::future::pending().await
+    }
+}
+
+async fn run_task(cx: &Context, program: SendWrapper<LocalFuture>) {
+    match paced(&*cx.runtime(), program).await {
+        Ok(()) => cx.progress().returned(cx.name()),
+        Err(error) => cx.fail(error),
+    }
+    if cx.is_empty() {
+        cx.node();
+    }
+}
+
+/// Watches one life of a process, as a service manager does.
+struct Service {
+    cx: Context,
+    control: Control,
+    is_restarted: bool,
+}
+
+impl Service {
+    fn exited(&self, exit: &Exit) {
+        if !exit.is_success() && !self.is_restarted {
+            self.cx.fail(exit.to_string());
+            return hints::add(
+                "if the program is meant to exit and start again, use `Test::restart_on_exit`.".to_owned(),
+            );
+        }
+        self.cx.progress().record_exit(self.cx.name(), exit.to_string());
+        self.control.exit(&exit.summary(), self.is_restarted.then_some(RESTART_DELAY));
     }
 }

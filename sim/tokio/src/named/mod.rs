@@ -1,6 +1,7 @@
 //! Tests that consist of named hosts and clients.
 
 mod context;
+mod diagnosis;
 #[cfg(test)]
 mod explanation_tests;
 mod member;

@@ -1,7 +1,7 @@
 //! The phases of a run: before the faults, during them, and after them.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     error::Error,
     future::poll_fn,
     pin::pin,
@@ -12,6 +12,9 @@ use std::{
 
 use super::signal::Signal;
 use septa_sim_engine::{Failed, NO_HOST_FAILS, Referee, Run, Simulation, Stalled};
+
+/// The expectation that a hang breaks.
+pub(super) const CLIENTS_RETURN: &str = "every client returns";
 
 /// How long dials wait at the start, so that every program can first read its disk and register its protocols.
 pub(super) const STARTUP: Duration = Duration::from_millis(100);
@@ -29,6 +32,8 @@ pub(super) struct Progress {
     minority: OnceLock<Vec<String>>,
     clients_returned: Signal,
     running_clients: Mutex<BTreeSet<String>>,
+    /// The text of each process's last exit.
+    exits: Mutex<BTreeMap<String, String>>,
     failure: OnceLock<Failed>,
     referee: Referee,
 }
@@ -44,6 +49,7 @@ impl Progress {
             minority: OnceLock::new(),
             clients_returned: Signal::default(),
             running_clients: Mutex::new(clients),
+            exits: Mutex::default(),
             failure: OnceLock::new(),
             referee,
         }
@@ -56,6 +62,18 @@ impl Progress {
         if running.is_empty() {
             self.clients_returned.set();
         }
+    }
+
+    pub(super) fn is_running_client(&self, name: &str) -> bool {
+        self.running_clients().contains(name)
+    }
+
+    pub(super) fn record_exit(&self, name: &str, exit: String) {
+        self.exits.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), exit);
+    }
+
+    pub(super) fn last_exit(&self, name: &str) -> Option<String> {
+        self.exits.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
     /// Ends the run after the current step. Only the first error counts.
@@ -121,7 +139,7 @@ impl Progress {
             return Ok(());
         }
         Err(Failed::Unmet {
-            wish: "every client returns".to_owned(),
+            wish: CLIENTS_RETURN.to_owned(),
             why: format!("{} did not, within {timeout:?} (`Test::timeout`) after {since}", names.join(" and ")),
         })
     }

@@ -1,18 +1,23 @@
 //! The description of a test, and its form as a scenario.
 
-use std::{fmt, ops::Range, sync::Arc, thread, time::Duration};
+use std::{fmt, ops::Range, panic::Location, process::Termination, sync::Arc, thread, time::Duration};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
 use septa_sim_engine::{
-    Failed, Menu, Run, Scenario, Simulation, check, hooks::SiteKind, plan::FaultKind, sandbox::Sandbox,
+    Crypto, Failed, Menu, Run, Scenario, Simulation, check, hooks::SiteKind, plan::FaultKind, sandbox::Sandbox,
 };
 
 use super::{
     context::{Configure, Context},
-    member::{self, Member, Program, Role},
+    diagnosis,
+    member::{self, Member, Program, Role, Supervision},
 };
-use crate::{isolated::STEP_TIMEOUT, platform::Isolation};
+use crate::{
+    exit::report_of,
+    isolated::STEP_TIMEOUT,
+    platform::{self, Isolation},
+};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Some seeds have links that carry a few bytes in each step, so a few megabytes take millions of steps.
@@ -65,6 +70,7 @@ pub struct Test {
     timeout: Duration,
     transports: &'static [Transport],
     configure: Configure,
+    supervision: Supervision,
     setups: Vec<Setup>,
     step_timeout: Duration,
     isolation: Isolation,
@@ -90,10 +96,37 @@ impl Test {
             timeout: DEFAULT_TIMEOUT,
             transports: &[Transport::Tcp],
             configure: Arc::new(|_, builder| builder),
+            supervision: Supervision::default(),
             setups: Vec::new(),
             step_timeout: STEP_TIMEOUT,
             isolation: Isolation::new(STEP_TIMEOUT),
         }
+    }
+
+    /// Adds a host that runs a whole program, such as a `#[tokio::main]` function. It needs 64-bit Linux with glibc.
+    ///
+    /// `main` gets a thread of its own. Its threads, sockets and files are simulated, and every kind of fault can strike
+    /// it, `SIGTERM` too. After a fault it starts again, with the same name, IP address and disk.
+    ///
+    /// The process ends when `main` returns or a thread calls [`exit`](std::process::exit). Its threads then stop without
+    /// destructors, and its sockets close. An exit code other than 0 fails the run, except with
+    /// [`restart_on_exit`](Self::restart_on_exit).
+    ///
+    /// Others reach it only where it listens; see [`Context::address_at`]. The first key file that
+    /// `septa::load_or_create_identity` creates for it has the [peer ID](Context::peer_id) that the test knows. Any other
+    /// key is new. A test with a process always uses real ciphers.
+    ///
+    /// Unlike real processes, all hosts share their statics, and a restart does not reset them. Only signal handlers and
+    /// the global logger are separate. So a global pool of threads, as of rayon, cannot serve two hosts or two starts.
+    ///
+    /// # Panics
+    /// Panics if the name is in use.
+    #[track_caller]
+    pub fn process<T>(self, name: &str, main: impl Fn(Context) -> T + Send + Sync + 'static) -> Self
+    where
+        T: Termination + 'static,
+    {
+        self.add(Role::Host, name, Program::Main(Arc::new(move |cx| report_of(main(cx)))))
     }
 
     /// Adds a host, which every kind of fault can strike. The run does not wait for its program.
@@ -111,7 +144,7 @@ impl Test {
     where
         F: Future<Output = Result<(), AnyError>> + 'static,
     {
-        self.add(Role::Host, name, Arc::new(move |cx| Box::pin(program(cx))))
+        self.add(Role::Host, name, Program::of_future(program))
     }
 
     /// Adds a client, whose program must return for the run to pass.
@@ -126,7 +159,7 @@ impl Test {
     where
         F: Future<Output = Result<(), AnyError>> + 'static,
     {
-        self.add(Role::Client, name, Arc::new(move |cx| Box::pin(program(cx))))
+        self.add(Role::Client, name, Program::of_future(program))
     }
 
     /// Adds a [client](Self::client) at which no fault is aimed, because it only checks [shared](Context::shared) state.
@@ -138,7 +171,7 @@ impl Test {
     where
         F: Future<Output = Result<(), AnyError>> + 'static,
     {
-        self.add(Role::Observer, name, Arc::new(move |cx| Box::pin(program(cx))))
+        self.add(Role::Observer, name, Program::of_future(program))
     }
 
     #[track_caller]
@@ -147,11 +180,31 @@ impl Test {
         assert!(!is_taken, "the test already has a host or a client named {name:?}");
 
         let index = self.members.partition_point(|member| (member.role, member.name.as_str()) < (role, name));
-        self.members.insert(index, Member { role, name: name.to_owned(), program });
+        self.members.insert(index, Member { role, name: name.to_owned(), program, added_at: Location::caller() });
+        self.changed()
+    }
+
+    /// Starts each [process](Self::process) again one second after it exits, with any code, as a service manager does.
+    ///
+    /// Default: a process stays down after the code 0, and any other code fails the run.
+    #[doc(alias = "systemd")]
+    pub fn restart_on_exit(mut self) -> Self {
+        self.supervision.restarts_on_exit = true;
+        self.changed()
+    }
+
+    /// Lets the tokio tasks and the threads of hosts and processes panic. Default: any panic fails the run.
+    ///
+    /// A panic of a client, or of the program of a [host](Self::host) itself, still fails the run. A process whose `main`
+    /// panics exits with the code 101.
+    pub fn allow_panics(mut self) -> Self {
+        self.supervision.allows_panics = true;
         self.changed()
     }
 
     /// Sets the kinds of faults; `[]` turns them off. Default: those of [`Menu::standard`].
+    ///
+    /// If the test has a [process](Self::process), the default also has `Kill` and `Terminate`.
     ///
     /// A check of 20 seeds or more fails if a kind that is named here never has an effect. A shorter check warns.
     /// [`FaultKind::paths`] as a whole only warns, since some of its kinds need TCP and others UDP.
@@ -266,6 +319,7 @@ impl Test {
         if self.transports.is_empty() {
             return Err("`listen_on` needs a transport".to_owned());
         }
+        self.validate_processes()?;
         self.validate_voters()?;
         if !self.has_faults() {
             return Ok(());
@@ -291,6 +345,16 @@ impl Test {
         }
     }
 
+    fn validate_processes(&self) -> Result<(), String> {
+        if self.has_process() && !platform::HAS_PROCESSES {
+            return Err("`Test::process` needs 64-bit Linux with glibc. Run the test there, or use `.host`".to_owned());
+        }
+        if self.supervision.restarts_on_exit && !self.has_process() {
+            return Err("`restart_on_exit` needs a `.process`, since a `.host` never exits".to_owned());
+        }
+        Ok(())
+    }
+
     fn validate_voters(&self) -> Result<(), String> {
         let Some(voters) = &self.voters else { return Ok(()) };
         for name in voters {
@@ -302,6 +366,10 @@ impl Test {
             return Err("`heal_majority_of` needs at least three hosts, since fewer have no minority".to_owned());
         }
         Ok(())
+    }
+
+    fn has_process(&self) -> bool {
+        self.members.iter().any(Member::is_process)
     }
 
     fn has_faults(&self) -> bool {
@@ -331,12 +399,15 @@ impl Scenario for Test {
     }
 
     fn menu(&self, _nodes: u32) -> Menu {
-        let crypto = crate::rust_libp2p::required_crypto();
+        let crypto = if self.has_process() { Some(Crypto::Real) } else { crate::rust_libp2p::required_crypto() };
         if !self.has_faults() {
             return Menu { links: true, crypto, ..Menu::calm() };
         }
         let mut menu = Menu { crypto, ..Menu::standard(self.nodes()) };
         menu.hosts.truncate(self.count(Role::Host));
+        if self.has_process() {
+            menu.faults.extend([FaultKind::Kill, FaultKind::Terminate]);
+        }
         menu.faults = self.faults.clone().unwrap_or(menu.faults);
         menu.length = self.chaos_length.unwrap_or(menu.length);
         menu
@@ -378,14 +449,22 @@ impl Scenario for Test {
             return Err(invalid(format!("its hosts have names, so their number cannot be changed to {}", run.nodes)));
         }
 
+        if self.has_process() {
+            platform::check_processes().map_err(invalid)?;
+            // A program chooses its own ciphers, whatever a plan asks for, and the nodes of clients must match them.
+            run.simulation.set_provider(Crypto::Real.provider());
+        }
         run.simulation.set_max_steps(MAX_STEPS);
         run.simulation.stop_at_standstill();
 
-        let common = member::boot_all(run, &self.members, &self.configure);
+        let common = member::boot_all(run, &self.members, &self.configure, self.supervision);
         for setup in &self.setups {
             setup(&run.simulation);
         }
-        common.progress.drive(run, self.timeout)?;
+        common
+            .progress
+            .drive(run, self.timeout)
+            .map_err(|failed| diagnosis::explain(failed, &self.members, &common))?;
 
         if (self.has_faults() || self.voters.is_some()) && !common.progress.chaos_requested.is_set() {
             return Err(Failed::Unmet {

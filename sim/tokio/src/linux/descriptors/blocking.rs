@@ -26,7 +26,14 @@ pub(crate) fn block_on<T>(
     mut attempt: impl FnMut() -> Answer<T>,
 ) -> Answer<T> {
     let first = attempt();
-    if !matches!(first, Err(WOULD_BLOCK)) || timeout == Some(Duration::ZERO) {
+    if !matches!(first, Err(WOULD_BLOCK)) {
+        return first;
+    }
+    if timeout == Some(Duration::ZERO) {
+        // An event loop polls like this while it has other work, which must not stop the clock or the other threads.
+        if let Some(life) = Life::current().filter(|_| is_blocking_thread()) {
+            life.yield_now();
+        }
         return first;
     }
     let Some(life) = Life::current().filter(|_| is_blocking_thread() || queues.is_empty()) else {
@@ -46,7 +53,7 @@ pub(crate) fn block_on<T>(
         }
         // An attempt can notify its own queue, while this thread does not wait yet.
         let rest = if sleeper.is_notified.load(Ordering::Relaxed) { Some(Duration::ZERO) } else { rest };
-        if life.wait(Some(sleeper.address()), rest).is_none() {
+        if life.wait_in(call, Some(sleeper.address()), rest).is_none() {
             return Err(refuse(&format!("called `{call}` within a task, with nothing to wait for. Await `pending()`")));
         }
         sleeper.is_notified.store(false, Ordering::Relaxed);

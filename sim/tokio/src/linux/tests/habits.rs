@@ -35,16 +35,6 @@ fn values<T: Debug, F: Future<Output = T> + 'static>(habit: fn(Context) -> F) ->
     [1, 2].map(|seed| lines(&test, &Plan { seed, ..plan("") }).join("\n"))
 }
 
-fn assert_same_in_two_programs(test: &Test, plan: &Plan) {
-    let outcome = play(test, plan);
-    assert_eq!(outcome.result, Ok(()));
-    assert_eq!(outcome, septa_sim_engine::play_recorded(test, plan, "").0);
-    match output_of_second_program() {
-        Some(output) => assert_contains(&output, &outcome.hash.to_string()),
-        None => println!("{}", outcome.hash),
-    }
-}
-
 #[track_caller]
 fn gives<T: Debug, F: Future<Output = T> + 'static>(expected: &str, habit: fn(Context) -> F) {
     assert_eq!(values(habit), [expected; 2]);

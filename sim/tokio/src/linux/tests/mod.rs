@@ -7,10 +7,12 @@ mod faults;
 mod habits;
 mod logging;
 mod processes;
+mod programs;
 mod storage;
+mod threads;
 mod wakes;
 
-use std::{sync::atomic::AtomicBool, time::Duration};
+use std::{process::Termination, sync::atomic::AtomicBool, time::Duration};
 
 use septa_core::AnyError;
 use septa_sim_engine::{Scenario, check_with, plan::Plan, play};
@@ -32,6 +34,21 @@ fn hosting<F: Future<Output = Result<(), AnyError>> + 'static>(
     program: impl Fn(Context) -> F + Send + Sync + 'static,
 ) -> Test {
     Test::new().host("app", program).observer("judge", wait)
+}
+
+/// Returns a test that runs a process as host 1.
+fn with_process<T: Termination + 'static>(main: impl Fn(Context) -> T + Send + Sync + 'static) -> Test {
+    Test::new().process("app", main).observer("judge", wait)
+}
+
+fn assert_same_in_two_programs(test: &Test, plan: &Plan) {
+    let outcome = play(test, plan);
+    assert_eq!(outcome.result, Ok(()));
+    assert_eq!(outcome, septa_sim_engine::play_recorded(test, plan, "").0);
+    match output_of_second_program() {
+        Some(output) => assert_contains(&output, &outcome.hash.to_string()),
+        None => println!("{}", outcome.hash),
+    }
 }
 
 fn plan(faults: &str) -> Plan {

@@ -1,0 +1,36 @@
+//! Describes a host across all its lives.
+
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicBool},
+};
+
+thread_local! {
+    /// By name. Each run has a thread of its own, on which all its hosts start.
+    static PROFILES: RefCell<BTreeMap<String, Arc<Profile>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+#[derive(Default)]
+pub(crate) struct Profile {
+    pub(crate) is_process: bool,
+    pub(crate) allows_panics: bool,
+    /// The test has other processes.
+    pub(crate) has_siblings: bool,
+    /// A key file of the process has held the key by which the test knows it.
+    pub(crate) has_saved_key: AtomicBool,
+    /// The program has received that key, in any way.
+    pub(crate) has_taken_key: AtomicBool,
+}
+
+impl Profile {
+    /// Makes this the profile of a host that has not started yet.
+    pub(crate) fn declare(self, name: &str) {
+        PROFILES.with_borrow_mut(|profiles| profiles.insert(name.to_owned(), Arc::new(self)));
+    }
+
+    /// The hosts of a scenario that is no `Test` have the default.
+    pub(crate) fn of(name: &str) -> Arc<Self> {
+        PROFILES.with_borrow(|profiles| profiles.get(name).cloned().unwrap_or_default())
+    }
+}
