@@ -31,7 +31,7 @@
 //! |---|---|
 //! | a handler of typed requests or messages | [`Fuzzer::typed`] |
 //! | the same with a state, such as `Bank::handle(&mut self, peer, request)` | [`Fuzzer::typed_with_state(format, Bank::default, Bank::handle)`](Fuzzer::typed_with_state) |
-//! | a function that takes bytes | [`Fuzzer::parser`] or [`Fuzzer::handler`] |
+//! | a function that takes bytes | [`Fuzzer::parser`], [`Fuzzer::handler`] or [`Fuzzer::responder`] |
 //! | a [protocol of your own](crate::protocol) | [`Fuzzer::new`] |
 //!
 //! [`Fuzzer::invariant`] adds your assertions, and [`Fuzzer::size`] looks for leaks.

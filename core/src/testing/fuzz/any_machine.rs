@@ -2,7 +2,7 @@
 
 use super::{
     input::Input,
-    world::{Hooks, Hosted, Log, Rules, Step, World, catch},
+    world::{Hooks, Hosted, Log, Rules, Step, World, catch, check_tasks, panics::tasks},
 };
 use crate::{
     Instant,
@@ -18,7 +18,7 @@ use crate::{
 /// `command` is called in between, with some of the fuzzer's bytes: use it for the machine's own methods and to check
 /// its invariants. Returns the stopped carrier, for further checks.
 ///
-/// A [`Fuzzer`](super::Fuzzer) finds more: it takes sample messages, watches memory and shrinks a failure.
+/// A [`Fuzzer`](super::Fuzzer) finds more: it takes sample messages, watches memory and threads, and shrinks a failure.
 ///
 /// # Panics
 /// The machine panics, or never comes to rest without input, or writes more than 16 MiB without input, or the carrier
@@ -30,7 +30,8 @@ pub fn any_machine<F, M: Runnable<F>>(
     command: impl FnMut(&mut M, Instant, &[u8]),
 ) -> Carrier<M> {
     let hooks = Hooks { command: Some(alloc::boxed::Box::new(command)), ..Hooks::default() };
-    let (mut hosted, log) = (Hosted { carrier: Carrier::new(machine), hooks }, Log::default());
+    let (mut hosted, log) = (Hosted { carrier: Carrier::new(machine), hooks }, Log::new());
+    tasks::begin(&[]);
     let outcome = catch(|| {
         let (input, rules) = (&mut Input::new(data), Rules::default());
         let mut world = World::new(&mut hosted, None, &rules, &log);
@@ -46,6 +47,7 @@ pub fn any_machine<F, M: Runnable<F>>(
         }
         world.drain();
         world.stop();
+        check_tasks();
     });
     match outcome {
         Ok(()) => hosted.carrier,

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::testing::fuzz::{
     input::Input,
     scripted_node::PEERS,
-    world::{Cause, Change, Line, Manner, Step, Who, World, catch},
+    world::{Cause, Change, EditKind, Line, Manner, Step, Who, World, catch},
 };
 
 pub(super) const RULE: &str = "memory grows without bound";
@@ -106,7 +106,10 @@ impl Cycle {
                 Step::Send(message) if self.variation == Variation::NewBytes => {
                     let mut message = message.clone();
                     let at = message.counter_at.min(message.bytes.len().saturating_sub(3));
-                    message.bytes[at..].iter_mut().zip(number.to_le_bytes()).for_each(|(byte, mask)| *byte ^= mask);
+                    add_counter(&mut message.bytes[at..], number);
+                    for edit in message.edits.iter_mut().filter(|edit| edit.kind == EditKind::Vary) {
+                        add_counter(&mut edit.choices[message.counter_at % 8..], number);
+                    }
                     world.play(&Step::Send(message));
                 }
                 step => world.play(step),
@@ -120,6 +123,12 @@ impl Cycle {
         }
         // Entries that expire are bounded, too.
         world.play(&Step::Wait { time: Duration::from_secs(1), is_late: true });
+    }
+}
+
+fn add_counter(bytes: &mut [u8], number: usize) {
+    for (byte, mask) in bytes.iter_mut().zip(number.to_le_bytes()) {
+        *byte ^= mask;
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     machine::{Exchange, Failure, Inquiry, Protocol, Question, Reply, Violation},
 };
 
-type Handle<S> = Box<dyn FnMut(&mut S, PeerId, Bytes) -> bool>;
+type Handle<S> = Box<dyn FnMut(&mut S, PeerId, Bytes) -> Option<Reply>>;
 
 /// The machine of [`Fuzzer::handler`](super::Fuzzer::handler). It dereferences to the handler's state.
 pub struct Handler<S> {
@@ -59,6 +59,6 @@ impl<S> Exchange for Handler<S> {
     }
 
     fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, message: Bytes) -> Result<Reply, Violation> {
-        (self.handle)(&mut self.state, *from, message).then_some(Reply::Never).ok_or(Violation)
+        (self.handle)(&mut self.state, *from, message).ok_or(Violation)
     }
 }

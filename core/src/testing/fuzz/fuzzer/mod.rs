@@ -1,7 +1,9 @@
 //! The fuzzer for other people's machines, parsers and handlers.
 
+mod blame;
 mod growth;
 mod handler;
+mod report;
 mod script;
 mod search;
 mod shrink;
@@ -16,28 +18,23 @@ use core::{
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
-use std::{
-    env, eprintln, fs,
-    io::{self, Write},
-    path::Path,
-    thread,
-};
+use std::{env, eprintln, fs, path::Path};
 
 use bytes::Bytes;
 pub use handler::Handler;
 
-use self::search::{Finding, Search, Settings};
+use self::{
+    report::{MIN_JUDGED, report, test_command, warn, warn_of_gaps},
+    search::{Search, Settings},
+};
 use super::{
     MAX_INPUT,
-    world::{Hooks, Hosted, Log, Rules, Subject, Tally},
+    world::{Hooks, Hosted, Log, Rules, Subject, Tally, panics::Panic},
 };
 use crate::{
     Instant, PeerId, Seed,
-    machine::{Carrier, Protocol, Runnable},
+    machine::{Carrier, Protocol, Reply, Runnable},
 };
-
-/// Messages that must have been read before it counts that none was accepted.
-const MIN_JUDGED: usize = 100;
 
 type Install<M> = Box<dyn Fn(&mut Hooks<'static, M>)>;
 
@@ -51,6 +48,8 @@ type Install<M> = Box<dyn Fn(&mut Hooks<'static, M>)>;
 /// A run fails if the machine or one of your closures panics, if the machine never comes to rest, if its output has no
 /// end, or if its [size](Self::size) or the [heap](Self::heap) grows without bound. Each run has a new machine and new
 /// clones of the closures, so a `move` closure can keep state for one run.
+///
+/// A panic in a spawned task or thread is a failure too, unless it is [allowed](Self::allow_spawned_panics).
 ///
 /// A machine does not come to rest if a deadline stays in the past, if it retries a failed dial at once, or if a `poll_*`
 /// method never returns `None`.
@@ -87,7 +86,24 @@ impl<S: 'static> Fuzzer<Handler<S>> {
     /// `state` makes the state for a run, in which several peers send several messages.
     pub fn handler(
         state: impl Fn() -> S + 'static,
-        handle: impl FnMut(&mut S, PeerId, Bytes) -> bool + Clone + 'static,
+        mut handle: impl FnMut(&mut S, PeerId, Bytes) -> bool + Clone + 'static,
+    ) -> Self {
+        Self::replying(state, move |state, peer, message| handle(state, peer, message).then_some(Reply::Never))
+    }
+
+    /// Works like [`handler`](Self::handler), for a function that returns its response to a valid request.
+    ///
+    /// Later requests quote parts of the responses, such as ids and tokens.
+    pub fn responder<R: Into<Bytes>>(
+        state: impl Fn() -> S + 'static,
+        mut handle: impl FnMut(&mut S, PeerId, Bytes) -> Option<R> + Clone + 'static,
+    ) -> Self {
+        Self::replying(state, move |state, peer, message| Some(Reply::Now(handle(state, peer, message)?.into())))
+    }
+
+    fn replying(
+        state: impl Fn() -> S + 'static,
+        handle: impl FnMut(&mut S, PeerId, Bytes) -> Option<Reply> + Clone + 'static,
     ) -> Self {
         let mut fuzzer = Self::new(move || Handler { state: state(), handle: Box::new(handle.clone()) });
         fuzzer.settings.has_only_messages = true;
@@ -108,6 +124,7 @@ impl<M: Protocol + 'static> Fuzzer<M> {
             has_size: false,
             capacity: 70_000,
             has_only_messages: false,
+            allowed_panics: Vec::new(),
         };
         Self {
             make: Box::new(move || Carrier::new(make())),
@@ -122,7 +139,7 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// Give one of each kind, in the order of a conversation: peers often follow that order.
     ///
     /// Mutations put boundary values into fields, keep a length field right or make it lie, and quote ids and challenges
-    /// from the machine's last message. Some messages are sent 300 times, and one input in 250 sends one 66,000 times.
+    /// from the machine's messages. Some messages are sent 300 times, and one input in 250 sends one 66,000 times.
     pub fn samples(mut self, messages: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
         self.settings.rules.format.samples.extend(messages.into_iter().map(|message| message.as_ref().to_vec()));
         self
@@ -229,10 +246,21 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         self
     }
 
+    /// Lets spawned tasks and threads panic with a message that contains `text`. The empty text allows every message.
+    ///
+    /// Each call adds a text. A panic that unwinds out of your handler or machine is always a failure. One that your own
+    /// `catch_unwind` stops outside of any task or thread needs no permission, unless the program has no symbols.
+    pub fn allow_spawned_panics(mut self, text: &str) -> Self {
+        self.settings.allowed_panics.push(text.into());
+        self
+    }
+
     /// Runs a random input for each of these seeds. For a test: it needs neither nightly Rust nor libFuzzer.
     ///
     /// With `SEPTA_SEED=N` in the environment, only the seed N is run. With `SEPTA_TRACE=1`, each step is printed before
-    /// it is taken, which shows the cause of an abort. `RUST_BACKTRACE=1` adds the backtrace of a panic to the report.
+    /// it is taken. `RUST_BACKTRACE=1` adds the backtrace of a panic to the report.
+    ///
+    /// On Unix, a child process (`sh`) prints the current run if this process aborts, as after a stack overflow.
     ///
     /// # Panics
     /// A run has failed. The message has the cause, the smallest run that shows it, and the command that replays it.
@@ -252,31 +280,12 @@ impl<M: Protocol + 'static> Fuzzer<M> {
             "{} inputs passed; {accepted} messages of hostile peers were accepted, {refused} refused",
             seeds.len()
         );
+        warn_of_gaps(&self.settings, tally);
         assert!(
             accepted > 0 || refused < MIN_JUDGED || self.settings.partner.is_some(),
             "all {refused} messages were refused, so only the first check of the parser was tested; \
              give the fuzzer valid `samples` or a `partner`, or `examples` if the handler is typed"
         );
-        if let Some(warning) = self.warning(tally) {
-            // `cargo test` hides what `eprintln!` writes in a test that passes.
-            let _ = writeln!(io::stderr(), "warning from `{command}`: {warning}");
-        }
-    }
-
-    /// Describes why a check that has passed may have tested little.
-    fn warning(&self, tally: Tally) -> Option<&'static str> {
-        let format = &self.settings.rules.format;
-        if format.values.is_some() {
-            let lacks_examples = format.samples.is_empty() && tally.refused > tally.accepted / 10;
-            lacks_examples
-                .then_some("the type has refused many generated values, so parts of it may be untested; add `examples`")
-        } else if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
-            Some("the fuzzer has no `samples`, `dictionary` or `partner`, so it may never have sent a valid message")
-        } else if !tally.has_accepted_sample && tally.refused_samples >= MIN_JUDGED {
-            Some("every sample was refused; a sample is a valid message without its length prefix")
-        } else {
-            None
-        }
     }
 
     /// Runs one input: the body of a target for `cargo fuzz`. Bytes beyond [`MAX_INPUT`] are ignored.
@@ -285,8 +294,9 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// The run has failed. The message has the cause and the smallest run that shows it, also under libFuzzer.
     #[track_caller]
     pub fn run(&self, data: &[u8]) {
-        let (make, log) = (|| self.subject(), new_log());
-        if let Err(finding) = Search::new(&make, &self.settings, &log).input(&data[..data.len().min(MAX_INPUT)]) {
+        let (make, log) = (|| self.subject(), Log::new());
+        let outcome = Search::new(&make, &self.settings, &log).input(&data[..data.len().min(MAX_INPUT)]);
+        if let Err(finding) = outcome {
             panic!("{}", report("this input", &finding, "`Fuzzer::replay` on the file that libFuzzer saves"));
         }
     }
@@ -322,21 +332,31 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         name: impl Fn(usize) -> (String, String) + Sync,
     ) -> Tally {
         assert!(inputs.len() > 0, "there is no input to run");
-        let (make, log, current) = (|| self.subject(), new_log(), AtomicUsize::new(0));
-        let (mut search, mut outcome) = (Search::new(&make, &self.settings, &log), Ok(()));
+        let (make, log, current) = (|| self.subject(), Log::new(), AtomicUsize::new(0));
+        let mut search = Search::new(&make, &self.settings, &log);
+        let mut outcome = Ok(None);
         let replay = || {
             let (input, command) = name(current.load(Relaxed));
             format!("replay {input} with\n  {command}")
         };
+        log.open_journal();
         watchdog::watch(self.timeout, &log, replay, || {
-            outcome = inputs.enumerate().try_for_each(|(index, (number, data))| {
+            outcome = search.inputs(inputs, |index| {
                 current.store(index, Relaxed);
-                search.input_at_length(&data, number)
+                log.set_heading(format!("\nthe process has ended while a fuzzer ran; {}\nthe run so far:\n", replay()));
             });
         });
-        if let Err(finding) = outcome {
-            let (input, command) = name(current.load(Relaxed));
-            panic!("{}", report(&input, &finding, &command));
+        log.close_journal();
+
+        match outcome {
+            Err(finding) => {
+                let (input, command) = name(search.index);
+                panic!("{}", report(&input, &finding, &command));
+            }
+            Ok(Some(Panic { place, message, .. })) => warn(&format!(
+                "a thread has panicked at {place}: {message}; no run causes that reliably, so it may be another test's"
+            )),
+            Ok(None) => {}
         }
         search.tally
     }
@@ -359,10 +379,6 @@ impl<M: Protocol> fmt::Debug for Fuzzer<M> {
     }
 }
 
-fn new_log() -> Log {
-    Log::new(env::var_os("SEPTA_TRACE").is_some())
-}
-
 fn random_input(seed: u64) -> Vec<u8> {
     let mut key = [0; 32];
     key[..8].copy_from_slice(&seed.to_le_bytes());
@@ -370,15 +386,4 @@ fn random_input(seed: u64) -> Vec<u8> {
     let mut data = vec![0; 256 << (random.next_u64() % 4)];
     random.fill(&mut data);
     data
-}
-
-fn report(input: &str, Finding { cause, story }: &Finding, replay: &str) -> String {
-    format!("{input} fails: {cause}\n{story}replay it with\n  {replay}{}", cause.backtrace())
-}
-
-/// The command that runs the test of the current thread, as far as it is known.
-fn test_command() -> String {
-    let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
-    let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name}"));
-    format!("cargo test{package}{}", test.unwrap_or_default())
 }

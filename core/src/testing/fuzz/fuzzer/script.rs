@@ -1,12 +1,15 @@
 //! Turns the fuzzer's bytes into steps.
 
 use alloc::vec::Vec;
-use core::time::Duration;
+use core::{iter, time::Duration};
 
-use crate::testing::fuzz::{
-    input::Input,
-    scripted_node::PEERS,
-    world::{Change, Fault, Manner, Message, Route, Step, Tamper, World, position},
+use crate::{
+    Seed,
+    testing::fuzz::{
+        input::Input,
+        scripted_node::PEERS,
+        world::{Change, Edit, EditKind, Fault, Manner, Message, Route, Step, Tamper, World, position},
+    },
 };
 
 /// Enough to overflow a counter of 8 bits.
@@ -124,6 +127,7 @@ impl<'a> Script<'a> {
             times: if extra >= 253 && bytes.len() < 1024 { BURST } else { 1 },
             counter_at: extra % bytes.len().max(1),
             bytes,
+            edits: Vec::new(),
         }
     }
 
@@ -154,6 +158,33 @@ impl<'a> Script<'a> {
         }
         message
     }
+}
+
+/// Returns the steps with edits in their messages.
+///
+/// The edits are derived from each message, and take no bytes of the input. So saved inputs keep their steps.
+pub(super) fn with_edits(steps: &[Step], is_typed: bool) -> Vec<Step> {
+    let mut steps = steps.to_vec();
+    for (index, step) in steps.iter_mut().enumerate() {
+        let Step::Send(message) = step else { continue };
+        let mut key = [0; 32];
+        let header = [index, message.counter_at, message.protocol].map(|number| number as u8);
+        for (at, byte) in header.iter().chain(&message.bytes).enumerate() {
+            key[at % 32] ^= byte;
+        }
+        let mut random = Seed::from_bytes(key).public_stream();
+
+        let mut one_of = |counts: [usize; 4]| counts[(random.next_u64() % 4) as usize];
+        let counts =
+            if is_typed { [1, one_of([0, 1, 3, 8]), one_of([0, 1, 2, 5])] } else { [0, 0, one_of([0, 1, 1, 1])] };
+        let kinds = [EditKind::Template, EditKind::Vary, EditKind::Quote].into_iter().zip(counts);
+        for kind in kinds.flat_map(|(kind, count)| iter::repeat_n(kind, count)) {
+            let mut choices = [0; 16];
+            random.fill(&mut choices);
+            message.edits.push(Edit { kind, choices });
+        }
+    }
+    steps
 }
 
 /// Makes a message from words and from bytes of the input, which libFuzzer can steer by the comparisons that it sees.

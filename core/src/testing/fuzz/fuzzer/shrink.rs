@@ -68,16 +68,34 @@ fn bytes_of(step: &mut Step) -> Option<&mut Vec<u8>> {
     }
 }
 
+/// Returns the message without each of its edits, and with the last choices of each set to zero.
+fn simpler_edits(message: &Message) -> Vec<Message> {
+    let mut all = Vec::new();
+    for index in 0..message.edits.len() {
+        let mut shorter = message.clone();
+        shorter.edits.remove(index);
+        all.push(shorter);
+        for kept in [0, 3, 4] {
+            let mut plainer = message.clone();
+            plainer.edits[index].choices[kept..].fill(0);
+            all.push(plainer);
+        }
+    }
+    all
+}
+
 fn simpler(step: &Step) -> Vec<Step> {
     match step.clone() {
         Step::Send(message) => [
             Message { times: 1, ..message.clone() },
             Message { is_last: false, ..message.clone() },
             Message { route: Route::Own, ..message.clone() },
-            Message { peer: 0, ..message },
+            Message { peer: 0, ..message.clone() },
         ]
+        .into_iter()
+        .chain(simpler_edits(&message))
         .map(Step::Send)
-        .into(),
+        .collect(),
         Step::Change { peer, change, .. } => {
             let plain =
                 if matches!(change, Change::Leave | Change::BeginHandshake) { Change::Leave } else { Change::Connect };

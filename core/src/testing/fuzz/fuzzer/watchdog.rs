@@ -21,9 +21,9 @@ pub(super) fn watch(timeout: Duration, log: &Log, replay: impl Fn() -> String + 
         let replay = &replay;
         // On a platform without threads, the search goes on unwatched.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
-            let (mut last, mut ticks) = (log.work(), 0);
+            let (mut last, mut ticks) = (log.progress(), 0);
             while ended.recv_timeout(timeout / TICKS) == Err(RecvTimeoutError::Timeout) {
-                let work = log.work();
+                let work = log.progress();
                 (last, ticks) = (work, if work == last { ticks + 1 } else { 0 });
                 if ticks == TICKS {
                     // Not `eprintln!`, whose output the test runner holds back.
@@ -32,6 +32,7 @@ pub(super) fn watch(timeout: Duration, log: &Log, replay: impl Fn() -> String + 
                         "a call has not returned for {timeout:?} (the limit is `Fuzzer::timeout`)\nthe run:\n{log}{}",
                         replay()
                     );
+                    log.close_journal();
                     process::exit(101);
                 }
             }

@@ -4,6 +4,7 @@ use alloc::{
     boxed::Box,
     format,
     string::{String, ToString},
+    sync::Arc,
 };
 use core::{cell::Cell, fmt};
 use std::{
@@ -12,18 +13,31 @@ use std::{
     sync::{Once, OnceLock},
 };
 
+use super::panics::{Panic, message_of, tasks, threads};
+
 /// Why a run has failed.
 pub(crate) struct Cause {
     /// Equal for two runs that hit the same bug: the place of a panic, or a rule.
     pub(crate) key: String,
     pub(crate) text: String,
-    backtrace: Option<Backtrace>,
+    backtrace: Option<Arc<Backtrace>>,
 }
 
 impl Cause {
     /// Ends the run, because the machine has broken `rule`.
     pub(crate) fn broken(rule: &str, details: impl fmt::Display) -> ! {
         Self { key: rule.into(), text: format!("{rule}: {details}"), backtrace: None }.resume()
+    }
+
+    /// Describes a panic that has ended only a `unit` of the program: a task or a thread.
+    pub(crate) fn spawned(unit: &str, Panic { place, message, backtrace }: Panic) -> Self {
+        let is_backtrace_wanted = Backtrace::capture().status() == BacktraceStatus::Captured;
+        let advice = "if that is intended, call `Fuzzer::allow_spawned_panics`";
+        Self {
+            text: format!("a panic in a spawned {unit} at {place}: {message}\n({advice})"),
+            key: place,
+            backtrace: is_backtrace_wanted.then_some(backtrace),
+        }
     }
 
     /// Passes the failure on to an outer [`catch`].
@@ -74,18 +88,32 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Cause> {
     outcome.map_err(|payload| match payload.downcast::<Cause>() {
         Ok(cause) => *cause,
         Err(payload) => {
-            let text = payload.downcast_ref::<String>().map(String::as_str).or(payload.downcast_ref::<&str>().copied());
             let (place, backtrace) = LAST_PANIC.take().unzip();
             let key = place.unwrap_or_else(|| "an unknown place".into());
-            Cause { text: format!("a panic at {key}: {}", text.unwrap_or("(no message)")), key, backtrace }
+            Cause {
+                text: format!("a panic at {key}: {}", message_of(&*payload)),
+                key,
+                backtrace: backtrace.map(Arc::new),
+            }
         }
     })
+}
+
+/// Ends the run if a task on this thread has panicked.
+pub(crate) fn check_tasks() {
+    if let Some(panic) = tasks::take() {
+        Cause::spawned("task", panic).resume();
+    }
 }
 
 fn hook(panic: &PanicHookInfo<'_>) {
     if IS_CATCHING.get() && cfg!(panic = "unwind") {
         LAST_PANIC.set(panic.location().map(|place| (place.to_string(), Backtrace::capture())));
-    } else if let Some(earlier) = EARLIER_HOOK.get() {
+        tasks::record(panic);
+        return;
+    }
+    let is_muted = cfg!(panic = "unwind") && threads::record(panic);
+    if !is_muted && let Some(earlier) = EARLIER_HOOK.get() {
         earlier(panic);
     }
 }

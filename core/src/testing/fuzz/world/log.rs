@@ -1,12 +1,14 @@
-//! The list of what happened in a run. It is formatted only after a failure.
+//! The list of what happened in a run. A report shows it, also after a hang or an abort.
 
 use alloc::{collections::VecDeque, string::String};
 use core::{fmt, time::Duration};
 use std::{
+    env,
     io::{self, Write},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use super::journal::Journal;
 use crate::{Instant, stream_id::StreamId};
 
 /// Only the last lines are kept.
@@ -74,7 +76,7 @@ impl fmt::Display for Line {
         }
         self.stream.map_or(Ok(()), |id| write!(f, " stream {}", id.stream.get()))?;
         self.time.map_or(Ok(()), |time| write!(f, " {time:?}"))?;
-        self.count.map_or(Ok(()), |count| write!(f, " ({count} times)"))?;
+        self.count.filter(|count| *count > 0).map_or(Ok(()), |count| write!(f, " ({count} times)"))?;
         match &self.bytes {
             Some((shown, len)) if *len > MAX_SHOWN => write!(f, ": b\"{}\"... ({len} bytes)", shown.escape_ascii()),
             Some((shown, len)) => write!(f, ": b\"{}\"", shown[..*len].escape_ascii()),
@@ -84,7 +86,6 @@ impl fmt::Display for Line {
 }
 
 /// Shared with the watchdog, which prints it if the machine hangs.
-#[derive(Default)]
 pub(crate) struct Log(Mutex<State>);
 
 #[derive(Default)]
@@ -95,13 +96,31 @@ struct State {
     /// Depth of the repetitions that are running. They add no lines.
     repeating: usize,
     work: usize,
+    heartbeats: usize,
     is_traced: bool,
+    journal: Option<Journal>,
 }
 
 impl Log {
-    /// If traced, each line is also written to standard error at once, where it survives an abort.
-    pub(crate) fn new(is_traced: bool) -> Self {
-        Self(Mutex::new(State { is_traced, ..State::default() }))
+    /// With `SEPTA_TRACE`, each line is also written to standard error at once.
+    pub(crate) fn new() -> Self {
+        Self(Mutex::new(State { is_traced: env::var_os("SEPTA_TRACE").is_some(), ..State::default() }))
+    }
+
+    /// Arranges for the current run to be printed if the process ends, where the system allows that.
+    pub(crate) fn open_journal(&self) {
+        self.state().journal = Journal::start().ok();
+    }
+
+    pub(crate) fn close_journal(&self) {
+        self.state().journal = None;
+    }
+
+    /// Sets the text that the journal has above the following runs.
+    pub(crate) fn set_heading(&self, heading: String) {
+        if let Some(journal) = &mut self.state().journal {
+            journal.heading = heading;
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -112,6 +131,7 @@ impl Log {
         let state = &mut *self.state();
         state.lines.clear();
         (state.omitted, state.repeating) = (0, 0);
+        state.write_journal(Journal::begin_run);
         if state.is_traced {
             let _ = writeln!(io::stderr(), "a new run:");
         }
@@ -160,6 +180,17 @@ impl Log {
         self.state().work += rounds;
     }
 
+    /// Tells the watchdog that the fuzzer itself is waiting.
+    pub(crate) fn heartbeat(&self) {
+        self.state().heartbeats += 1;
+    }
+
+    /// A number that grows unless a call hangs.
+    pub(crate) fn progress(&self) -> usize {
+        let state = self.state();
+        state.work + state.heartbeats
+    }
+
     /// Rounds of carriers in all runs so far: a measure of cost that needs no clock.
     pub(crate) fn work(&self) -> usize {
         self.state().work
@@ -167,10 +198,20 @@ impl Log {
 }
 
 impl State {
+    /// Closes the journal after an error, because it would then blame the wrong step.
+    fn write_journal(&mut self, write: impl FnOnce(&mut Journal) -> io::Result<()>) {
+        if let Some(journal) = &mut self.journal
+            && write(journal).is_err()
+        {
+            self.journal = None;
+        }
+    }
+
     fn push(&mut self, now: Instant, line: Line) {
         if self.repeating > 0 {
             return;
         }
+        self.write_journal(|journal| journal.add(&line));
         if self.is_traced {
             let _ = writeln!(io::stderr(), "  {line}");
         }

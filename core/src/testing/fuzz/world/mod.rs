@@ -1,9 +1,12 @@
 //! A machine among scripted peers, one of which can be a second real machine.
 
 mod cause;
+mod edit;
 mod flow;
+mod journal;
 mod log;
 mod mutate;
+pub(super) mod panics;
 mod side;
 mod step;
 mod subject;
@@ -15,7 +18,8 @@ use core::{mem, time::Duration};
 #[cfg(feature = "typed")]
 pub(super) use self::mutate::Values;
 pub(super) use self::{
-    cause::{Cause, catch},
+    cause::{Cause, catch, check_tasks},
+    edit::{Edit, EditKind},
     log::{Line, Log, Who},
     mutate::{Format, Mutator, position},
     step::{Change, Fault, Manner, Message, Route, Step, Tamper},
@@ -207,6 +211,9 @@ impl<'a> World<'a> {
 
     fn note_message(&self, peer: usize, stream: StreamId, bytes: &[u8]) {
         let values = self.mutator.format.values.as_ref().filter(|_| !self.log.is_repeating());
+        if let Some(values) = values {
+            values.record_next();
+        }
         self.note(match values.and_then(|values| values.show(bytes)) {
             Some(value) => Line::new(self.peer(peer), "sends").value(value),
             None => Line::new(self.peer(peer), "sends on").on(stream).bytes(bytes),
@@ -292,11 +299,7 @@ impl<'a> World<'a> {
     }
 
     fn send(&mut self, message: &Message) {
-        let mut bytes = match &self.mutator.format.values {
-            // The handler refuses an empty message, so the tally counts the choices that gave no value.
-            Some(values) => values.make(&message.bytes, self.mutator.format).unwrap_or_default(),
-            None => message.bytes.clone(),
-        };
+        let mut bytes = self.mutator.make(&message.bytes, &message.edits);
         if message.is_repaired {
             self.mutator.repair(&mut bytes);
         }
@@ -307,7 +310,7 @@ impl<'a> World<'a> {
         let is_accepted = self.send_once(message, &bytes);
         if let Some(is_accepted) = is_accepted {
             *(if is_accepted { &mut self.tally.accepted } else { &mut self.tally.refused }) += 1;
-            let is_sample = self.mutator.format.samples.contains(&message.bytes);
+            let is_sample = message.edits.is_empty() && self.mutator.format.samples.contains(&message.bytes);
             self.tally.refused_samples += usize::from(is_sample && !is_accepted);
             self.tally.has_accepted_sample |= is_sample && is_accepted;
         }

@@ -2,6 +2,7 @@
 
 use alloc::{collections::VecDeque, rc::Rc, string::String, vec::Vec};
 
+use super::edit::{self, Edit, word_at};
 use crate::{testing::fuzz::input::Input, varint};
 
 /// Number of recent messages that are remembered in each direction.
@@ -41,11 +42,26 @@ pub(crate) struct Format {
 
 /// The values of a serde type.
 pub(crate) trait Values {
-    /// Returns the message that `choices` describe, unless the type refuses them.
-    fn make(&self, choices: &[u8], known: &Format) -> Option<Vec<u8>>;
+    /// Learns the type, and forgets which parts of it were tested.
+    fn begin_search(&self, known: &Format);
+
+    /// Forgets the responses.
+    fn begin_run(&self);
+
+    /// Returns the message that `choices` and `edits` describe, unless the type refuses them.
+    fn make(&self, choices: &[u8], edits: &[Edit], known: &Format) -> Option<Vec<u8>>;
+
+    /// Makes the next request count as tested, and its response available to edits.
+    fn record_next(&self);
 
     /// Returns the debug form of a message.
     fn show(&self, message: &[u8]) -> Option<String>;
+
+    /// Names the variants and fields that no request of the search has had.
+    fn untested(&self) -> Vec<String>;
+
+    /// Whether some part of the type could not be learned.
+    fn has_gaps(&self) -> bool;
 }
 
 /// The last messages in one direction, the newest first.
@@ -89,6 +105,23 @@ impl Mutator<'_> {
         }
     }
 
+    /// Returns the message that a step describes.
+    pub(super) fn make(&self, bytes: &[u8], edits: &[Edit]) -> Vec<u8> {
+        if let Some(values) = &self.format.values {
+            // The handler refuses an empty message, so the tally counts the choices that gave no value.
+            return values.make(bytes, edits, self.format).unwrap_or_default();
+        }
+        let mut message = bytes.to_vec();
+        for edit in edits {
+            let input = &mut Input::new(&edit.choices);
+            if let Some(response) = self.sent.get(input.below(MAX_RECENT)) {
+                edit::quote(response, &mut message, input);
+            }
+        }
+        adjust_lengths(bytes, &mut message);
+        message
+    }
+
     pub(super) fn repair(&self, message: &mut Vec<u8>) {
         self.format.repair.iter().for_each(|repair| repair(message));
     }
@@ -130,10 +163,7 @@ impl Mutator<'_> {
             13 => overwrite(message, at, self.word(input)),
             14 | 15 => {
                 // A whole word or number of a text.
-                let is_border = |byte: &u8| !byte.is_ascii_alphanumeric();
-                let start = message[..at].iter().rposition(is_border).map_or(0, |border| border + 1);
-                let end = message[at..].iter().position(is_border).map_or(len, |border| at + border);
-                message.splice(start..end, self.word(input).iter().copied());
+                message.splice(word_at(message, at, &[]), self.word(input).iter().copied());
             }
             16 | 17 => {
                 let other = self.known(input).unwrap_or_default();

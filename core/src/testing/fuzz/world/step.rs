@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::edit::Edit;
 use crate::{
     machine::Failure,
     testing::fuzz::{
@@ -78,6 +79,7 @@ pub(crate) enum Change {
 pub(crate) struct Message {
     pub(crate) peer: usize,
     pub(crate) bytes: Vec<u8>,
+    pub(crate) edits: Vec<Edit>,
     pub(crate) route: Route,
     pub(crate) protocol: usize,
     pub(crate) is_repaired: bool,

@@ -7,17 +7,13 @@ use serde::de::{
     value::{Error, StrDeserializer},
 };
 
-use super::choices::Choices;
+use super::{choices::Choices, texts::ADDRESSES, tree::Names};
 use crate::testing::{fuzz::scripted_node::PEERS, swarm::peer_id};
 
 /// Ends a recursive type whose choices never lead to a leaf.
 const MAX_DEPTH: usize = 32;
 /// Ends a recursive type that branches at every level.
 const MAX_PARTS: usize = 10_000;
-const ADDRESSES: [&str; 4] =
-    ["/ip4/127.0.0.1/tcp/1", "/ip6/::1/udp/0/quic-v1", "/dns4/localhost/tcp/65535/ws", "/p2p-circuit"];
-
-type Names = &'static [&'static str];
 
 pub(super) struct Generator<'a> {
     choices: Choices<'a>,

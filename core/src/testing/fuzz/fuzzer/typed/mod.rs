@@ -2,28 +2,39 @@
 //!
 //! Mutated bytes rarely decode. So the bytes of a step are not the message, but the choices from which a value is made.
 //! Shrinking them then gives simpler values, which are all well-formed (MacIver and Donaldson, ECOOP 2020).
+//!
+//! The `generator` makes a value from those choices. Saved inputs depend on it, so it must not change. The `editor` then
+//! adds what a type cannot ask for: `templates` with tags and parsed text, and values from earlier `responses`.
 
 mod choices;
+mod codec;
+mod coverage;
+mod editor;
 mod generator;
+mod requests;
+mod responses;
+mod solver;
+mod templates;
+mod texts;
+mod tree;
 
-use alloc::{format, rc::Rc, string::String, vec::Vec};
-use core::{any::type_name, fmt::Debug, marker::PhantomData};
+use alloc::rc::Rc;
+use core::fmt::Debug;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use self::{choices::Choices, generator::Generator};
+use self::requests::Requests;
 use super::{Fuzzer, Handler};
-use crate::{
-    Format, PeerId,
-    testing::fuzz::world::{self, Cause, Values},
-};
+use crate::{Format, PeerId, testing::fuzz::world::Cause};
 
 impl Fuzzer<Handler<()>> {
     /// Fuzzes a function that handles one typed request or message, and returns its response or `()`.
     ///
     /// The values are made from the type: every variant, numbers at their limits, empty and long lists, and odd text.
-    /// Each passes through `format`, so a real peer could send it. The handler must not panic, and `format` must be able
-    /// to encode its response. Some types need [`examples`](Self::examples).
+    /// That includes tagged enums, dates, UUIDs, addresses and URLs. Later requests reuse parts of earlier responses.
+    ///
+    /// Each request passes through `format`, so a real peer could send it. The handler must not panic, and `format` must
+    /// be able to encode its response. Some types need [`examples`](Self::examples).
     ///
     /// For an `async fn`, call the `block_on` of your runtime in the closure. Only a build with overflow checks, such as
     /// that of `cargo test`, finds overflows.
@@ -48,21 +59,25 @@ impl<S: 'static> Fuzzer<Handler<S>> {
     where
         Q: Serialize + DeserializeOwned + Debug + 'static,
     {
+        let requests = Rc::new(Requests::<Q>::new(format));
+        let values = requests.clone();
         let mut fuzzer = Self::handler(state, move |state, peer, message| {
             let Ok(request) = format.decode(&message) else { return false };
-            if let Err(error) = format.encode(&handle(state, peer, request)) {
+            let response = handle(state, peer, request);
+            if let Err(error) = format.encode(&response) {
                 Cause::broken("the response cannot be encoded", error);
             }
+            requests.record(&message, &response);
             true
         });
-        fuzzer.settings.rules.format.values = Some(Rc::new(ValuesOf::<Q>(format, PhantomData)));
+        fuzzer.settings.rules.format.values = Some(values);
         fuzzer
     }
 
     /// Adds requests for a [typed](Fuzzer::typed) handler. Peers send them as they are and with changed fields.
     ///
-    /// Give one for each variant that cannot be guessed. That applies to a password, to text that is parsed such as a
-    /// URL, and to types with serde's `tag`, `untagged` or `flatten`.
+    /// Give one for each value that cannot be guessed, such as a password or text with a syntax of your own. Other
+    /// variants then get that value too. [`check`](Self::check) warns of each variant that it has never sent.
     ///
     /// # Panics
     /// JSON cannot express an example.
@@ -70,32 +85,4 @@ impl<S: 'static> Fuzzer<Handler<S>> {
         let encode = |request| Format::Json.encode(&request).expect("JSON must be able to express an example");
         self.samples(requests.into_iter().map(encode))
     }
-}
-
-struct ValuesOf<Q>(Format, PhantomData<Q>);
-
-impl<Q: Serialize + DeserializeOwned + Debug> Values for ValuesOf<Q> {
-    fn make(&self, choices: &[u8], known: &world::Format) -> Option<Vec<u8>> {
-        let mut choices = Choices::new(choices, &known.dictionary);
-        let value = match choices.example(&known.samples) {
-            Some(example) => vary(example, &mut choices),
-            None => Q::deserialize(&mut Generator::new(choices)).ok()?,
-        };
-        self.0.encode(&value).ok()
-    }
-
-    fn show(&self, message: &[u8]) -> Option<String> {
-        let value: Q = self.0.decode(message).ok()?;
-        Some(format!("{value:?}"))
-    }
-}
-
-/// Changes an example. Returns it as it is if the changes do not fit the type.
-fn vary<Q: DeserializeOwned>(example: &[u8], choices: &mut Choices<'_>) -> Q {
-    let changed = serde_json::from_slice(example).and_then(|mut value| {
-        choices.change(&mut value);
-        serde_json::from_value(value)
-    });
-    let value = changed.or_else(|_| serde_json::from_slice(example));
-    value.unwrap_or_else(|error| Cause::broken(&format!("an example is not a `{}`", type_name::<Q>()), error))
 }

@@ -1,0 +1,46 @@
+//! Changes to a message that are worked out only when it is sent, because they depend on the responses so far.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::testing::fuzz::input::Input;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Edit {
+    pub(crate) kind: EditKind,
+    pub(crate) choices: [u8; 16],
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum EditKind {
+    /// Replaces a typed request with one that was learned from its type.
+    Template,
+    /// Changes one part of a typed request.
+    Vary,
+    /// Inserts a part of an earlier response.
+    Quote,
+}
+
+/// Copies a word or a field from any place in `response` to any place in `message`.
+pub(super) fn quote(response: &[u8], message: &mut Vec<u8>, input: &mut Input<'_>) {
+    let from = usize::from(input.u16()) % response.len().max(1);
+    let to = usize::from(input.u16()) % message.len().max(1);
+    let (source, target) = if str::from_utf8(response).is_ok() && input.below(4) != 3 {
+        let punctuation: &[u8] = if input.bool() { b"-_.+/=" } else { b"-_" };
+        (word_at(response, from, punctuation), word_at(message, to, punctuation))
+    } else {
+        let len = [4, 8, 8, 16, 32, 2][input.below(6)].min(response.len()).min(message.len());
+        let from = from % (response.len() - len + 1);
+        let to = to % (message.len() - len + 1);
+        (from..from + len, to..to + len)
+    };
+    message.splice(target, response[source].iter().copied());
+}
+
+/// Returns the letters, digits and `punctuation` around a position.
+pub(super) fn word_at(text: &[u8], at: usize, punctuation: &[u8]) -> Range<usize> {
+    let is_border = |byte: &u8| !byte.is_ascii_alphanumeric() && !punctuation.contains(byte);
+    let start = text[..at].iter().rposition(is_border).map_or(0, |border| border + 1);
+    let end = text[at..].iter().position(is_border).map_or(text.len(), |border| at + border);
+    start..end
+}
