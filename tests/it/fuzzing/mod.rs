@@ -1,9 +1,16 @@
 //! The fuzzer finds bugs that are planted in typed handlers.
 
+mod panics;
+mod responses;
+mod shapes;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
+    env,
     net::SocketAddr,
     panic::{AssertUnwindSafe, catch_unwind},
+    process::Command,
+    thread,
 };
 
 use septa::{
@@ -24,10 +31,53 @@ enum Request {
     Batch(Vec<Request>),
 }
 
+/// Text with a syntax that the fuzzer cannot guess.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq)]
+#[serde(try_from = "String")]
+struct Ticket(String);
+
+impl Ticket {
+    fn new(number: u64) -> Self {
+        Self(format!("ticket#{number}"))
+    }
+}
+
+impl TryFrom<String> for Ticket {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text.starts_with("ticket#") { Ok(Self(text)) } else { Err("not a ticket") }
+    }
+}
+
+/// Runs the current test again in a child process, where this calls `work` and returns `None`.
+fn stderr_of(work: impl FnOnce()) -> Option<String> {
+    if env::var_os("IS_CHILD").is_some() {
+        work();
+        return None;
+    }
+    let mut test = Command::new(env::current_exe().unwrap());
+    test.args(["--exact", thread::current().name().unwrap()]).env("IS_CHILD", "1");
+    // An abort can leave a core dump.
+    test.current_dir(env!("CARGO_TARGET_TMPDIR"));
+    Some(String::from_utf8(test.output().unwrap().stderr).unwrap())
+}
+
 /// Expects a failure whose report contains each of `parts`.
 #[track_caller]
 fn finds<S: 'static>(fuzzer: Fuzzer<Handler<S>>, parts: &[&str]) {
-    let failure = catch_unwind(AssertUnwindSafe(|| fuzzer.check(0..1000))).expect_err("the bug was missed");
+    fails(|| fuzzer.check(0..1000), parts);
+}
+
+/// Checks a few seeds at a time, since a check comes to tags and responses only after a first run of all its seeds.
+#[track_caller]
+fn finds_soon<S: 'static>(fuzzer: Fuzzer<Handler<S>>, parts: &[&str]) {
+    fails(|| (0..1000).step_by(10).for_each(|first| fuzzer.check(first..first + 10)), parts);
+}
+
+#[track_caller]
+fn fails(check: impl FnOnce(), parts: &[&str]) {
+    let failure = catch_unwind(AssertUnwindSafe(check)).expect_err("the bug was missed");
     let report: String = *failure.downcast().unwrap();
     for part in parts {
         assert!(report.contains(part), "{part} is not in: {report}");
