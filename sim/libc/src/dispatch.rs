@@ -6,7 +6,7 @@ use crate::{
     abi::{Answer, Errno, Syscall},
     basic, clocks, descriptors, futex, harmless,
     kernel::Kernel,
-    machine, real_files, refusals, signals, system_files, threads,
+    machine, real_files, refusals, signals, sockets, system_files, threads,
     trap::signals as trap_signals,
 };
 
@@ -38,6 +38,7 @@ unsafe fn decode(kernel: &dyn Kernel, call: &Syscall) -> Answer {
             .or_else(|| futex::decode(kernel, call))
             .or_else(|| threads::decode(kernel.threads()?, call))
             .or_else(|| signals::decode(kernel.signals()?, || machine.process_id(), call))
+            .or_else(|| sockets::decode(kernel.sockets()?, call))
             .or_else(|| machine::decode(kernel, machine, call))
             .or_else(|| system_files::decode(kernel, machine, call))
             .or_else(|| descriptors::decode(kernel, machine, call))

@@ -21,8 +21,6 @@ pub trait DescriptorCalls {
 
     /// Returns the reading and the writing end of a pipe.
     fn pipe(&self, flags: c_int) -> Answer<[RawFd; 2]>;
-    /// Returns two connected Unix stream sockets.
-    fn socket_pair(&self, flags: c_int) -> Answer<[RawFd; 2]>;
     /// Creates an eventfd.
     fn eventfd(&self, count: u64, flags: c_int) -> Answer<RawFd>;
 

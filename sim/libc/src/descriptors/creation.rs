@@ -28,9 +28,6 @@ pub(super) unsafe fn decode(machine: &dyn Machine, call: &Syscall) -> Option<Ans
         libc::SYS_timerfd_create => flags(1, COMMON_FLAGS)
             .and_then(|flags| table.timerfd(clock_of(call.int(0)).ok_or(Errno(libc::EINVAL))?, flags)),
         libc::SYS_pipe2 => return_pair(0, table.pipe(flags(1, COMMON_FLAGS).ok()?)),
-        libc::SYS_socketpair if call.int(0) == libc::AF_UNIX && call.int(1) & !COMMON_FLAGS == libc::SOCK_STREAM => {
-            return_pair(3, table.socket_pair(call.int(1) & COMMON_FLAGS))
-        }
         #[cfg(target_arch = "x86_64")]
         libc::SYS_pipe => return_pair(0, table.pipe(0)),
         #[cfg(target_arch = "x86_64")]

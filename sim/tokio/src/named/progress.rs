@@ -105,8 +105,10 @@ impl Progress {
     fn play_phases(&self, run: &Run<'_>, timeout: Duration) -> Result<(), Failed> {
         let simulation = &run.simulation;
         simulation.cut_network();
+        simulation.hold_plain_datagrams(true);
         simulation.run_for(STARTUP)?;
         simulation.heal_network();
+        simulation.hold_plain_datagrams(false);
 
         run_until_any(simulation, &[&self.chaos_requested, &self.clients_returned], timeout)?;
         if !self.chaos_requested.is_set() {

@@ -62,10 +62,6 @@ impl DescriptorCalls for Descriptors {
         open_both(Pipe::one_way(), [flags | c::O_RDONLY, flags | c::O_WRONLY])
     }
 
-    fn socket_pair(&self, flags: c_int) -> Answer<[RawFd; 2]> {
-        open_both(Pipe::socket_pair(), [flags | c::O_RDWR; 2])
-    }
-
     fn eventfd(&self, count: u64, flags: c_int) -> Answer<RawFd> {
         let eventfd = EventFd::new(count, flags & c::EFD_SEMAPHORE != 0);
         table::open(Arc::new(eventfd), (flags & !c::EFD_SEMAPHORE) | c::O_RDWR)
@@ -125,7 +121,7 @@ fn expect<T: Object>(description: &Description) -> Answer<&T> {
     description.downcast().ok_or(Errno(c::EINVAL))
 }
 
-fn open_both([first, second]: [Pipe; 2], flags: [c_int; 2]) -> Answer<[RawFd; 2]> {
+pub(crate) fn open_both([first, second]: [impl Object; 2], flags: [c_int; 2]) -> Answer<[RawFd; 2]> {
     let first = table::open(Arc::new(first), flags[0])?;
     match table::open(Arc::new(second), flags[1]) {
         Ok(second) => Ok([first, second]),

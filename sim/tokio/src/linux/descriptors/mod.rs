@@ -18,7 +18,7 @@ mod timerfd;
 mod wait_queue;
 
 pub(super) use blocking::block_on;
-pub(super) use calls::{Descriptors, attach_runtime};
+pub(super) use calls::{Descriptors, attach_runtime, open_both};
 pub(super) use description::Description;
 pub(super) use object::Object;
 pub(super) use pipe::Pipe;

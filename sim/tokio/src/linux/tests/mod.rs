@@ -8,6 +8,7 @@ mod habits;
 mod logging;
 mod processes;
 mod programs;
+mod sockets;
 mod storage;
 mod threads;
 mod wakes;

@@ -1,0 +1,16 @@
+//! The sockets and name lookups of a run, on the engine's network.
+
+mod calls;
+mod dns;
+mod family;
+mod interfaces;
+mod multicast;
+mod names;
+mod netlink;
+mod options;
+mod socket;
+mod tcp;
+mod udp;
+mod unix;
+
+pub(super) use self::{calls::Sockets, names::system_file};
