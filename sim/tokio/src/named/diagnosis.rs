@@ -52,7 +52,7 @@ fn describe_hang(members: &[Member], common: &Common) -> String {
 fn suspect_addresses(failed: &Failed, common: &Common) {
     for name in common.looked_up.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         let profile = Profile::of(name);
-        let (_, ip) = common.peers[name];
+        let Some(&(_, ip)) = common.peers.get(name) else { continue };
         let default_address = common.transport.at((ip, PORT).into()).to_string();
         if profile.is_process && failed.to_string().contains(&default_address) {
             hints::add(format!(
