@@ -4,7 +4,7 @@
 
 use crate::{
     abi::{Answer, Errno, Syscall},
-    basic, clocks, descriptors, futex, harmless,
+    basic, clocks, descriptors, files, futex, harmless,
     kernel::Kernel,
     machine, real_files, refusals, signals, sockets, system_files, threads,
     trap::signals as trap_signals,
@@ -41,6 +41,7 @@ unsafe fn decode(kernel: &dyn Kernel, call: &Syscall) -> Answer {
             .or_else(|| sockets::decode(kernel.sockets()?, call))
             .or_else(|| machine::decode(kernel, machine, call))
             .or_else(|| system_files::decode(kernel, machine, call))
+            .or_else(|| files::decode(kernel.files()?, call))
             .or_else(|| descriptors::decode(kernel, machine, call))
             .or_else(|| real_files::decode(kernel, call))
             .or_else(|| trap_signals::decode(machine, call))

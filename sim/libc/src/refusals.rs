@@ -19,7 +19,7 @@ const REMEDIES: &[(&[&str], &str)] = &[
     (&["signalfd", "rt_sig", "pause"], "Receive signals with a handler, as `tokio::signal` does"),
     (&["kill", "tkill", "tgkill"], "Let a client of the test stop the host"),
     (&["shm", "sem", "msg", "mq_"], "Let hosts talk through sockets"),
-    (&["sendfile", "splice", "tee", "vmsplice"], "Copy the bytes with `read` and `write`"),
+    (&["tee", "vmsplice"], "Copy the bytes with `read` and `write`"),
     (&["settimeofday", "clock_settime", "clock_adjtime", "adjtimex"], "Let the faults of the test move the clock"),
     (
         &["send", "recv", "accept", "connect", "bind", "listen", "shutdown", "getsock", "setsockopt", "getpeername"],

@@ -37,7 +37,7 @@ pub(crate) struct Host {
     pub(crate) runtime: Arc<dyn Runtime>,
     /// It is a whole program, of [`Test::process`](crate::Test::process).
     pub(crate) is_process: bool,
-    profile: Arc<Profile>,
+    pub(crate) profile: Arc<Profile>,
     started: Instant,
     restarts: u32,
     /// The runtime of tokio that the host's other tasks can use. A process has none until it lends its own.

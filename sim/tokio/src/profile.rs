@@ -3,6 +3,7 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
 };
 
@@ -15,6 +16,8 @@ thread_local! {
 pub(crate) struct Profile {
     pub(crate) is_process: bool,
     pub(crate) allows_panics: bool,
+    /// The real files and folders of which a process gets a copy.
+    pub(crate) real_files: Vec<PathBuf>,
     /// The test has other processes.
     pub(crate) has_siblings: bool,
     /// A key file of the process has held the key by which the test knows it.

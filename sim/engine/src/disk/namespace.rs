@@ -148,8 +148,8 @@ impl Namespace {
             place = match component {
                 Component::Prefix(_) | Component::RootDir => Place::unnamed(ROOT),
                 Component::CurDir => Place::unnamed(folder),
-                // A removed folder can still be open.
-                _ if self.node(folder).links == 0 => return Err(ErrorKind::NotFound.into()),
+                // A removed folder can still be open, and can outlast its parent.
+                Component::ParentDir if self.node(folder).links == 0 => return Err(ErrorKind::NotFound.into()),
                 Component::ParentDir => Place::unnamed(self.ancestors(folder).nth(1).unwrap_or(ROOT)),
                 Component::Normal(name) => {
                     let name = (folder, name.to_owned());

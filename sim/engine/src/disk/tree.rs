@@ -208,6 +208,7 @@ impl Tree {
 
         let error = match to.inode {
             _ if from.name.is_none() || to.name.is_none() => ErrorKind::ResourceBusy,
+            _ if self.is_in_removed_folder(&to) => ErrorKind::NotFound,
             _ if is_within(&to, inode) => ErrorKind::InvalidInput,
             Some(old) if old == inode => return Ok(()),
             Some(old) if is_within(&from, old) => ErrorKind::DirectoryNotEmpty,
@@ -282,8 +283,13 @@ impl Tree {
         self.volume.names.inode(target)
     }
 
+    fn is_in_removed_folder(&self, place: &Place) -> bool {
+        place.name.as_ref().is_some_and(|(folder, _)| self.volume.names.node(*folder).links == 0)
+    }
+
     fn unused_name(&self, target: Target<'_>) -> io::Result<Name> {
         match self.volume.names.find(target)? {
+            place if self.is_in_removed_folder(&place) => Err(ErrorKind::NotFound.into()),
             Place { name: Some(name), inode: None } => Ok(name),
             _ => Err(ErrorKind::AlreadyExists.into()),
         }

@@ -58,7 +58,7 @@ unsafe fn write(kernel: &dyn Kernel, machine: &dyn Machine, call: &Syscall) -> A
         match usable_kind(machine, "write", call.int(0))? {
             Kind::Output if call.number == libc::SYS_write => print(call.bytes(1, 2)?),
             Kind::Output => print(&gather(call.pointer(1), call.int(2) as usize)?),
-            Kind::File if !machine.can_write_real_file() => Err(Errno(libc::EPERM)),
+            Kind::File if !machine.can_write_real_file(call.int(0)) => Err(Errno(libc::EPERM)),
             _ => call.real(),
         }
     }

@@ -119,7 +119,8 @@ impl Isolation {
     fn read_answer(&self, name: &str, files: &Files) -> io::Result<(Played, String)> {
         let answer: Answer = serde_json::from_str(&wire::text_of(&files.answer)?)?;
         if let Some((host, path)) = answer.real_file {
-            let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::fs`";
+            let advice = "Faults do not reach real files, and all hosts and runs share them; use `septa::fs`, \
+                          or make the program a `Test::process`";
             self.file_warning.call_once(|| warn(name, &format!("'{host}' used the real file {path:?}. {advice}")));
         }
         if let Some(warning) = answer.real_fact {

@@ -8,7 +8,12 @@ use std::{
 
 use septa_sim_libc::Registries;
 
-use super::{life::Life, process::Process, threads::is_blocking_thread};
+use super::{
+    files,
+    life::Life,
+    process::Process,
+    threads::{is_blocking_thread, with_real_kernel},
+};
 use crate::exit::{Exit, Main, OnExit};
 
 /// The usual stack of a main thread on Linux.
@@ -31,6 +36,7 @@ pub(crate) fn start_process(main: Main, on_exit: OnExit) {
     start_thread("main", move || {
         let process = life.process.as_ref().expect("the host was declared as a process");
         process.on_exit.get_or_init(|| on_exit);
+        with_real_kernel(|| files::prepare(&life.host));
         end(&life, run_main(process, main));
     });
 }

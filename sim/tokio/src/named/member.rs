@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     panic::Location,
+    path::PathBuf,
     pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
@@ -76,11 +77,12 @@ impl Member {
         matches!(self.program, Program::Main(_))
     }
 
-    fn profile(&self, all: &[Self], supervision: Supervision) -> Profile {
+    fn profile(&self, all: &[Self], supervision: Supervision, real_files: &[PathBuf]) -> Profile {
         Profile {
             is_process: self.is_process(),
             allows_panics: supervision.allows_panics && self.role == Role::Host,
             has_siblings: self.is_process() && all.iter().any(|other| other.is_process() && other.name != self.name),
+            real_files: real_files.to_vec(),
             ..Profile::default()
         }
     }
@@ -92,6 +94,7 @@ pub(super) fn boot_all(
     members: &[Member],
     configure: &Configure,
     supervision: Supervision,
+    real_files: &[PathBuf],
 ) -> Arc<Common> {
     let simulation = &run.simulation;
     simulation.forward_port(PORT);
@@ -104,7 +107,7 @@ pub(super) fn boot_all(
         simulation.add_name(&member.name, vec![ip]);
         peers.insert(member.name.clone(), (peer, ip));
         keys.push(key);
-        member.profile(members, supervision).declare(&member.name);
+        member.profile(members, supervision, real_files).declare(&member.name);
         if member.is_process() {
             simulation.mark_process(number);
         }

@@ -1,6 +1,6 @@
 //! The description of a test, and its form as a scenario.
 
-use std::{fmt, ops::Range, panic::Location, process::Termination, sync::Arc, thread, time::Duration};
+use std::{fmt, ops::Range, panic::Location, path::PathBuf, process::Termination, sync::Arc, thread, time::Duration};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
@@ -71,6 +71,7 @@ pub struct Test {
     transports: &'static [Transport],
     configure: Configure,
     supervision: Supervision,
+    real_files: Vec<PathBuf>,
     setups: Vec<Setup>,
     step_timeout: Duration,
     isolation: Isolation,
@@ -97,6 +98,7 @@ impl Test {
             transports: &[Transport::Tcp],
             configure: Arc::new(|_, builder| builder),
             supervision: Supervision::default(),
+            real_files: Vec::new(),
             setups: Vec::new(),
             step_timeout: STEP_TIMEOUT,
             isolation: Isolation::new(STEP_TIMEOUT),
@@ -199,6 +201,17 @@ impl Test {
     /// panics exits with the code 101.
     pub fn allow_panics(mut self) -> Self {
         self.supervision.allows_panics = true;
+        self.changed()
+    }
+
+    /// Copies real files, or folders with their content, to the disk of each [process](Self::process). Default: none.
+    ///
+    /// A process finds a copy under the given path, whether that is absolute or relative. It can change the copy, but
+    /// never the real file. Time zones, the system's certificates and shared libraries can be read without this.
+    ///
+    /// Each call adds paths. A run fails if one cannot be read, or if they do not fit on the disk.
+    pub fn real_files(mut self, paths: impl IntoIterator<Item = impl Into<PathBuf>>) -> Self {
+        self.real_files.extend(paths.into_iter().map(Into::into));
         self.changed()
     }
 
@@ -457,7 +470,7 @@ impl Scenario for Test {
         run.simulation.set_max_steps(MAX_STEPS);
         run.simulation.stop_at_standstill();
 
-        let common = member::boot_all(run, &self.members, &self.configure, self.supervision);
+        let common = member::boot_all(run, &self.members, &self.configure, self.supervision, &self.real_files);
         for setup in &self.setups {
             setup(&run.simulation);
         }

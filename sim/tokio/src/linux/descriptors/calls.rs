@@ -48,6 +48,7 @@ impl DescriptorCalls for Descriptors {
             Control::Flags => return Ok(table::get(fd)?.flags() as usize),
             Control::UnreadLen => return table::get(fd)?.object.unread_len(),
             Control::SetCloseOnExec(closes) => table::set_close_on_exec(fd, closes)?,
+            Control::SetFlags(_) if table::get(fd)?.flags() & c::O_PATH != 0 => return Err(Errno(c::EBADF)),
             Control::SetFlags(flags) => table::get(fd)?.set_flags(flags),
             Control::SetNonblocking(is_nonblocking) => {
                 let description = table::get(fd)?;

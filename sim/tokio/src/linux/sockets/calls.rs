@@ -131,7 +131,9 @@ impl SocketCalls for Sockets {
     fn resolve(&self, name: &str) -> Vec<IpAddr> {
         let ips = current_stack().ok().and_then(|stack| names::resolve(&stack, name));
         if ips.is_none() {
-            crate::hints::add(format!("{name:?} does not resolve. Give a host that name, or use `Simulation::add_name`"));
+            crate::hints::add(format!(
+                "{name:?} does not resolve. Give a host that name, or use `Simulation::add_name`"
+            ));
         }
         ips.unwrap_or_default()
     }

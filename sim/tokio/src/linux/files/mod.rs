@@ -1,0 +1,17 @@
+//! The files of a `Test::process`, on the simulated disk of its host. Other members use real files.
+//!
+//! The engine has the content, the names and all faults. This module adds the state that Linux keeps for a process:
+//! open files, locks and the umask.
+
+mod calls;
+mod errors;
+mod image;
+mod listing;
+mod locks;
+mod mount;
+mod nodes;
+mod open_file;
+mod real;
+
+pub(super) use calls::{Files, prepare};
+pub(super) use real::allows_change;

@@ -1,0 +1,137 @@
+//! The disk of a host, with the state that one of its processes has on it.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::Path,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
+};
+
+use rustix::process::{getegid, geteuid};
+use septa_sim_engine::{
+    DISK_SIZE,
+    process_disk::{Attributes, Kind, Metadata, ProcessDisk},
+};
+use septa_sim_libc::{Answer, Errno, ProcessCall, Stat, c};
+
+use super::{
+    errors::{errno_of, fail},
+    locks::Locks,
+};
+use crate::{
+    hints,
+    host::Host,
+    platform::{life::Life, threads::lock},
+};
+
+/// The mount of the latest process of each host, by the host's name.
+static MOUNTS: Mutex<BTreeMap<String, Arc<Mount>>> = Mutex::new(BTreeMap::new());
+static NEXT_DEVICE: AtomicU32 = AtomicU32::new(1);
+
+pub(super) struct Mount {
+    pub(super) disk: ProcessDisk,
+    pub(super) locks: Locks,
+    /// Decides the order of listings.
+    pub(super) salt: u64,
+    /// Each process has its own, because SQLite keeps the locks of all files in a static, by device and inode.
+    device: u32,
+    umask: AtomicU32,
+}
+
+impl Mount {
+    /// Mounts the disk for a new process of a host.
+    pub(super) fn begin(host: &Host, disk: ProcessDisk) -> Arc<Self> {
+        let mount = Arc::new(Self {
+            disk,
+            locks: Locks::default(),
+            salt: host.runtime.seed().public_stream().next_u64(),
+            device: NEXT_DEVICE.fetch_add(1, Ordering::Relaxed),
+            umask: AtomicU32::new(0o022),
+        });
+        lock(&MOUNTS).insert(host.name.clone(), mount.clone());
+        mount
+    }
+
+    /// Returns `None` outside a process.
+    pub(super) fn current() -> Option<Arc<Self>> {
+        let host = Host::current().filter(|host| host.is_process)?;
+        lock(&MOUNTS).get(&host.name).cloned()
+    }
+
+    /// Ends a call. If the host has lost power within it, the thread stops: a real program would see no error.
+    pub(super) fn answer(&self, result: io::Result<usize>) -> Answer {
+        let answer = result.map_err(errno_of);
+        if answer.is_err()
+            && !self.disk.is_alive()
+            && let Some(life) = Life::current()
+        {
+            life.freeze();
+        }
+        if answer == Err(Errno(c::ENOSPC)) && !self.disk.is_full_by_fault() {
+            let size = DISK_SIZE >> 20;
+            hints::add(format!(
+                "a process has filled its disk of {size} MiB, on which the holes of a file take space."
+            ));
+        }
+        answer
+    }
+
+    pub(super) fn call(&self, call: ProcessCall<'_>) -> io::Result<usize> {
+        match call {
+            ProcessCall::WorkingFolder(buffer) => {
+                let mut path = self.disk.path_of_folder(Path::new(".").into())?.into_os_string().into_encoded_bytes();
+                path.push(0);
+                let Some(start) = buffer.get_mut(..path.len()) else { return fail(c::ERANGE) };
+                start.copy_from_slice(&path);
+                Ok(path.len())
+            }
+            ProcessCall::SetUmask(mask) => Ok(self.umask.swap(mask & 0o777, Ordering::Relaxed) as usize),
+            ProcessCall::SyncAll => {
+                self.wait_for_disk();
+                self.disk.sync_all().map(|()| 0)
+            }
+            ProcessCall::Optional(errno) => fail(errno),
+        }
+    }
+
+    /// Lets the time of a sync pass.
+    ///
+    /// Other calls take no time, as if the page cache served them. SQLite also makes them under a global mutex, which a
+    /// killed thread would keep from all hosts.
+    pub(super) fn wait_for_disk(&self) {
+        if let Some(life) = Life::current() {
+            life.wait_in("fsync", None, Some(self.disk.sync_time()));
+        }
+    }
+
+    /// Returns the mode of a new node.
+    pub(super) fn masked(&self, mode: u32) -> u32 {
+        mode & 0o7777 & !self.umask.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn stat_of(&self, metadata: &Metadata) -> Stat {
+        let Attributes { mode, owner: [user, group], accessed, modified, changed, created } = metadata.attributes;
+        let file_type = match metadata.kind {
+            Kind::File => c::S_IFREG,
+            Kind::Folder => c::S_IFDIR,
+            Kind::Symlink => c::S_IFLNK,
+        };
+        Stat {
+            device: self.device,
+            // The engine counts from 0, which marks a deleted entry for `readdir`.
+            inode: metadata.inode + 1,
+            mode: file_type | mode,
+            links: metadata.links,
+            user: user.unwrap_or(geteuid().as_raw()),
+            group: group.unwrap_or(getegid().as_raw()),
+            len: metadata.len,
+            accessed,
+            modified,
+            changed,
+            created,
+        }
+    }
+}
