@@ -16,12 +16,18 @@ pub(crate) unsafe fn decode(kernel: &dyn Kernel, call: &Syscall) -> Option<Answe
     let result = unsafe {
         match call.number {
             libc::SYS_clock_gettime => call.write(1, timespec_of(read(kernel, call.int(0))?)),
-            // The results of the next two calls are optional.
+            // The results of the next three calls are optional.
             libc::SYS_clock_getres => call.write(1, timespec_of(Duration::from_nanos(1))).or(Ok(())),
             libc::SYS_gettimeofday => {
                 let _ = call.write(0, timeval_of(kernel.now(Clock::Realtime)));
                 let _ = call.write::<[c_int; 2]>(1, [0, 0]);
                 Ok(())
+            }
+            #[cfg(target_arch = "x86_64")]
+            libc::SYS_time => {
+                let seconds = kernel.now(Clock::Realtime).as_secs();
+                let _ = call.write(0, seconds);
+                return Some(Ok(seconds as usize));
             }
             libc::SYS_getrusage => {
                 call.write(1, libc::rusage { ru_utime: timeval_of(kernel.machine()?.cpu_time()), ..mem::zeroed() })

@@ -50,7 +50,7 @@ fn is_replaceable(fd: RawFd) -> bool {
 /// The call must be a valid `write` or `writev`.
 unsafe fn write(kernel: &dyn Kernel, machine: &dyn Machine, call: &Syscall) -> Answer {
     let print = |bytes: &[u8]| {
-        kernel.write(STDOUT_FILENO, bytes);
+        kernel.write(if call.int(0) == STDERR_FILENO { STDERR_FILENO } else { STDOUT_FILENO }, bytes);
         Ok(bytes.len())
     };
     // SAFETY: see above.

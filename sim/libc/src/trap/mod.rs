@@ -6,6 +6,7 @@
 mod handler;
 pub(crate) mod selector;
 pub(crate) mod signals;
+pub(crate) mod vdso;
 
 /// Sends all system calls of this process's threads to their kernel, while they have one. Only a run calls this.
 ///

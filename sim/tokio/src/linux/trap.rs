@@ -22,7 +22,11 @@ pub(super) fn enable() -> Result<(), String> {
     } else {
         septa_sim_libc::enable_trap()
     };
-    result.map_err(|reason| format!("system calls are not trapped, because {reason}. {NOT_COVERED}"))
+    result.map_err(|reason| format!("system calls are not trapped, because {reason}. {NOT_COVERED}"))?;
+
+    septa_sim_libc::trap_vdso().map_err(|error| {
+        format!("clocks that are read without libc, as by rustix, are real: cannot change the vDSO: {error}")
+    })
 }
 
 fn has_tracer(status: &str) -> bool {

@@ -23,5 +23,7 @@ pub(super) use description::Description;
 pub(super) use object::Object;
 pub(super) use pipe::Pipe;
 pub(super) use random::Random;
+#[cfg(test)]
+pub(super) use table::MAX_OPEN;
 pub(super) use table::{close_all, get, open};
 pub(super) use wait_queue::{ERROR, Events, HANG_UP, READ_CLOSED, READABLE, WRITABLE, WaitQueue};

@@ -25,7 +25,7 @@ impl Choices {
 
 /// Runs a program on a thread of a client.
 pub(super) fn as_host(program: Program) -> Test {
-    Test::new().client("app", move |_| {
+    Test::new().faults([]).client("app", move |_| {
         let program = program.clone();
         async move { tokio::task::spawn_blocking(move || program()).await? }
     })

@@ -254,13 +254,8 @@ fn a_real_library_can_be_read_but_not_changed() {
 
 #[test]
 fn without_the_trap_files_are_refused_and_real_ones_stay() {
-    if env::var_os("SEPTA_TRAP").is_none() {
-        let output = std::process::Command::new(env::current_exe().unwrap())
-            .args([thread::current().name().unwrap(), "--exact"])
-            .env("SEPTA_TRAP", "off")
-            .output()
-            .unwrap();
-        return assert_contains(&String::from_utf8_lossy(&output.stdout), "1 passed");
+    if let Some(output) = output_of_second_program_with(&[("SEPTA_TRAP", "off")]) {
+        return assert_contains(&output, "1 passed");
     }
 
     let uses: [fn() -> io::Result<()>; 3] =

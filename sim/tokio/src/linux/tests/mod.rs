@@ -2,6 +2,8 @@
 
 mod commands;
 mod comparison;
+mod descriptor_model;
+mod descriptors;
 mod escapes;
 mod faults;
 mod file_faults;
@@ -9,6 +11,7 @@ mod file_sequences;
 mod files;
 mod habits;
 mod logging;
+mod machine;
 mod processes;
 mod programs;
 mod sockets;
@@ -79,15 +82,25 @@ fn lines(scenario: &dyn Scenario, plan: &Plan) -> Vec<String> {
 
 /// Runs the current test in another program, and returns all that it prints. There, this returns `None`.
 fn output_of_second_program() -> Option<String> {
+    output_of_second_program_with(&[])
+}
+
+fn output_of_second_program_with(variables: &[(&str, &str)]) -> Option<String> {
     if std::env::var_os("IS_SECOND_PROGRAM").is_some() {
         return None;
     }
     let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args([std::thread::current().name().unwrap(), "--exact", "--nocapture"])
         .env("IS_SECOND_PROGRAM", "1")
+        .envs(variables.iter().copied())
         .output()
         .unwrap();
     Some(String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// A broken trap must not skip its own tests, so an x86-64 system without one needs `SEPTA_TRAP=off`.
+fn has_trap() -> bool {
+    cfg!(target_arch = "x86_64") && std::env::var_os("SEPTA_TRAP").is_none_or(|value| value != "off")
 }
 
 #[track_caller]
