@@ -100,13 +100,13 @@ fn netlink_lists_addresses_and_reports_changes() {
         assert_response(&socket, c::RTM_NEWLINK, b"eth0\0");
         socket.send(&dump_request(c::RTM_GETADDR))?;
         assert_response(&socket, c::RTM_NEWADDR, &[10, 0, 0, 2]);
-        assert_response(&socket, c::RTM_NEWADDR, &[10, 30, 0, 2]);
-        assert_response(&socket, c::RTM_DELADDR, &[10, 30, 0, 2]);
+        assert_response(&socket, c::RTM_DELADDR, &[10, 0, 0, 2]);
+        assert_response(&socket, c::RTM_NEWADDR, &[10, 20, 0, 2]);
 
         assert_eq!((0..100).position(|_| socket.send(&dump_request(c::RTM_GETADDR)).is_err()), Some(64));
         socket.send(&dump_request(c::RTM_GETNEIGH))?;
         Ok(())
     });
-    let failed = play(&test, &plan("at 1s for 1s extra-ip 2")).result.unwrap_err();
+    let failed = play(&test, &plan("at 1s for 1s new-ip 2")).result.unwrap_err();
     assert_contains(&failed.to_string(), "'client' sent a netlink request that is not simulated");
 }

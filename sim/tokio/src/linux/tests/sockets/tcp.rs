@@ -6,8 +6,8 @@ use std::{
     time::Instant,
 };
 
-use septa_sim_engine::plan::FaultKind;
-use socket2::{Domain, SockRef, Socket, Type};
+use septa_sim_engine::{NatOptions, plan::FaultKind};
+use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -170,6 +170,27 @@ fn a_dial_can_begin_at_the_port_of_a_listener_that_shares_it() {
         Ok(())
     });
     passes(&test, CUT_LINK);
+}
+
+#[test]
+fn keep_alive_holds_the_mapping_of_a_router() {
+    let client = |_| async {
+        let mut idle = TcpStream::connect("public.test:7").await?;
+        let mut probing = TcpStream::connect("public.test:7").await?;
+        SockRef::from(&probing).set_tcp_keepalive(&TcpKeepalive::new().with_time(20 * SECOND))?;
+        ping(&mut idle).await?;
+
+        sleep(100 * SECOND).await;
+        timeout(SECOND, ping(&mut probing)).await??;
+        assert!(timeout(SECOND, ping(&mut idle)).await.is_err());
+        Ok(())
+    };
+    let test = pair(|_| echo(), client).setup(|simulation| {
+        let options = NatOptions { lifetime: 60 * SECOND, ..NatOptions::default() };
+        simulation.add_name("public.test", vec![simulation.make_public(1)]);
+        simulation.add_router(options, &[2]);
+    });
+    passes(&test, "");
 }
 
 #[test]
