@@ -182,7 +182,9 @@ pub fn perform(
         Job::Record { command } => played.report = Some(report(command)),
         Job::Explain { command, .. } => {
             let verdict = played.outcome.result.as_ref().err().map(Failed::verdict);
-            played.explanation = Some(explain(report(command), transcript, verdict.unwrap_or_default()));
+            let mut report = report(command);
+            report.plan += &played.outcome.plan.footnotes();
+            played.explanation = Some(explain(report, transcript, verdict.unwrap_or_default()));
         }
         Job::Export => {
             let (exported, mut out) = export?.expect("it was started above");
@@ -202,7 +204,7 @@ fn complete(mut recording: Report, scenario: &dyn Scenario, outcome: &Outcome, c
     Report {
         scenario: scenario.name().to_owned(),
         seed: outcome.plan.seed,
-        plan: outcome.plan.with_legend(&names) + &outcome.plan.footnotes(),
+        plan: outcome.plan.with_legend(&names),
         command: command.to_owned(),
         failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
         ..recording

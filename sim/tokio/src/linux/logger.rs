@@ -1,10 +1,15 @@
 //! Puts the records of the crate `log` into the log of their host.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use log::{LevelFilter, Metadata, Record};
 use septa_sim_engine::{report::Level, sandbox::Job};
 use tracing_subscriber::filter::Targets;
 
 use crate::{host::Host, logs};
+
+/// Whether the test or one of its hosts was seen to have a logger.
+static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
 
 /// Installs the logger of a run's process, if the job asks for it.
 pub(super) fn install_for(job: &Job) {
@@ -15,9 +20,15 @@ pub(super) fn install_for(job: &Job) {
     }
 }
 
+/// Notes whether the running code has a logger. That of a process is visible only on its own threads.
+pub(super) fn observe() {
+    IS_INSTALLED.fetch_or(log::max_level() != LevelFilter::Off, Ordering::Relaxed);
+}
+
 /// Whether all records are dropped, as they are until a program sets up its logging.
 pub(super) fn is_missing() -> bool {
-    log::max_level() == LevelFilter::Off
+    observe();
+    !IS_INSTALLED.load(Ordering::Relaxed)
 }
 
 /// Returns the most verbose level that the filter passes, so that no other record's arguments are evaluated.

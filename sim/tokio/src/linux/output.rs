@@ -4,6 +4,7 @@ use std::{fs::File, io::Write, mem, time::Duration};
 
 use septa_sim_engine::report::Level;
 
+use super::logger;
 use crate::host::Host;
 
 /// Maximum length of a line, in bytes. Stops output without line breaks from filling memory.
@@ -37,6 +38,7 @@ impl Printer {
         let line = String::from_utf8_lossy(&line);
         match Host::current() {
             Some(host) => {
+                logger::observe();
                 host.log(Level::Info, &line);
                 self.print(&format!("{:.3}s {}: {line}\n", now.as_secs_f64(), host.name));
             }

@@ -8,8 +8,9 @@ use septa_sim_engine::{
     plan::{FaultKind, Plan},
     play, play_explained, play_recorded,
 };
+use tokio::signal::unix::{SignalKind, signal};
 
-use super::{SECOND, assert_contains, checked, failure, hosting, plan};
+use super::{SECOND, assert_contains, checked, failure, hosting, plan, with_process};
 use crate::{Context, Test};
 
 /// Writes without a sync in its first life, and needs the data in later ones.
@@ -141,4 +142,56 @@ fn a_command_needs_the_name_of_a_host() {
         });
         assert_contains(&failure(&test), expected);
     }
+}
+
+/// Returns a test of a process whose shutdown takes this many seconds.
+fn stopping_in(seconds: u32) -> Test {
+    #[tokio::main(flavor = "current_thread")]
+    async fn program(seconds: u32) -> Result<(), AnyError> {
+        let mut signals = signal(SignalKind::terminate())?;
+        signals.recv().await;
+        match tokio::time::timeout(seconds * SECOND, signals.recv()).await {
+            Ok(_) => Err("a second SIGTERM".into()),
+            Err(_) => Ok(()),
+        }
+    }
+    with_process(move |_| program(seconds))
+}
+
+#[test]
+fn a_terminated_process_restarts_when_both_it_and_the_fault_have_ended() {
+    let test = stopping_in(5);
+    assert_eq!(lives(&test, "at 1s for 9s terminate app"), [(0, Some(6)), (10, None)]);
+    assert_eq!(lives(&test, "at 1s terminate app\nat 2s terminate app"), [(0, Some(6)), (6, None)]);
+    // The grace period of the first life ends in the second.
+    assert_eq!(lives(&test, "heal 40s\nat 1s terminate app\nat 2s crash app same"), [(0, Some(2)), (2, None)]);
+}
+
+#[test]
+fn the_end_of_the_faults_waits_for_the_grace_period() {
+    let test = stopping_in(99);
+    assert_eq!(lives(&test, "at 29s terminate app"), [(0, Some(59)), (59, None)]);
+    assert_contains(&play_explained(&test, &plan("at 29s terminate app"), "").1.html, "still runs 30s after SIGTERM");
+}
+
+#[test]
+fn a_client_waits_for_the_shutdown_that_it_asks_for() {
+    let test = stopping_in(5).client("admin", |cx| async move {
+        cx.sleep(SECOND).await;
+        cx.terminate("app").await;
+        cx.sleep(SECOND).await;
+        cx.restart("app").await;
+        Ok(())
+    });
+    assert_eq!(lives(&test, ""), [(0, Some(6)), (7, None)]);
+}
+
+#[test]
+fn only_a_client_restarts_a_process_that_has_exited_for_good() {
+    let test = with_process(|_| std::thread::sleep(SECOND)).client("admin", |cx| async move {
+        cx.sleep(9 * SECOND).await;
+        cx.restart("app").await;
+        Ok(())
+    });
+    assert_eq!(lives(&test, "at 3s kill app\nat 5s crash app same"), [(0, Some(1)), (9, Some(10))]);
 }

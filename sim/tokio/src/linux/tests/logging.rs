@@ -2,7 +2,7 @@
 
 use septa_sim_engine::{play, play_explained};
 
-use super::{assert_contains, hosting, plan};
+use super::{assert_contains, hosting, plan, with_process};
 
 #[test]
 fn records_appear_with_their_host_and_level() {
@@ -12,6 +12,9 @@ fn records_appear_with_their_host_and_level() {
         Err("on purpose".into())
     });
     assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: INFO shop: opened");
+
+    let test = with_process(|_| log::warn!(target: "shop", "closed"));
+    assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: WARN shop: closed");
 }
 
 #[test]
@@ -39,12 +42,14 @@ impl log::Log for OwnLogger {
 
 #[test]
 fn a_program_keeps_its_own_logger() {
-    let test = hosting(|_| async {
+    fn program() -> Result<(), septa_core::AnyError> {
         if log::set_logger(&OwnLogger).is_ok() {
             log::set_max_level(log::LevelFilter::Debug);
         }
         log::debug!("a detail");
         Ok(())
-    });
-    assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: own: a detail");
+    }
+    for test in [hosting(|_| async { program() }), with_process(|_| program())] {
+        assert_contains(&play_explained(&test, &plan(""), "").1.text, "app: own: a detail");
+    }
 }
