@@ -16,7 +16,10 @@ use rustix::{
 };
 use socket2::{Domain, Socket, Type};
 
-use crate::platform::tests::comparison::{Choices, as_host, compare};
+use crate::platform::tests::{
+    comparison::{Choices, as_host, compare},
+    has_trap,
+};
 
 /// More small segments could fill Linux's first congestion window, and then wait for a delayed acknowledgement.
 const MAX_SENDS: u8 = 8;
@@ -66,6 +69,9 @@ fn inspect(mut socket: &Socket, choices: &mut Choices) -> String {
 
 #[test]
 fn a_connection() {
+    if !has_trap() {
+        return;
+    }
     compare(as_host, |choices| {
         let listener = bound(Type::STREAM);
         listener.listen(1).unwrap();
@@ -107,6 +113,9 @@ fn a_connection() {
 
 #[test]
 fn a_dial_that_is_refused_or_never_accepted() {
+    if !has_trap() {
+        return;
+    }
     compare(as_host, |choices| {
         let target = bound(Type::STREAM);
         let dialer = socket(Type::STREAM);
@@ -167,6 +176,9 @@ fn unused_port(kind: Type, has_ipv6: bool) -> u16 {
 
 #[test]
 fn datagrams() {
+    if !has_trap() {
+        return;
+    }
     compare(as_host, |choices| {
         let sockets = [(); 3].map(|()| bound(Type::DGRAM));
         let addresses = sockets.each_ref().map(|socket| socket.local_addr().unwrap());

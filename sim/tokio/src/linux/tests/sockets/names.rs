@@ -93,6 +93,9 @@ fn assert_response(mut socket: &Socket, kind: u16, part: &[u8]) {
 
 #[test]
 fn netlink_lists_addresses_and_reports_changes() {
+    if !has_trap() {
+        return;
+    }
     let test = blocking(|| {
         let socket = Socket::new(c::AF_NETLINK.into(), Type::RAW, None)?;
         rustix::net::bind(&socket, &SocketAddrNetlink::new(0, c::RTMGRP_IPV4_IFADDR as u32))?;

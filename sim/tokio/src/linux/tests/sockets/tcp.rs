@@ -42,6 +42,9 @@ fn tokio_gets_an_edge_for_the_rest_of_each_cut_read_and_write() {
 
 #[test]
 fn blocking_calls_wait_until_they_are_complete_or_time_out() {
+    if !has_trap() {
+        return;
+    }
     let test = blocking(|| {
         let mut stream = net::TcpStream::connect("server:7")?;
         // Linux has room for this, however small the link's capacity is.
@@ -81,6 +84,10 @@ fn a_dial_without_an_answer_times_out() {
 #[test]
 fn smol_uses_the_same_network() {
     use smol::io::{AsyncReadExt, AsyncWriteExt};
+
+    if !has_trap() {
+        return;
+    }
 
     let test = blocking(|| {
         smol::block_on(async {
