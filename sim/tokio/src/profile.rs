@@ -17,6 +17,7 @@ pub(crate) struct Profile {
     pub(crate) is_process: bool,
     pub(crate) allows_panics: bool,
     /// The real files and folders of which a process gets a copy.
+    #[allow(dead_code, reason = "only Linux has processes")]
     pub(crate) real_files: Vec<PathBuf>,
     /// The test has other processes.
     pub(crate) has_siblings: bool,

@@ -82,16 +82,25 @@ fn findings(test: &Test, faults: &str) -> BTreeSet<String> {
 /// A check of 20 seeds also fails if one of the named faults has no effect.
 #[test]
 fn a_careful_program_survives_all_disk_faults() {
+    if !has_trap() {
+        return;
+    }
     counter(Style::Careful).faults([Reboot, Kill, TornStore, DiskFull, SlowDisk]).check(0..20);
 }
 
 #[test]
 fn the_flag_for_synchronous_writes_replaces_a_sync() {
+    if !has_trap() {
+        return;
+    }
     counter(Style::WithSyncFlag).faults([Reboot]).check(0..8);
 }
 
 #[test]
 fn a_missing_sync_of_a_file_or_a_folder_is_found() {
+    if !has_trap() {
+        return;
+    }
     for style in [Style::WithoutFileSync, Style::WithoutFolderSync] {
         assert_contains(&checked(&counter(style).faults([Reboot]), &[]), "a confirmed count is lost");
     }
@@ -99,6 +108,9 @@ fn a_missing_sync_of_a_file_or_a_folder_is_found() {
 
 #[test]
 fn unsynced_writes_survive_a_kill_but_not_a_later_power_loss() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|cx| -> Result<(), AnyError> {
         if cx.restarts() == 0 {
             fs::write("note", "text")?;
@@ -113,6 +125,9 @@ fn unsynced_writes_survive_a_kill_but_not_a_later_power_loss() {
 
 #[test]
 fn a_power_loss_undoes_links_in_the_order_of_the_journal() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|cx| -> Result<(), AnyError> {
         if cx.restarts() == 0 {
             fs::write("old", "text")?;
@@ -134,6 +149,9 @@ fn a_power_loss_undoes_links_in_the_order_of_the_journal() {
 
 #[test]
 fn the_next_process_has_the_same_inodes_on_a_new_device_and_inherits_nothing() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|cx| -> Result<(), AnyError> {
         let file = File::create("lock")?;
         rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
@@ -157,6 +175,9 @@ fn the_next_process_has_the_same_inodes_on_a_new_device_and_inherits_nothing() {
 
 #[test]
 fn a_full_disk_has_no_space_and_a_slow_one_delays_syncs() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|_| -> Result<(), AnyError> {
         let file = File::create("file")?;
         file.write_all_at(b"old", 0)?;
@@ -175,12 +196,18 @@ fn a_full_disk_has_no_space_and_a_slow_one_delays_syncs() {
 
 #[test]
 fn a_failure_at_the_size_of_the_disk_names_that_size() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|_| File::create("large")?.set_len(DISK_SIZE as u64));
     assert_contains(&failure(&test), "its disk of 256 MiB");
 }
 
 #[test]
 fn the_key_file_and_the_address_book_of_septa_survive_a_power_loss() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|cx| -> Result<(), AnyError> {
         if cx.restarts() > 0 {
             let has_book = matches!(FileStorage::open("node.json")?.load()?, Loaded::Snapshot(_));

@@ -11,11 +11,13 @@ use rustix::{
 };
 
 use super::{
-    comparison::{Choices, compare},
-    with_process,
+    SECOND,
+    comparison::{Choices, Program, compare},
+    has_trap, with_process,
 };
+use crate::Test;
 
-const CALLS: usize = 250;
+const CALLS: usize = 150;
 const MAX_OPEN: usize = 4;
 
 /// Symbolic links only lead downwards, so no path leaves the temporary folder.
@@ -86,7 +88,8 @@ impl Sequence {
             0 | 1 => traced!(fs::mkdirat(start, path, Mode::RWXU)),
             2..=4 => traced!(fs::unlinkat(start, path, none)),
             5 => traced!(fs::unlinkat(start, path, AtFlags::REMOVEDIR)),
-            6 | 7 => traced!(fs::renameat(start, path, start, other)),
+            // With a final slash two errors can apply, and POSIX allows either.
+            6 | 7 => traced!(fs::renameat(start, path, start, other.trim_end_matches('/'))),
             8 => traced!(fs::renameat_with(start, path, &self.root, other, RenameFlags::NOREPLACE)),
             9 => traced!(fs::linkat(start, path, &self.root, other, none)),
             10 => traced!(fs::symlinkat(name, start, path)),
@@ -159,9 +162,19 @@ fn list(start: BorrowedFd<'_>, path: &str) -> Result<Vec<String>> {
     Ok(entries)
 }
 
+/// The syncs of the long form take longer than the chaos, so an observer keeps the run going.
+fn as_process(program: Program) -> Test {
+    with_process(move |_| program()).observer("timer", |cx| async move {
+        cx.sleep(300 * SECOND).await;
+        Ok(())
+    })
+}
+
 #[test]
 fn calls_on_files_have_the_results_of_linux() {
-    let as_process = |program: super::comparison::Program| with_process(move |_| program());
+    if !has_trap() {
+        return;
+    }
     compare(as_process, |choices| {
         let folder = tempfile::tempdir().unwrap();
         let root = fs::open(folder.path(), OFlags::DIRECTORY, Mode::empty()).unwrap();

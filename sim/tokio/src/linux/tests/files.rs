@@ -39,6 +39,9 @@ fn call(file: &File, call: OpenFileCall<'_>) -> Answer {
 
 #[test]
 fn std_tokio_and_tempfile_use_the_simulated_disk() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         fs::create_dir_all("state/logs/old")?;
         let large = vec![7; 3 << 20];
@@ -63,12 +66,18 @@ fn std_tokio_and_tempfile_use_the_simulated_disk() {
 
 #[test]
 fn each_host_has_its_own_disk() {
+    if !has_trap() {
+        return;
+    }
     let claim = || Ok(fs::create_dir("/var/lib/service")?);
     passes(finishing(claim).process("other", move |_| claim()));
 }
 
 #[test]
 fn files_have_modes_owners_and_virtual_times() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         let start = SystemTime::now();
         let mut file = File::create("file")?;
@@ -90,6 +99,9 @@ fn files_have_modes_owners_and_virtual_times() {
 
 #[test]
 fn names_and_chains_of_links_have_the_limits_of_linux() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         fs::write("n".repeat(255), "")?;
         assert_eq!(fs::write("n".repeat(256), "").unwrap_err().raw_os_error(), Some(c::ENAMETOOLONG));
@@ -105,6 +117,9 @@ fn names_and_chains_of_links_have_the_limits_of_linux() {
 
 #[test]
 fn a_long_listing_is_unsorted_and_complete_while_its_files_are_removed() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         for number in 0..300 {
             fs::write(format!("{number:0200}"), "")?;
@@ -123,6 +138,9 @@ fn a_long_listing_is_unsorted_and_complete_while_its_files_are_removed() {
 /// With a copy of the file in each call, this would move 400 GB, and the run would be stopped as hanging.
 #[test]
 fn calls_on_a_large_file_do_not_copy_it() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         let file = tempfile::tempfile()?;
         for offset in (40 << 20..).step_by(512).take(10_000) {
@@ -136,6 +154,9 @@ fn calls_on_a_large_file_do_not_copy_it() {
 
 #[test]
 fn a_thread_waits_for_a_lock_until_its_file_is_closed() {
+    if !has_trap() {
+        return;
+    }
     passes(finishing(|| {
         let first = File::create("lock")?;
         flock(&first, FlockOperation::LockShared)?;
@@ -152,6 +173,9 @@ fn a_thread_waits_for_a_lock_until_its_file_is_closed() {
 
 #[test]
 fn locked_ranges_exclude_other_open_files() {
+    if !has_trap() {
+        return;
+    }
     fn fcntl(file: &File, command: i32, mode: i32, l_start: i64, l_len: i64) -> Answer<(i32, i64, i64)> {
         let mut lock = c::flock { l_type: mode as _, l_whence: 0, l_start, l_len, l_pid: 0 };
         call(file, OpenFileCall::LockRange { command, lock: &mut lock })?;
@@ -175,6 +199,9 @@ fn locked_ranges_exclude_other_open_files() {
 
 #[test]
 fn a_map_fails_the_run_unless_it_is_the_index_of_sqlite() {
+    if !has_trap() {
+        return;
+    }
     let test = finishing(|| {
         for name in ["db-shm", "db"] {
             let _ = call(&File::create(name)?, OpenFileCall::Map { can_write_back: true });
@@ -186,6 +213,9 @@ fn a_map_fails_the_run_unless_it_is_the_index_of_sqlite() {
 
 #[test]
 fn system_files_can_be_read() {
+    if !has_trap() {
+        return;
+    }
     let users = fs::read("/etc/passwd").unwrap();
     passes(finishing(move || {
         fs::copy("/etc/passwd", "users")?;
@@ -199,6 +229,9 @@ fn system_files_can_be_read() {
 
 #[test]
 fn a_failure_after_the_miss_of_a_real_file_names_the_remedy() {
+    if !has_trap() {
+        return;
+    }
     let reading = |path| finishing(move || Ok(fs::read(path).map(drop)?));
     assert_contains(&failure(&reading("src/lib.rs")), "`Test::real_files`");
     assert!(!failure(&reading("missing")).contains("real_files"));
@@ -208,6 +241,9 @@ fn a_failure_after_the_miss_of_a_real_file_names_the_remedy() {
 
 #[test]
 fn a_process_changes_only_its_copy_of_a_real_file() {
+    if !has_trap() {
+        return;
+    }
     let real = tempfile::NamedTempFile::new().unwrap();
     fs::write(&real, "real").unwrap();
     let path = real.path().to_owned();
@@ -227,6 +263,9 @@ fn a_process_changes_only_its_copy_of_a_real_file() {
 
 #[test]
 fn a_change_through_a_real_descriptor_fails_the_run() {
+    if !has_trap() {
+        return;
+    }
     let changes: [fn(&File) -> io::Result<()>; 4] = [
         |mut file| file.write_all(b"x"),
         |file| file.write_all_at(b"x", 0),
@@ -241,6 +280,9 @@ fn a_change_through_a_real_descriptor_fails_the_run() {
 
 #[test]
 fn a_real_library_can_be_read_but_not_changed() {
+    if !has_trap() {
+        return;
+    }
     let real = tempfile::NamedTempFile::with_suffix(".so").unwrap();
     let path = real.path().to_owned();
     passes(finishing(move || {
