@@ -41,7 +41,8 @@
 //! # Ordinary programs
 //!
 //! A host can run the `async fn` of your application unchanged, with `septa::start`, tokio's tasks and timers, std's clocks,
-//! `rand`, `HashMap` and `tracing`. A real socket or thread fails the run, and a real file gets a warning. For that, each run
+//! `rand`, `HashMap` and `tracing`. Sockets and threads are simulated too, and a real file gets a warning. With
+//! [`Test::process`], a host runs a whole `main`, whose files are on the simulated disk. For that, each run
 //! has [a process of its own](Test#processes), in which some functions of libc are replaced.
 //!
 //! This needs Linux. On other systems only Septa and tokio's tasks and timers are simulated, and the test says so.

@@ -34,9 +34,17 @@ impl fmt::Display for Broken {
         let Self { invariant, why, step, at } = self;
         match invariant.as_str() {
             NO_HOST_FAILS => f.write_str(why),
-            _ => write!(f, "broken: {invariant}: {why} (step {step}, at {at:?})"),
+            _ => {
+                let (why, hints) = split_hints(why);
+                write!(f, "broken: {invariant}: {why} (step {step}, at {at:?}){hints}")
+            }
         }
     }
+}
+
+/// Splits the text of a failure into its message and the lines of hints after it.
+fn split_hints(text: &str) -> (&str, &str) {
+    text.split_at(text.find("\nhint").unwrap_or(text.len()))
 }
 
 /// Maximum number of words and of characters in a gist.
@@ -45,8 +53,8 @@ const GIST: (usize, usize) = (12, 100);
 /// Returns the first words of a message without their digits, which identify a failure across runs.
 pub(crate) fn gist(text: &str) -> String {
     let (words, characters) = GIST;
-    // The hints that follow a message differ between runs with the same bug.
-    let text = text.split("\nhint").next().unwrap_or_default();
+    // Hints differ between runs with the same bug.
+    let (text, _) = split_hints(text);
     let without_digits = |word: &str| word.chars().filter(|letter| !letter.is_ascii_digit()).collect::<String>();
     let words: Vec<String> =
         panics::without_location(text).split_whitespace().take(words).map(without_digits).collect();

@@ -17,7 +17,8 @@ use crate::{
 pub(crate) unsafe fn dispatch(kernel: &dyn Kernel, call: &Syscall) -> Answer {
     // SAFETY: see above.
     let answer = unsafe { decode(kernel, call) };
-    if let (Err(Errno(libc::EAGAIN)), Some(threads)) = (answer, kernel.threads()) {
+    // A thread that repeats a refused call must pause too, since a run fails only between steps.
+    if let (Err(Errno(libc::EAGAIN | libc::EPERM)), Some(threads)) = (answer, kernel.threads()) {
         threads.count_poll();
     }
     answer

@@ -21,7 +21,6 @@ use super::{
 };
 use crate::{
     exit::{Exit, Report},
-    hints,
     host::Host,
     platform,
     profile::Profile,
@@ -195,10 +194,8 @@ struct Service {
 impl Service {
     fn exited(&self, exit: &Exit) {
         if !exit.is_success() && !self.is_restarted {
-            self.cx.fail(exit.to_string());
-            return hints::add(
-                "if the program is meant to exit and start again, use `Test::restart_on_exit`.".to_owned(),
-            );
+            let hint = "if the program is meant to exit and start again, use `Test::restart_on_exit`.";
+            return self.cx.fail(format!("{exit}\nhint: {hint}"));
         }
         self.cx.progress().record_exit(self.cx.name(), exit.to_string());
         self.control.exit(&exit.summary(), self.is_restarted.then_some(RESTART_DELAY));

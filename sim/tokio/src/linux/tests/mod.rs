@@ -12,6 +12,7 @@ mod files;
 mod habits;
 mod logging;
 mod machine;
+mod nodes;
 mod processes;
 mod programs;
 mod sockets;

@@ -1,6 +1,8 @@
 //! A whole program starts, gets signals and ends as a process does.
 
 use std::{
+    io::Read,
+    net::{TcpListener, TcpStream},
     process::{self, ExitCode},
     sync::{LazyLock, Mutex, OnceLock, mpsc},
     thread,
@@ -47,6 +49,24 @@ fn threads_stop_without_destructors_at_a_return_and_at_a_kill() {
         thread::sleep(4 * SECOND);
     });
     assert_eq!(marks(&test, "at 2s for 3s kill 1"), ["app0 ticks at 0", "app1 ticks at 5", "app1 ticks at 8"]);
+}
+
+#[test]
+fn the_end_of_main_closes_the_sockets_of_all_threads() {
+    let server = with_process(|_| -> std::io::Result<()> {
+        let listener = TcpListener::bind("0.0.0.0:80")?;
+        let (mut stream, _) = listener.accept()?;
+        thread::spawn(move || stream.read(&mut [0]));
+        thread::spawn(move || listener.accept());
+        thread::sleep(2 * SECOND);
+        Ok(())
+    });
+    let test = server.process("peer", |cx| -> std::io::Result<()> {
+        let len = TcpStream::connect("app:80")?.read(&mut [0])?;
+        mark(&cx, &format!("reads {len}, then {}", TcpStream::connect("app:80").unwrap_err().kind()));
+        Ok(())
+    });
+    assert_eq!(marks(&test, ""), ["peer0 reads 0, then connection refused at 2"]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    os::unix::thread::JoinHandleExt,
     sync::{
         Arc, Barrier, Mutex,
         atomic::{AtomicU32, AtomicUsize, Ordering},
@@ -55,16 +56,30 @@ fn a_join_waits_for_the_destructors_of_thread_locals() {
 }
 
 #[test]
-fn only_threads_that_are_not_freed_count_for_the_limit() {
+fn threads_that_have_ended_are_freed() {
     let test = with_process(|cx| {
-        for _ in 0..100 {
-            drop(thread::spawn(|| {}));
+        // An ID is the address of a stack, which glibc reuses once it is free.
+        let mut ids = BTreeSet::new();
+        for _ in 0..500 {
+            ids.insert(thread::spawn(|| {}).as_pthread_t());
             let detached_after_its_end = thread::spawn(|| {});
-            thread::spawn(|| thread::sleep(SECOND / 100)).join().unwrap();
-            drop(detached_after_its_end);
+            let joined = thread::spawn(|| thread::sleep(SECOND / 100));
+            ids.extend([detached_after_its_end.as_pthread_t(), joined.as_pthread_t()]);
+            joined.join().unwrap();
         }
-        // `main` and the last detached thread are left.
-        for _ in 2..MAX_THREADS {
+        cx.note(&ids.len().to_string());
+    });
+    let stacks: usize = lines(&test, &plan(""))[0].parse().unwrap();
+    assert!(stacks < 10, "{stacks}");
+}
+
+#[test]
+fn the_threads_of_a_run_are_limited() {
+    if !std::env::var("SEPTA_SWARM").is_ok_and(|size| size == "full") {
+        return;
+    }
+    let test = with_process(|cx| {
+        for _ in 1..MAX_THREADS {
             thread::spawn(thread::park);
         }
         cx.note("at the limit");
