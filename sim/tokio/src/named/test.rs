@@ -119,7 +119,8 @@ impl Test {
     /// key is new. A test with a process always uses real ciphers.
     ///
     /// Unlike real processes, all hosts share their statics, and a restart does not reset them. Only signal handlers and
-    /// the global logger are separate. So a global pool of threads, as of rayon, cannot serve two hosts or two starts.
+    /// the global logger are separate. So a global pool or event loop, as of rayon or smol, serves only one start of
+    /// one host.
     ///
     /// # Panics
     /// Panics if the name is in use.

@@ -1,6 +1,9 @@
 //! A counter that wakes an event loop.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
 
 use septa_sim_libc::{Answer, Errno, c};
 
@@ -9,10 +12,13 @@ use super::{
     object::Object,
     wait_queue::{Events, READABLE, WRITABLE, WaitQueue},
 };
+use crate::host::Host;
 
 const MAX_COUNT: u64 = u64::MAX - 1;
 
 pub(super) struct EventFd {
+    /// Its creator, if that is a process.
+    process: Option<Arc<Host>>,
     count: AtomicU64,
     is_semaphore: bool,
     is_muted: AtomicBool,
@@ -22,6 +28,7 @@ pub(super) struct EventFd {
 impl EventFd {
     pub(super) fn new(count: u64, is_semaphore: bool) -> Self {
         Self {
+            process: current_process(),
             count: AtomicU64::new(count),
             is_semaphore,
             is_muted: AtomicBool::new(false),
@@ -82,6 +89,14 @@ impl Object for EventFd {
     }
 
     fn is_shared(&self) -> bool {
-        true
+        // Between two processes it belongs to a global event loop, as of smol, which stops with the first of them.
+        match (&self.process, current_process()) {
+            (Some(creator), Some(user)) => Arc::ptr_eq(creator, &user),
+            _ => true,
+        }
     }
+}
+
+fn current_process() -> Option<Arc<Host>> {
+    Host::current().filter(|host| host.is_process)
 }

@@ -33,6 +33,9 @@ async fn serve(key_file: Option<&str>, address: &str) -> Result<(), AnyError> {
 
 #[test]
 fn a_key_file_and_a_fixed_port_are_enough() {
+    if !has_trap() {
+        return;
+    }
     assert_eq!(reach(with_process(|_| serve(Some("node.key"), "0.0.0.0:7000")), 7000), Ok(()));
     let on_quic = with_process(|_| serve(Some("node.key"), "/ip4/0.0.0.0/udp/7000/quic-v1"));
     assert_eq!(reach(on_quic.listen_on(&[Transport::Quic]), 7000), Ok(()));
@@ -40,6 +43,9 @@ fn a_key_file_and_a_fixed_port_are_enough() {
 
 #[test]
 fn loopback_and_other_ports_are_not_reached() {
+    if !has_trap() {
+        return;
+    }
     for address in ["127.0.0.1:4001", "0.0.0.0:0"] {
         let failure = reach(with_process(move |_| serve(Some("node.key"), address)), 4001).unwrap_err();
         assert_contains(&failure, "before: ");
@@ -49,6 +55,9 @@ fn loopback_and_other_ports_are_not_reached() {
 
 #[test]
 fn a_new_key_is_new() {
+    if !has_trap() {
+        return;
+    }
     let without_file = with_process(|_| serve(None, "0.0.0.0:7000"));
     assert_contains(&reach(without_file, 7000).unwrap_err(), "'app' has not used the key");
     let loses_its_file = with_process(|_| {
@@ -60,6 +69,9 @@ fn a_new_key_is_new() {
 
 #[test]
 fn a_host_on_mio_runs_unchanged() {
+    if !has_trap() {
+        return;
+    }
     let test = with_process(|_| -> Result<(), AnyError> {
         let (mut host, mut sockets) = septa_driver::mio::start(load_or_create_identity("node.key")?)?;
         sockets.bind(&mut host, "0.0.0.0:7000")?;
@@ -90,6 +102,9 @@ fn the_node_of_the_context_can_use_the_runtime_of_the_program() {
 
 #[test]
 fn a_node_in_a_static_is_named() {
+    if !has_trap() {
+        return;
+    }
     #[tokio::main]
     async fn program(_: Context) -> Result<(), AnyError> {
         static NODE: tokio::sync::OnceCell<Node> = tokio::sync::OnceCell::const_new();

@@ -149,6 +149,9 @@ fn sigterm_reaches_one_life_of_one_host() {
 
 #[test]
 fn a_process_can_signal_itself() {
+    if !has_trap() {
+        return;
+    }
     #[tokio::main(flavor = "current_thread")]
     async fn program(_: Context) -> Result<(), AnyError> {
         let mut reloads = signal(SignalKind::hangup())?;
@@ -245,4 +248,17 @@ fn a_global_lock_works_until_its_owner_is_killed() {
     let failed = play(&test(), &plan(REBOOT)).result.unwrap_err();
     assert_contains(&failed.to_string(), "a global lock stays locked");
     assert_eq!(failed.cause(), "not done");
+}
+
+#[test]
+fn a_global_event_loop_of_an_ended_life_is_named() {
+    if !has_trap() {
+        return;
+    }
+    let test = with_process(|cx| {
+        smol::block_on(smol::Timer::after(5 * SECOND));
+        mark(&cx, "wakes");
+    });
+    assert_eq!(marks(&test, ""), ["app0 wakes at 5"]);
+    assert_contains(&failure_under(&test, REBOOT), "statics");
 }

@@ -124,6 +124,9 @@ fn time_passes_while_threads_are_busy() {
 
 #[test]
 fn the_rarer_operations_of_futexes_work() {
+    if !has_trap() {
+        return;
+    }
     use rustix::{
         io::Errno,
         thread::futex::{self, Flags},
