@@ -1,12 +1,19 @@
 //! Finds statics of the running program in its ELF symbol table.
 
-use std::{ffi::CStr, fs::File, io, ops::Range, os::unix::fs::FileExt, slice};
+use std::{ffi::CStr, fs::File, io, mem::MaybeUninit, ops::Range, os::unix::fs::FileExt, ptr, slice};
 
 use libc::{Elf64_Ehdr, Elf64_Shdr, Elf64_Sym};
 
 const SHT_SYMTAB: u32 = 2;
 /// Only this many bytes of a name are read.
 const MAX_NAME_LEN: usize = 128;
+
+/// Whether an address lies in the program or one of its libraries, and so neither on the heap nor on a stack.
+pub fn is_static(address: usize) -> bool {
+    let mut info = MaybeUninit::uninit();
+    // SAFETY: the address is only compared, and there is room for the result.
+    unsafe { libc::dladdr(ptr::without_provenance(address), info.as_mut_ptr()) != 0 }
+}
 
 /// Returns the mangled names and the addresses of the writable statics that are wanted.
 pub(crate) fn find_statics(is_wanted: impl Fn(&str) -> bool) -> io::Result<Vec<(String, Range<usize>)>> {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use septa_sim_libc::is_static;
+
 use super::{
     futexes::{LOCK, has_killed_threads},
     life::Life,
@@ -55,12 +57,17 @@ pub(crate) fn suspect_abandoned_locks() {
     if !has_killed_threads() {
         return;
     }
+    // An idle thread of tokio can look the same, but its futex is on the heap.
     let waits_for_lock = |life: &Life| {
-        life.threads.queue().blocked().iter().any(|(_, wait)| wait.call == LOCK && wait.deadline.is_none())
+        life.threads
+            .queue()
+            .blocked()
+            .iter()
+            .any(|(_, wait)| wait.call == LOCK && wait.deadline.is_none() && wait.futex.is_some_and(is_static))
     };
     if let Some(life) = Life::all().iter().find(|life| waits_for_lock(life)) {
         hints::add(format!(
-            "a thread of '{}' waits for {LOCK}. {STATICS}. So a global lock stays locked if its owner was killed.",
+            "a thread of '{}' waits for a lock in a static. {STATICS}. So a global lock stays locked if its owner was killed.",
             life.host.name
         ));
     }

@@ -248,6 +248,12 @@ fn a_global_lock_works_until_its_owner_is_killed() {
     let failed = play(&test(), &plan(REBOOT)).result.unwrap_err();
     assert_contains(&failed.to_string(), "a global lock stays locked");
     assert_eq!(failed.cause(), "not done");
+
+    let own_deadlock = Test::new().observer("judge", judge).process("app", |_| {
+        let lock = Mutex::new(());
+        let _twice = [lock.lock(), lock.lock()];
+    });
+    assert_eq!(failure_under(&own_deadlock, REBOOT), "'judge' failed: not done");
 }
 
 #[test]
