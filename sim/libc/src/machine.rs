@@ -24,6 +24,8 @@ pub(crate) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &S
             libc::SYS_getpgrp => Ok(machine.process_id() as usize),
             libc::SYS_getppid => Ok(1),
             libc::SYS_gettid => Ok(machine.thread_id() as usize),
+            // smol probes for pidfds like this when it starts, and does without them.
+            libc::SYS_pidfd_open if call.int(0).cast_unsigned() == machine.process_id() => Err(Errno(libc::ENOSYS)),
             libc::SYS_uname => call.write(0, system_name(machine)).map(|()| 0),
             libc::SYS_sysinfo => call.write(0, system_info(kernel)).map(|()| 0),
             libc::SYS_sched_getaffinity => call.buffer(2, 1).and_then(affinity),

@@ -13,7 +13,7 @@ const PR_SYS_DISPATCH_ON: usize = 1;
 
 /// Covers the two instructions with which glibc returns from a signal handler, and the address after them.
 const RESTORER_LEN: usize = 10;
-/// std reports a stack overflow on the signal stack. Its own one has no room for a second signal and the decoders.
+/// std reports a stack overflow on the signal stack. Its own one has no room for the decoders, or for a second signal.
 const SIGNAL_STACK_LEN: usize = 256 << 10;
 /// `SIGSYS` in a signal mask. Linux kills a process that has blocked it at a trapped call.
 pub(super) const TRAP_SIGNAL: u64 = 1 << (libc::SIGSYS - 1);
@@ -41,8 +41,11 @@ pub(super) fn enable(restorer: usize) -> bool {
     is_trapping()
 }
 
-/// Prepares this thread for the trap, if the process has it. A new thread does not inherit the setting.
+/// Prepares this thread for the decoders, and for the trap if the process has it. A new thread inherits neither.
 pub(crate) fn prepare_thread() {
+    if SIGNAL_STACK.get().is_null() {
+        enlarge_signal_stack();
+    }
     if is_trapping() && !IS_REGISTERED.get() {
         assert!(register(RESTORER.load(Ordering::Relaxed)), "Linux has allowed the trap for the first thread");
     }
@@ -72,7 +75,6 @@ fn register(restorer: usize) -> bool {
     }
     IS_REGISTERED.set(true);
     unblock_trap();
-    enlarge_signal_stack();
     true
 }
 

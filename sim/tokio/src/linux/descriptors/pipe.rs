@@ -136,6 +136,10 @@ impl Object for Pipe {
         }
         // POSIX promises that a write of up to `PIPE_BUF` bytes is not split.
         if outgoing.room() < bytes.len().min(c::PIPE_BUF) {
+            // Linux raises an edge even for a write to a full pipe.
+            if !self.is_socket() {
+                self.queue_of_peer.notify(READABLE);
+            }
             return Err(WOULD_BLOCK);
         }
         let len = bytes.len().min(outgoing.room());

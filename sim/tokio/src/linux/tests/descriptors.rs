@@ -71,6 +71,7 @@ fn a_blocking_write_waits_for_its_reader() {
 fn a_write_of_another_host_wakes_a_task_at_once() {
     type Slot = Option<std::os::unix::net::UnixStream>;
     let test = Test::new()
+        .faults([])
         .client("reader", |cx| async move {
             let (mut near, far) = tokio::net::UnixStream::pair()?;
             cx.shared(|slot: &mut Slot| *slot = far.into_std().ok());

@@ -137,4 +137,9 @@ fn without_the_trap_tests_run_and_say_so_once() {
 
     let spawning = telling(|| Ok(process::Command::new(env::current_exe()?).arg("--list").status()?.to_string()));
     assert_contains(&failure(&spawning), "'app' started a real process");
+
+    fn recurse() -> io::Result<String> {
+        std::hint::black_box(recurse as fn() -> io::Result<String>)().map(|text| text + ".")
+    }
+    assert_contains(&failure(&telling(recurse)), "stack overflow");
 }
