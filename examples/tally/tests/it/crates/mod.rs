@@ -1,0 +1,6 @@
+//! Other unpatched crates as processes, under the standard faults.
+
+mod databases;
+mod grpc;
+mod quic;
+mod workload;
