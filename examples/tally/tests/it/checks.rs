@@ -16,7 +16,7 @@ pub fn assert_found(test: &Test, symptom: &str) -> Plan {
 
 /// Asserts that some seeds pass with the same hashes in two processes.
 pub fn assert_replays(new_test: impl Fn() -> Test) {
-    // Each `Test` starts this program anew, so the two also differ in their memory addresses.
+    // The runs of one `Test` are forks of one process, whereas each `Test` starts this program anew.
     let first = new_test();
     let second = new_test();
     for seed in 0..8 {

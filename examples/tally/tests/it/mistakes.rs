@@ -1,6 +1,6 @@
 //! Planted mistakes. Each replaces one part of the passing test, which must then fail.
 
-use septa::sim::{Context, FaultKind};
+use septa::sim::{self, Context, FaultKind, Plan, Test};
 use tally::{Config, Server, Vote};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -13,6 +13,14 @@ use crate::{
     simulated::{SECOND, any_server, cast, cluster, new_id, voter},
 };
 
+/// Asserts that a mistake is found, and that the same faults do no harm without it.
+fn assert_blamed(test: &Test, symptom: &str) -> Plan {
+    let plan = assert_found(test, symptom);
+    let correct = cluster(tally::run).client("voter", |cx| voter(cx, cast));
+    assert_eq!(sim::play(&correct, &plan).result, Ok(()));
+    plan
+}
+
 /// With this setting, SQLite syncs its log only at checkpoints.
 fn run_with_weak_sync(config: Config) -> septa::Result<()> {
     tally::run(Config { synchronous: "NORMAL", ..config })
@@ -21,7 +29,7 @@ fn run_with_weak_sync(config: Config) -> septa::Result<()> {
 #[test]
 fn finds_a_weak_sync_setting() {
     let test = cluster(run_with_weak_sync).client("voter", |cx| voter(cx, cast));
-    assert_found(&test, "a confirmed vote is lost");
+    assert_blamed(&test, "a confirmed vote is lost");
 }
 
 /// Assumes that a request which has failed had no effect.
@@ -35,7 +43,7 @@ async fn cast_with_new_ids(cx: &Context, api: &Api, mut vote: Vote) {
 #[test]
 fn finds_a_retry_that_counts_twice() {
     let test = cluster(tally::run).client("voter", |cx| voter(cx, cast_with_new_ids));
-    assert_found(&test, "a vote counts twice");
+    assert_blamed(&test, "a vote counts twice");
 }
 
 /// Flushes the outbox before it stops, but ignores whether the votes have arrived.
@@ -55,7 +63,8 @@ async fn run_with_careless_flush(config: Config) -> septa::Result<()> {
 
 #[test]
 fn finds_a_shutdown_that_drops_votes() {
-    let test = cluster(run_with_careless_flush).client("voter", |cx| voter(cx, cast));
-    let plan = assert_found(&test, "a confirmed vote is lost");
+    // This takes two faults at once, which few seeds have within one minute.
+    let test = cluster(run_with_careless_flush).chaos_length(180 * SECOND).client("voter", |cx| voter(cx, cast));
+    let plan = assert_blamed(&test, "a confirmed vote is lost");
     assert!(plan.faults.iter().any(|timed| timed.fault.kind() == FaultKind::Terminate));
 }
