@@ -23,6 +23,9 @@ const MIN_HITS: usize = 6;
 /// The index of an input, and the steps of one of its runs.
 pub(super) type RecentRun = (usize, Vec<Step>);
 
+/// Plays the steps, and calls the function before it drops the machine.
+type Replay<'a> = &'a dyn Fn(&[Step], fn());
+
 pub(super) fn wait_for_threads() {
     if cfg!(not(target_family = "wasm")) {
         thread::sleep(GRACE);
@@ -33,8 +36,7 @@ pub(super) fn wait_for_threads() {
 pub(super) struct Trial<'a> {
     pub(super) listener: &'a Listener,
     pub(super) log: &'a Log,
-    /// Plays the steps, and calls the function before it drops the machine.
-    pub(super) replay: &'a dyn Fn(&[Step], fn()),
+    pub(super) replay: Replay<'a>,
 }
 
 impl Trial<'_> {
