@@ -153,6 +153,9 @@ async def test_no_loop_of_calls_on_messages_starves_other_tasks() -> None:
         assert await calls_until_a_turn(lambda: channel.send(peer, b""), work=0.011) <= 2
         for _ in range(5):
             assert await calls_until_a_turn(lambda: channel.send(peer, b"")) < 40
+        # On a busy machine, those turns come after so few messages that the inbox would run empty.
+        for _ in range(40):
+            await channel.send(peer, b"")
         await settle(near, peer)
         assert await calls_until_a_turn(inbox.recv) < 40
         await far.aclose()

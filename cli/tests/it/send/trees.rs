@@ -140,9 +140,12 @@ fn a_path_can_be_longer_than_a_system_call_takes() {
 fn two_receivers_can_save_into_one_folder() {
     let folders = Folders::new("send-twice", 16 * MIB);
     let stalled = Stalled::new(&folders, &[]);
+    // Otherwise it could reach the sender on another path and finish first, which ends the offer.
+    stalled.receiver.process.signal("STOP");
     folders.recv(&[&stalled.code, &stalled.address]).fails_with("in use");
     let second = folders.recv(&[&stalled.code, &stalled.address, "--out", "copy"]);
     assert_eq!(second.until(|line| line["event"] == "unfinished" || line["ok"].is_boolean())["ok"], true);
+    stalled.receiver.process.signal("CONT");
     stalled.link.send(()).unwrap();
     stalled.receiver.succeeds();
     assert_eq!(shell("diff -r trip copy && ls -A", &folders.0.file("to")), "copy\ntrip\n");
