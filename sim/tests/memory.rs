@@ -13,8 +13,8 @@ use septa_sim::{
     },
 };
 
-/// What a node may hold, with the state of its loop.
-const NODE: isize = 16 * 1024 + 512;
+/// What a node may hold, with the state of its loop. The last term is the simulator's state of its process.
+const NODE: isize = 16 * 1024 + 512 + 64;
 /// What a connection between two nodes may hold, both of its ends and the network between them. Each end also has a
 /// pointer to the framing of a WebSocket, and state for noticing a silent path.
 /// The last term is for the state that compares receipts.
