@@ -30,7 +30,8 @@ pub fn any_machine<F, M: Runnable<F>>(
     command: impl FnMut(&mut M, Instant, &[u8]),
 ) -> Carrier<M> {
     let hooks = Hooks { command: Some(alloc::boxed::Box::new(command)), ..Hooks::default() };
-    let (mut hosted, log) = (Hosted { carrier: Carrier::new(machine), hooks }, Log::new());
+    let mut hosted = Hosted { carrier: Carrier::new(machine), hooks };
+    let log = Log::new();
     tasks::begin(&[]);
     let outcome = catch(|| {
         let (input, rules) = (&mut Input::new(data), Rules::default());

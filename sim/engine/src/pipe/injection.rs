@@ -56,7 +56,9 @@ impl Pipe {
 
     /// Cancels the planned reset of a connection that is already reset.
     pub(crate) fn forget_planned_reset(&mut self) {
-        self.faults.iter_mut().for_each(|faults| faults.planned_reset = None);
+        if let Some(faults) = &mut self.faults {
+            faults.planned_reset = None;
+        }
     }
 
     /// Resets this direction if it has reached its byte limit, and counts the fault if a plan set the limit.

@@ -6,7 +6,6 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     ops::RangeInclusive,
     sync::{Arc, Mutex, PoisonError},
-    task::Waker,
 };
 
 use septa_core::multiaddr::Transport;
@@ -232,7 +231,9 @@ impl Udp {
                 }
             }
         });
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
     }
 
     fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {

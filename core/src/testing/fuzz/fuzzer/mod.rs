@@ -294,7 +294,8 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     /// The run has failed. The message has the cause and the smallest run that shows it, also under libFuzzer.
     #[track_caller]
     pub fn run(&self, data: &[u8]) {
-        let (make, log) = (|| self.subject(), Log::new());
+        let make = || self.subject();
+        let log = Log::new();
         let outcome = Search::new(&make, &self.settings, &log).input(&data[..data.len().min(MAX_INPUT)]);
         if let Err(finding) = outcome {
             panic!("{}", report("this input", &finding, "`Fuzzer::replay` on the file that libFuzzer saves"));
@@ -332,7 +333,9 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         name: impl Fn(usize) -> (String, String) + Sync,
     ) -> Tally {
         assert!(inputs.len() > 0, "there is no input to run");
-        let (make, log, current) = (|| self.subject(), Log::new(), AtomicUsize::new(0));
+        let make = || self.subject();
+        let log = Log::new();
+        let current = AtomicUsize::new(0);
         let mut search = Search::new(&make, &self.settings, &log);
         let mut outcome = Ok(None);
         let replay = || {

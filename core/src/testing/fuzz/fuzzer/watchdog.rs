@@ -21,7 +21,8 @@ pub(super) fn watch(timeout: Duration, log: &Log, replay: impl Fn() -> String + 
         let replay = &replay;
         // On a platform without threads, the search goes on unwatched.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
-            let (mut last, mut ticks) = (log.progress(), 0);
+            let mut last = log.progress();
+            let mut ticks = 0;
             while ended.recv_timeout(timeout / TICKS) == Err(RecvTimeoutError::Timeout) {
                 let work = log.progress();
                 (last, ticks) = (work, if work == last { ticks + 1 } else { 0 });
