@@ -6,7 +6,9 @@ use super::{class, svg::Svg};
 use crate::table::{Heat, Outcome, Spread};
 
 /// The scenarios in the picture, with their titles and the better direction of their first metric.
-const PANELS: [(Scenario, &str, &str); 6] = [
+const PANELS: [(Scenario, &str, &str); 8] = [
+    (Scenario::Calls1, "Typed calls, one caller", "more"),
+    (Scenario::Calls64, "Typed calls, 64 callers", "more"),
     (Scenario::Bulk, "One stream", "more"),
     (Scenario::Channel, "Messages of 100 bytes", "more"),
     (Scenario::RoundTrip, "Round trip", "less"),
