@@ -33,7 +33,7 @@ def compare(released: dict[str, Path], current: dict[str, Path], tools: Path) ->
         result = subprocess.run(tool + files, check=False, stdout=subprocess.PIPE, text=True)
         found = findings(result.stdout)
         if found and all(is_harmless(rule, line) for rule, line in found):
-            print("these failures are only about items that are hidden now, or that another crate defines")
+            print("these failures are only about items that are hidden or private, or that another crate defines")
         elif result.returncode != 0:
             print(result.stdout, flush=True)
             failed.append(name)
@@ -55,4 +55,7 @@ def is_harmless(rule: str, line: str) -> bool:
     """Tell whether a failure breaks no promise, or is one that the listings check."""
     if rule in LISTED or rule.endswith("_now_doc_hidden"):
         return True
+    if rule == "exported_function_abi_now_unwind":
+        # These private functions stand in for those of glibc, and unwind only when the original does.
+        return " in sim/libc/src/functions/" in line
     return any(rule == known and f"::{item} " in line for known, item in FALSE_ALARMS)
