@@ -3,6 +3,7 @@
 mod archive;
 mod excludes;
 mod failure;
+mod filter;
 mod pipe;
 pub(crate) mod recv;
 pub(crate) mod send;
