@@ -18,7 +18,7 @@ use crate::{
     channel::{
         Payload,
         rpc::{
-            AnswerError, RequestId, ServerStats,
+            AnswerError, RequestId, ServerStats, TOO_LONG_REASON,
             answering::{Mode, RequestStream, Scheduler, Wake},
         },
     },
@@ -184,13 +184,15 @@ impl Server {
             self.due.push(taken.stream);
         }
 
+        // A shared stream must end a request as an exchange would, which has no place for a reason.
+        let fallback = if answer.is_ok() && !is_shared { TOO_LONG_REASON } else { DROPPED };
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
                 Err(reason) => requests.refuse(taken.id, code.as_deref().unwrap_or(reason), wake),
             };
             if answered.is_err() {
-                let _ = requests.refuse(taken.id, DROPPED, wake);
+                let _ = requests.refuse(taken.id, fallback, wake);
             }
             answered
         });

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{Instant, trace::TraceContext};
 
-/// The reason with which a client refuses a response whose parts exceed its limit.
+/// The reason of a refusal for a response that exceeds the limit of its server or its client.
 pub(crate) const TOO_LONG_REASON: &str = "the response is too long";
 
 /// Why a request was not sent. The state is unchanged.
