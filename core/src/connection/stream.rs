@@ -298,6 +298,22 @@ impl Stream<'_> {
         }
     }
 
+    /// Makes the release count the input as unread, because a part of it is left in the buffer of a binding.
+    #[doc(hidden)]
+    pub fn note_buffered_input(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.has_buffered_input = true;
+        }
+    }
+
+    /// Keeps the release from reporting lost output. Unlike after a reset, unread input is still reported.
+    #[doc(hidden)]
+    pub fn cancel_output(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.best_effort_from = Some(0);
+        }
+    }
+
     /// Notes that the application has learned of the peer's refusal, so that the release reports no loss.
     #[doc(hidden)]
     pub fn note_refusal_seen(&mut self) {

@@ -52,6 +52,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) knows_reset: bool,
     /// Whether its owner has turned the rest of the input down, or reports its loss by itself.
     pub(in crate::connection) is_input_excused: bool,
+    /// Whether a binding has read input into a buffer, from which the application has not taken it.
+    pub(in crate::connection) has_buffered_input: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
@@ -97,6 +99,7 @@ impl Entry {
             best_effort_from: None,
             knows_reset: false,
             is_input_excused: false,
+            has_buffered_input: false,
             has_response: false,
             awaits_response: false,
             carries_responses: false,
