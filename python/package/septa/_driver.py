@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
@@ -81,16 +81,18 @@ class Driver:
             self._timer.cancel()
         # The host may be disabled.
         with suppress(RuntimeError):
-            self._report_losses()
+            for loss in self.cut_off():
+                self._on_event(loss)
 
-    def _report_losses(self) -> None:
+    def cut_off(self) -> Iterator[Dropped]:
+        """Stop the host at once, and yield its losses. This needs no event loop."""
         # Without a deadline first, or the open stream of each cancelled handler would count as lost data.
         self.host.shutdown()
         self.host.shutdown(0)
         while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):
             self._has_stopped = isinstance(event, Stopped)
             if isinstance(event, Dropped):
-                self._on_event(event)
+                yield event
 
     def _poll(self) -> None:
         if self.sockets.aborted:
