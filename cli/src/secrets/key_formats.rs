@@ -20,16 +20,26 @@ pub(super) fn is_binary_key(head: &[u8]) -> bool {
     }
 }
 
-/// Each format is a sequence that begins with its version. Certificates and public keys begin otherwise.
+/// Each format is a sequence that begins with its version or its cipher. Certificates and public keys begin otherwise.
 fn is_der_key(der: &[u8]) -> bool {
-    let ([0x30, 0x82, _, _, fields @ ..] | [0x30, 0x81, _, fields @ ..] | [0x30, 0..=0x7f, fields @ ..]) = der else {
-        return false;
-    };
-    // PKCS#8 in both versions, PKCS#1, SEC 1 and PKCS#12.
-    matches!(
-        fields,
-        [2, 1, 0 | 1, 0x30, _, 6, ..] | [2, 1, 0, 2, ..] | [2, 1, 1, 4, ..] | [2, 1, 3, 0x30, 0x82, _, _, 6, ..]
-    )
+    /// The start of the object identifiers of PKCS#5, which name the ciphers of encrypted PKCS#8.
+    const PKCS5: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5];
+    match sequence(der) {
+        // PKCS#8 in both versions, PKCS#1 and SEC 1.
+        Some([2, 1, 0 | 1, 0x30, _, 6, ..] | [2, 1, 0, 2, ..] | [2, 1, 1, 4, ..]) => true,
+        // PKCS#12.
+        Some([2, 1, 3, content @ ..]) => matches!(sequence(content), Some([6, ..])),
+        Some(fields) => sequence(fields).is_some_and(|cipher| cipher.starts_with(PKCS5)),
+        None => false,
+    }
+}
+
+/// Returns the bytes after the header of a DER sequence.
+fn sequence(der: &[u8]) -> Option<&[u8]> {
+    match der {
+        [0x30, 0x82, _, _, fields @ ..] | [0x30, 0x81, _, fields @ ..] | [0x30, 0..=0x7f, fields @ ..] => Some(fields),
+        _ => None,
+    }
 }
 
 /// Whether a binary OpenPGP keyring has a secret key or subkey (RFC 9580, 5.5.1).

@@ -36,6 +36,8 @@ fn private_keys_are_recognised_under_any_name() {
         format!("/key/swarm/psk/1.0.0/\n/base16/\n{HEX}").into(),
         // Out of range for secp256k1, so that it is no identity.
         [&[8, 2, 0x12, 32][..], &[255; 32]].concat(),
+        sample("keys/ed25519.p12"),
+        sample("keys/ed25519.encrypted.der"),
         sample("keys/ed25519.secret.gpg"),
         sample("keys/ed25519.gpg-agent"),
         [sample("keys/ed25519.public.gpg"), sample("keys/ed25519.secret.gpg")].concat(),
