@@ -51,6 +51,7 @@ class Requests:
         """
         data = as_bytes(data)
         seconds = NO_TIMEOUT if timeout is None else min(timeout, NO_TIMEOUT)
+        self._mailboxes.read_first()
         try:
             if not self._mailboxes.command()._is_expected(peer):
                 seconds = await self._connect(peer, seconds)
