@@ -211,6 +211,14 @@ impl Stream<'_> {
         }
     }
 
+    /// Lifts the negotiation timeout until the stream is released, for an owner that has a timeout of its own.
+    #[doc(hidden)]
+    pub fn use_own_timeout(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.has_own_timeout = true;
+        }
+    }
+
     /// Undoes [`hold`](Self::hold).
     #[doc(hidden)]
     pub fn unhold(&mut self) {

@@ -70,6 +70,8 @@ pub enum RequestError {
         peer: PeerId,
     },
     /// The response did not arrive before the deadline. The peer may or may not have acted on the request.
+    ///
+    /// If this node did not run at the deadline, it has waited up to 0.5 s longer, to read what had arrived.
     #[error("{peer} did not answer in time")]
     TimedOut {
         /// The peer.

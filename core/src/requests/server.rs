@@ -24,6 +24,7 @@ use crate::{
     },
     collections::{OrdMap, OrdSet},
     connection::codes::stream::NO_ERROR,
+    grace::Grace,
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
     stream_id::StreamId,
@@ -70,6 +71,7 @@ struct Inbound {
     awaited: OrdMap<RequestId, InboundId>,
     /// Once the stream has ended gracefully: until when its last responses are written.
     flush_until: Option<Instant>,
+    flush_grace: Grace,
     /// The end of a delay for the peer's rate, in which the stream is not read.
     not_before: Option<Instant>,
     /// Set while responses wait for the stream.
@@ -354,6 +356,7 @@ impl Inbound {
             requests,
             awaited: OrdMap::new(),
             flush_until: None,
+            flush_grace: Grace::default(),
             not_before,
             hold: Hold::default(),
             has_response: false,

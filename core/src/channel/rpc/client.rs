@@ -247,6 +247,14 @@ impl Client {
         }
     }
 
+    /// Works like [`cancel`](Self::cancel), but counts a timeout, for an owner that keeps the deadlines.
+    pub(crate) fn time_out(&mut self, id: RequestId) {
+        if self.pending.give_up(id) {
+            self.stats.timed_out = self.stats.timed_out.saturating_add(1);
+            self.send_cancel(id);
+        }
+    }
+
     /// Whether [`handle_chunk`](Self::handle_chunk) would take a chunk.
     pub fn wants_input(&self) -> bool {
         matches!(self.state, State::Open | State::Finishing) && self.reader.wants_input()

@@ -11,6 +11,7 @@ use crate::{
         negotiation::Negotiation,
         stats::Traffic,
     },
+    grace::Grace,
     multistream::Progress,
     yamux::{self, Delivery, Purpose, StreamId},
 };
@@ -20,6 +21,9 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) state: EntryState,
     /// Deadline of the negotiation; once that is done, of our answer if it is held back.
     pub(super) deadline: Instant,
+    pub(super) grace: Grace,
+    /// Whether its owner decides how long to wait for the peer, also during the negotiation.
+    pub(in crate::connection) has_own_timeout: bool,
     /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working.
     pub(super) active_at: Instant,
     /// Whether the peer has received our proposal.
@@ -82,6 +86,8 @@ impl Entry {
         Self {
             state: EntryState::Negotiating(Box::new(negotiation)),
             deadline,
+            grace: Grace::default(),
+            has_own_timeout: false,
             active_at: Instant::EPOCH,
             delivery: Delivery::default(),
             answer_held: false,

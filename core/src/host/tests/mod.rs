@@ -24,6 +24,7 @@ mod services;
 mod sharing_wire;
 mod shutdown;
 mod sockets;
+mod stalls;
 mod typed;
 
 /// Hosts with real cryptography.
