@@ -263,9 +263,10 @@ impl Client {
         if let Some(replaced) = peer.current.take_if(|current| !io.transport.takes_streams(current.connection)) {
             self.due_streams.push(replaced);
         }
-        if mem::take(&mut peer.is_changed) && peer.current.is_some() {
-            // Only for the further changes that this asks for.
-            io.connection_to(id);
+        if mem::take(&mut peer.is_changed)
+            && let Some(replaced) = peer.current.take_if(|current| io.successor(id, current.connection).is_some())
+        {
+            self.due_streams.push(replaced);
         }
     }
 

@@ -19,6 +19,7 @@ mod machines;
 mod messages;
 mod one_socket;
 mod plain;
+mod rejoining;
 mod scale;
 mod services;
 mod sharing_wire;
