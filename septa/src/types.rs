@@ -3,7 +3,7 @@
 pub use septa_core::{
     ProtocolSet, SeedStream, SignedPeerRecord,
     channel::{
-        Config as ChannelConfig, InboxStats, OutboxStats, Pushed, Watermarks,
+        InboxStats, OutboxStats, Pushed,
         rpc::{ClientStats, ServerStats},
     },
     connection::{ProtocolStats, Security, Stats as ConnectionStats, StreamId as StreamNumber},

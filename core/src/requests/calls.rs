@@ -13,7 +13,6 @@ use crate::{
     Instant, PeerId,
     channel::rpc::RequestId,
     collections::OrdMap,
-    grace::Grace,
     machine::Deadlines,
     metrics::{Histogram, Metrics, Tally},
     stream_id::StreamId,
@@ -36,7 +35,6 @@ pub(super) struct Call {
     pub(super) peer: PeerId,
     pub(super) began: Instant,
     pub(super) deadline: Instant,
-    pub(super) grace: Grace,
     /// Kept until the end, since the peer may turn the request away.
     pub(super) body: Bytes,
     /// Whether the application has asked for a dial with it.

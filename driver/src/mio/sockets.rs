@@ -29,8 +29,6 @@ use crate::{EventLoop, ListenError, Runtime, adapter::MonotonicClock};
 
 /// Maximum number of readiness events that one pass takes from the system. The others wait for the next.
 const MAX_EVENTS: usize = 1024;
-/// After this long without a call, input comes before output. A frame of a game takes less.
-const MIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The sockets, name lookups and timers of one [`Host`]. [`start`](super::start) creates both.
 ///
@@ -134,7 +132,7 @@ impl Sockets {
                 now = self.now();
             }
 
-            if let Some(event) = self.continue_pass(now, host)? {
+            if let Some(event) = self.continue_pass(now, host) {
                 return Ok(Some(event));
             }
             now = self.now();
@@ -175,7 +173,7 @@ impl Sockets {
         if !self.is_in_pass {
             self.poll_sockets(Some(Duration::ZERO))?;
         }
-        self.continue_pass(now, host)
+        Ok(self.continue_pass(now, host))
     }
 
     /// Works like [`timeout`](Self::timeout), for a host on the caller's clock.
@@ -197,38 +195,24 @@ impl Sockets {
     }
 
     /// Begins a pass with the events of [`poll_sockets`](Self::poll_sockets), or continues one. `None` ends it.
-    fn continue_pass(&mut self, now: Instant, host: &mut Host) -> io::Result<Option<Event>> {
-        let has_paused = now.saturating_duration_since(self.reactor.now()) >= MIN_PAUSE;
+    fn continue_pass(&mut self, now: Instant, host: &mut Host) -> Option<Event> {
         self.reactor.set_now(now);
         if !self.is_in_pass {
             self.begin_pass();
-        }
-        if has_paused && host.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            self.catch_up()?;
         }
 
         match unlocked(&mut self.event_loop).poll_next(&mut Context::from_waker(&self.task), host) {
             Poll::Ready(event) => {
                 self.has_ended |= matches!(event, Event::ShutDown);
-                Ok(Some(event))
+                Some(event)
             }
             Poll::Pending => {
                 self.is_in_pass = false;
                 self.signal.end_pass();
                 self.was_woken = self.interrupt.take();
-                Ok(None)
+                None
             }
         }
-    }
-
-    /// Keeps the host from sending on a connection that has ended during a pause, or timing out what has arrived.
-    fn catch_up(&mut self) -> io::Result<()> {
-        // The pause can have come after the last look at the sockets, or have interrupted it.
-        self.poll_sockets(Some(Duration::ZERO))?;
-        self.reactor.dispatch(&self.events);
-        self.check_overflow();
-        unlocked(&mut self.event_loop).read_first();
-        Ok(())
     }
 
     fn begin_pass(&mut self) {
@@ -238,11 +222,8 @@ impl Sockets {
         self.signal.begin_pass();
         self.reactor.dispatch(&self.events);
         self.signal.begin_pass();
-        self.check_overflow();
-    }
 
-    /// Asks for another pass if events did not fit, since an outer `Poll` is not told of them again.
-    fn check_overflow(&self) {
+        // An outer `Poll` is not told again of events that did not fit.
         if self.events.iter().count() == MAX_EVENTS {
             self.task.wake_by_ref();
         }

@@ -3,7 +3,6 @@
 
 mod advice;
 mod cargo;
-mod effects;
 mod files;
 mod labels;
 mod manual;
