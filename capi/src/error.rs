@@ -16,6 +16,9 @@ use septa_mesh::{
     topics::{PublishError, SubscribeError},
 };
 
+/// Replaces the core's advice for a long message, which is also about Rust's types.
+const TOO_LONG_ADVICE: &str = "split it, or raise `max_message_len` at both ends";
+
 /// The result of a call.
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -276,7 +279,12 @@ impl From<TrySendError> for Error {
     fn from(error: TrySendError) -> Self {
         match error {
             TrySendError::Full { .. } => return ErrorKind::Blocked.into(),
-            TrySendError::Failed(SendError::TooLong { .. } | SendError::ToSelf { .. }) => ErrorKind::Invalid,
+            TrySendError::Failed(SendError::TooLong { peer, channel, error }) => {
+                return ErrorKind::Invalid.because(format_args!(
+                    "the message for {peer} on the channel {channel} is too long: {error}; {TOO_LONG_ADVICE}"
+                ));
+            }
+            TrySendError::Failed(SendError::ToSelf { .. }) => ErrorKind::Invalid,
             TrySendError::Failed(SendError::Closed { .. }) => ErrorKind::Ended,
             TrySendError::Failed(SendError::PeerGone { .. }) => ErrorKind::Lost,
             _ => ErrorKind::Limit,
@@ -303,7 +311,11 @@ impl From<RequestError> for Error {
                 return Self { call, ..ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED) };
             }
             RequestError::Refused { .. } => ErrorKind::Refused,
-            RequestError::TooLong { .. } | RequestError::ToSelf { .. } => ErrorKind::Invalid,
+            RequestError::TooLong { peer, error } => {
+                let cause = format!("the request to {peer} is too long: {error}; {TOO_LONG_ADVICE}");
+                return Self { call, ..ErrorKind::Invalid.because(cause) };
+            }
+            RequestError::ToSelf { .. } => ErrorKind::Invalid,
             RequestError::TooManyWaiting { .. } | RequestError::TooManyPeers { .. } => ErrorKind::Limit,
             // Not `Lost`, which means that the peer may have acted.
             RequestError::CircuitOpen { .. } | RequestError::LimitReached { .. } => ErrorKind::Limit,

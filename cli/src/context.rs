@@ -11,12 +11,18 @@ use futures_util::future::join_all;
 use septa_core::{
     Identity, Seed, SwarmKey,
     connection::{Congestion, DialSecurity},
+    node::Restored,
 };
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
 use crate::{
-    failure::Failure, identity_file, key_log::KeyLogFile, key_mismatch::KeyMismatch, log, otlp, output::Output,
+    failure::Failure,
+    identity_file,
+    key_log::KeyLogFile,
+    key_mismatch::KeyMismatch,
+    log, otlp,
+    output::{Output, warn},
 };
 
 /// The agent version that identify reports.
@@ -117,25 +123,44 @@ impl Context {
     }
 
     pub(crate) fn build_node(&self, builder: NodeBuilder) -> Result<Node, Failure> {
-        let node = builder.build(self.runtime.clone()).map_err(Failure::bug)?;
-        self.key_mismatch.watch(&node);
-        self.ends.borrow_mut().push(End::Node(node.clone()));
-        Ok(node)
+        self.build_node_with(builder, |_| ()).map(|(node, ())| node)
     }
 
-    /// Creates a node whose storage may take a while to read. `explain` converts the errors of the storage.
-    pub(crate) async fn start_node(
+    /// Creates a node. `setup` runs before its first dial, so a subscription that is made there misses no event.
+    pub(crate) fn build_node_with<T>(
+        &self,
+        builder: NodeBuilder,
+        setup: impl FnOnce(&Node) -> T,
+    ) -> Result<(Node, T), Failure> {
+        let setup = |node: &Node| {
+            self.register(node);
+            setup(node)
+        };
+        builder.build_with(self.runtime.clone(), setup).map_err(Failure::bug)
+    }
+
+    /// Works like [`build_node_with`](Self::build_node_with), for a node whose storage may take a while to read.
+    /// `explain` converts the errors of the storage.
+    pub(crate) async fn start_node<T>(
         &self,
         builder: NodeBuilder,
         explain: fn(StorageError) -> Failure,
-    ) -> Result<Node, Failure> {
-        let node = builder.start(self.runtime.clone()).await.map_err(|error| match error {
+        setup: impl FnOnce(&Node) -> T,
+    ) -> Result<(Node, T), Failure> {
+        let setup = |node: &Node| {
+            self.register(node);
+            warn_of_dropped_entries(&node.recollection().restored);
+            setup(node)
+        };
+        builder.start_with(self.runtime.clone(), setup).await.map_err(|error| match error {
             BuildError::Storage(error) => explain(error),
             _ => Failure::bug(error),
-        })?;
-        self.key_mismatch.watch(&node);
+        })
+    }
+
+    fn register(&self, node: &Node) {
+        self.key_mismatch.watch(node);
         self.ends.borrow_mut().push(End::Node(node.clone()));
-        Ok(node)
     }
 
     /// Creates an endpoint, for connections to peers whose ID is unknown.
@@ -171,5 +196,19 @@ impl Context {
             }
         });
         join_all(ends).await;
+    }
+}
+
+/// The node rewrites its address book without the entries that it has not restored.
+fn warn_of_dropped_entries(restored: &Restored) {
+    for (entries, count) in [
+        ("peers beyond --book-peers or --book-memory", restored.peers_left_out),
+        ("addresses beyond the limit for a peer", restored.addrs_left_out),
+        ("metadata beyond the limit for a peer", restored.metadata_left_out),
+        ("duplicate or invalid entries", restored.invalid),
+    ] {
+        if count > 0 {
+            warn(format_args!("the address book drops {entries}: {count}"));
+        }
     }
 }

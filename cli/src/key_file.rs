@@ -8,7 +8,7 @@ use std::{
 
 use septa_core::{SwarmKey, group::Key};
 
-use crate::{failure::Failure, small_file};
+use crate::{failure::Failure, output::warn, small_file};
 
 /// Maximum length of a key file, in bytes.
 const MAX_LEN: usize = 4096;
@@ -35,7 +35,13 @@ pub(crate) fn load_swarm_key(file: &Path) -> Result<SwarmKey, Failure> {
             "copy the whole swarm.key again, or start a new network with septa key new --swarm --out FILE",
         )
     };
-    load_with(file, |content| SwarmKey::from_saved(content).map_err(invalid))
+    load_with(file, |content| {
+        if SwarmKey::has_trailing_data(content) {
+            let name = file.display();
+            warn(format_args!("{name} has data after the 32 bytes of its key, which is ignored, as in Kubo"));
+        }
+        SwarmKey::from_saved(content).map_err(invalid)
+    })
 }
 
 /// Reads the key in `file`, and warns if every user can read it.
@@ -54,7 +60,7 @@ fn load_with<K>(file: &Path, parse: impl FnOnce(&[u8]) -> Result<K, Failure>) ->
     if fs::metadata(file).is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o004 != 0) {
         let name = file.display();
         let file = crate::shell::path(file);
-        crate::output::warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {file}"));
+        warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {file}"));
     }
     Ok(key)
 }

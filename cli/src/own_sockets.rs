@@ -28,6 +28,45 @@ pub(crate) async fn listen(node: &Node, addresses: &[Binding]) -> Result<Vec<Mul
     node.bind_all(bindings, skipped).await.map_err(|error| Failure::new(error, "choose another --listen address"))
 }
 
+/// Works like [`listen`] for one of the `given` bindings. Port 0 stands for `last_port` if that is free.
+pub(crate) async fn listen_again(
+    node: &Node,
+    binding: &Binding,
+    given: &[Binding],
+    last_port: Option<u16>,
+) -> Result<Vec<Multiaddr>, Failure> {
+    let mut binding = binding.clone();
+    if let Some((_, at)) = binding.address.socket() {
+        // The added listener must not take the port of a later binding.
+        binding.adds_quic &= !named_quic(given).any(|quic| quic.port() == at.port() && quic.is_ipv4() == at.is_ipv4());
+
+        if let (0, Some(port)) = (at.port(), last_port)
+            && let Some(address) = binding.address.with_socket((at.ip(), port).into())
+            && let Ok(listeners) = listen(node, &[Binding { address, ..binding }]).await
+        {
+            return Ok(listeners);
+        }
+    }
+    listen(node, &[binding]).await
+}
+
+/// Whether this is a QUIC listener that one of the `given` bindings has added to its TCP port.
+pub(crate) fn is_added(listener: &Multiaddr, given: &[Binding]) -> bool {
+    let Some((Transport::Quic, at)) = listener.socket() else { return false };
+    let is_named = named_quic(given).any(|quic| quic.ip() == at.ip() && [0, at.port()].contains(&quic.port()));
+    !is_named && given.iter().any(|binding| binding.adds_quic && ip_of(&binding.address) == Some(at.ip()))
+}
+
+fn named_quic(bindings: &[Binding]) -> impl Iterator<Item = SocketAddr> {
+    let sockets = bindings.iter().filter_map(|binding| binding.address.socket());
+    sockets.filter(|(transport, _)| *transport == Transport::Quic).map(|(_, at)| at)
+}
+
+/// The port of the first listener.
+pub(crate) fn first_port(listeners: &[Multiaddr]) -> Option<u16> {
+    listeners.first()?.socket().map(|(_, at)| at.port())
+}
+
 /// Listens at `socket`, or on another port if that one is taken. `None` if the machine lacks its IP version.
 pub(crate) async fn listen_preferably(node: &Node, transport: Transport, socket: SocketAddr) -> Option<Multiaddr> {
     match node.listen(&transport.at(socket)).await {

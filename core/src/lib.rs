@@ -115,6 +115,7 @@ pub mod crypto;
 mod entry_point;
 mod error_codes;
 mod format;
+mod grace;
 pub mod group;
 mod heap;
 pub mod hints;

@@ -189,6 +189,11 @@ impl Host {
         self.timed(septa_capi::Host::drain)
     }
 
+    /// Return whether a shutdown should still wait for the running handler of a stream.
+    fn _is_handler_busy(&self, stream: u64, awaits_input: bool) -> PyResult<bool> {
+        self.timed(|host, now| host.is_handler_busy(now, stream, awaits_input))
+    }
+
     /// Return the current metrics in the text format of Prometheus.
     fn metrics(&self) -> PyResult<String> {
         self.timed(septa_capi::Host::metrics)
@@ -399,6 +404,16 @@ impl Host {
         self.with(|host, _| host.reset(stream, code))
     }
 
+    /// Make `close` count the input of a stream as unread, because the program has not got all that `read` returned.
+    fn _note_buffered_input(&self, stream: u64) -> PyResult<()> {
+        self.with_stream(stream, |mut stream| stream.note_buffered_input())
+    }
+
+    /// Keep `close` from reporting the loss of a stream's output.
+    fn _cancel_output(&self, stream: u64) -> PyResult<()> {
+        self.with_stream(stream, |mut stream| stream.cancel_output())
+    }
+
     /// Give back a QUIC stream that was just accepted; another `Accepted` follows later. False if it cannot wait.
     fn defer(&self, stream: u64) -> PyResult<bool> {
         self.with(|host, _| host.defer(stream))
@@ -566,6 +581,10 @@ impl Host {
     fn timed<T>(&self, f: impl FnOnce(&mut septa_capi::Host, u64) -> Result<T>) -> PyResult<T> {
         let now = self.clock.now()?;
         self.with(|host, _| f(host, now))
+    }
+
+    fn with_stream<T>(&self, stream: u64, f: impl FnOnce(septa_core::connection::Stream<'_>) -> T) -> PyResult<T> {
+        self.with(|host, _| host.with_stream(stream, |stream| Ok(f(stream))))
     }
 
     fn start_query(&self, start: impl FnOnce(&mut septa_capi::Host, u64) -> Result<u64>) -> PyResult<Option<u64>> {

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import pytest
 import septa
-from nodes import EXAMPLE, PROTOCOL, cancel, server_process, settle, stream_pair, until, waiting
+from nodes import EXAMPLE, PROTOCOL, cancel, served, server_process, settle, stream_pair, until, waiting
 from septa import events
 
 
@@ -64,6 +64,7 @@ async def test_a_refusal_is_reported_to_a_program_that_only_sends(caplog: pytest
     async with septa.Node() as far, septa.Node(on_event=seen.append) as near:
         await near.channel("late").send(far.addresses[0], b"hi")
         await until(lambda: "no such channel" in caplog.text)
+        assert f"messages for {far.peer_id} are still queued" in caplog.text
         with pytest.raises(septa.UndeliveredError) as refusal:
             await near.channel("late").flush(far.peer_id)
         assert (refusal.value.messages, refusal.value.is_queued) == (1, True)
@@ -240,3 +241,64 @@ async def test_an_unread_upload_is_reported_by_the_node_that_stays(reads: bool, 
             may_end.set()
             await has_ended.wait()
     assert dropped(seen) == ([] if reads else [(0, False)])
+
+
+@pytest.mark.parametrize("transport", ["tcp", "quic"])
+@pytest.mark.parametrize("ending", ["reads on", "responds", "returns", "fails", "outlives the sender"])
+async def test_lines_that_were_read_ahead_count_as_unread(transport: str, ending: str) -> None:
+    of_server: list[events.PeerEvent] = []
+    of_client: list[events.PeerEvent] = []
+    has_ended = asyncio.Event()
+
+    async def receive(stream: septa.Stream) -> None:
+        await stream.readline()
+        if ending == "reads on":
+            await stream.readline()
+        elif ending == "responds":
+            await stream.write(b"one is enough")
+        elif ending == "outlives the sender":
+            await until(lambda: not server.peers)
+        has_ended.set()
+        if ending == "fails":
+            await stream.readline(limit=1)
+
+    async with septa.Node(listen=f"{transport}://127.0.0.1:0", on_event=of_server.append) as server:
+        server.serve(PROTOCOL, receive)
+        async with septa.Node(on_event=of_client.append) as client:
+            async with await client.open(server.addresses[0], PROTOCOL) as stream:
+                await stream.write(b"one\ntwo\n")
+            await settle(client, server.peer_id)
+        await has_ended.wait()
+    assert bool(dropped(of_server)) == (ending in ("returns", "outlives the sender"))
+    assert bool(dropped(of_client)) == (ending == "fails")
+
+
+async def test_an_exception_resets_an_upload_without_a_warning_at_either_end(caplog: pytest.LogCaptureFixture) -> None:
+    async with stream_pair() as (node, near, far):
+        reader = await waiting(far.read_all())
+        with suppress(KeyError):
+            async with near:
+                await near.write(b"sent")
+                await settle(node, near.peer)
+                await near.write(b"queued")
+                raise KeyError
+        with pytest.raises(septa.StreamResetError):
+            await reader
+    assert not caplog.text
+
+
+@pytest.mark.parametrize("error", [asyncio.IncompleteReadError(b"", 1), asyncio.CancelledError()])
+async def test_the_lost_output_of_a_handler_is_reported_only_if_it_was_cancelled(
+    error: BaseException, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def fail(stream: septa.Stream) -> None:
+        await stream.read()
+        await stream.write(b"queued")
+        raise error
+
+    async with served(fail) as (node, address):
+        stream = await node.open(address, PROTOCOL)
+        stream.finish()
+        with pytest.raises(septa.StreamResetError):
+            await stream.read_all()
+    assert ("may not have arrived" in caplog.text) == isinstance(error, asyncio.CancelledError)

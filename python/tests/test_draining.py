@@ -4,6 +4,8 @@ import asyncio
 
 import pytest
 import septa
+from nodes import PROTOCOL, settle, until
+from septa.testing import Context, Test
 
 
 async def test_a_grace_lets_requests_and_streams_finish_with_the_whole_node() -> None:
@@ -107,3 +109,73 @@ async def test_calls_go_to_the_next_process_while_the_old_one_drains() -> None:
             is_replaced.set()
             assert await first == b"old"
             await closing
+
+
+@pytest.mark.parametrize("ending", ["finish", "close", "peer leaves"])
+@pytest.mark.parametrize("is_in_time", [True, False])
+async def test_a_grace_covers_a_handler_that_has_outlived_its_stream(
+    ending: str, is_in_time: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    has_read = asyncio.Event()
+    stored: list[bytes] = []
+
+    async def store(stream: septa.Stream) -> None:
+        upload = await stream.read_all()
+        if ending == "finish":
+            stream.finish()
+        elif ending == "close":
+            stream.close()
+        has_read.set()
+        await server.shutting_down()
+        await asyncio.sleep(0.03 if is_in_time else 3600)
+        stored.append(upload)
+
+    async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node() as node:
+        async with await node.open(server.addresses[0], PROTOCOL) as stream:
+            await stream.write(b"upload")
+        await has_read.wait()
+        if ending == "peer leaves":
+            await node.aclose()
+            await until(lambda: not server.peers)
+        await server.aclose(grace=3600 if is_in_time else 0.01)
+
+    assert stored == ([b"upload"] if is_in_time else [])
+    assert ("longer `grace`" in caplog.text) != is_in_time
+
+
+def test_a_grace_waits_for_the_reader_of_a_finished_stream_until_its_peer_is_idle() -> None:
+    async def program(_: Context) -> None:
+        received = bytearray()
+
+        async def store(stream: septa.Stream) -> None:
+            stream.finish()
+            async for chunk in stream:
+                received.extend(chunk)
+
+        async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node() as node:
+            stream = await node.open(server.addresses[0], PROTOCOL)
+            closing = asyncio.create_task(server.aclose(grace=300))
+            for _second in range(5):
+                await stream.write(b"x")
+                await asyncio.sleep(1)
+            await asyncio.wait_for(closing, 10)
+        assert received == b"xxxxx"
+
+    Test().faults([]).client("program", program).check(range(1, 2))
+
+
+async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -> None:
+    may_close = asyncio.Event()
+
+    async def leave(stream: septa.Stream) -> None:
+        await stream.read()
+        await may_close.wait()
+        await server.aclose(grace=3600)
+
+    async with septa.Node(serve={PROTOCOL: leave}) as server, septa.Node() as node:
+        streams = [await node.open(server.addresses[0], PROTOCOL) for _ in range(2)]
+        for stream in streams:
+            stream.finish()
+        await settle(node, server.peer_id)
+        may_close.set()
+        await asyncio.wait_for(server.serve_forever(), 20)

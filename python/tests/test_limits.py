@@ -171,3 +171,32 @@ async def test_streams_beyond_max_handlers_wait(caplog: pytest.LogCaptureFixture
         await until(lambda: "were reset" in caplog.text)
         assert caplog.text.count("raise max_handlers") == 1
         await visit()
+
+
+async def test_errors_for_long_messages_name_their_cause() -> None:
+    failures: list[BaseException] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context["exception"]))
+    too_long = bytes(MIB + 1)
+
+    async def respond(_: septa.Message) -> bytes:
+        return too_long
+
+    async with septa.Node() as server, septa.Node() as node:
+        server.requests("long").serve(respond)
+        for send in node.channel("long").send, node.requests("long").request:
+            with pytest.raises(ValueError, match=r"raise `max_message_len` at both ends$"):
+                await send(server.addresses[0], too_long)
+        with pytest.raises(septa.RequestRefusedError, match="the response is too long"):
+            await node.requests("long").request(server.peer_id, b"")
+    assert len(failures) == 1
+
+
+def test_a_request_that_cannot_wait_names_the_limit() -> None:
+    host = septa.Host()
+    requests = host.requests("work")
+    peer = septa.Host().peer_id
+    for _ in range(4096):
+        host.request(requests, peer, b"", 30)
+    with pytest.raises(septa.Error, match="4096 can wait") as full:
+        host.request(requests, peer, b"", 30)
+    assert full.value.is_unhandled

@@ -1,6 +1,8 @@
 """Channels, topics and requests."""
 
 import asyncio
+import socket
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -209,6 +211,23 @@ async def test_each_failure_of_a_request_has_its_exception() -> None:
         far.disconnect(near.peer_id)
         with pytest.raises(septa.ConnectionLostError):
             await call
+
+
+async def test_a_request_after_a_blocked_loop_avoids_a_connection_that_has_ended() -> None:
+    async def echo(request: septa.Message) -> bytes:
+        return request.data
+
+    async with pair() as (near, far):
+        far.requests("echo").serve(echo)
+        await near.requests("echo").request(far.peer_id, b"before")
+        await settle(near, far.peer_id)
+
+        server: Any = far
+        (accepted,) = server._mailboxes._driver.sockets.by_handle.values()
+        with accepted._transport.get_extra_info("socket").dup() as tcp:
+            tcp.shutdown(socket.SHUT_RDWR)
+        time.sleep(0.11)  # noqa: ASYNC251 - the blocked loop is the subject
+        assert await near.requests("echo").request(far.peer_id, b"after") == b"after"
 
 
 async def test_a_handler_ends_with_its_caller_or_its_node() -> None:

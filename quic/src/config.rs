@@ -33,8 +33,8 @@ const MAX_KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The first packet is repeated after three times this. The usual second would outlast a hole punch.
 const INITIAL_RTT: Duration = Duration::from_millis(100);
 
-const CONNECTION_ID_LEN: usize = 8;
-const VERSION: u32 = 1;
+pub(crate) const CONNECTION_ID_LEN: usize = 8;
+pub(crate) const VERSION: u32 = 1;
 
 pub(crate) fn endpoint(reset_key: ResetKey, seed: Seed) -> EndpointConfig {
     let (mut config, seed) = (EndpointConfig::new(Arc::new(reset_key)), Mutex::new(seed));

@@ -16,7 +16,7 @@ use septa_tls::{Tls, quic::parts};
 
 use crate::{
     clock::Clock,
-    config,
+    config, first_packet,
     handshake::Starter,
     keys::{ResetKey, TokenKey},
     pending::{Accepting, Dialing},
@@ -98,9 +98,13 @@ impl Shared {
         state.events.push_back(Output::Event(EndpointEvent::Send(self.describe(transmit), data)));
     }
 
-    fn handle_first_packet(&self, state: &mut State, now: Instant, incoming: Incoming) {
+    fn handle_first_packet(&self, state: &mut State, now: Instant, incoming: Incoming, datagram: &[u8]) {
         let ip = incoming.remote_address().ip();
         if incoming.remote_address_validated() || state.unproven.admit(now, ip, *incoming.orig_dst_cid()) {
+            // Checked only within the limits, so that a flood of forged packets costs no decryption.
+            if !first_packet::is_authentic(&*self.server.crypto, datagram) {
+                return state.quinn.ignore(incoming);
+            }
             return state.events.push_back(Output::Incoming(Box::new(incoming)));
         }
         let mut reply = Vec::new();
@@ -132,7 +136,7 @@ impl quic::Endpoint for Endpoint {
                     let key = state.routes.push(handle, datagram, data.len(), datagrams);
                     state.events.extend(key.map(|key| Output::Event(EndpointEvent::Received(key))));
                 }
-                Some(DatagramEvent::NewConnection(incoming)) => shared.handle_first_packet(state, now, incoming),
+                Some(DatagramEvent::NewConnection(incoming)) => shared.handle_first_packet(state, now, incoming, data),
                 Some(DatagramEvent::Response(transmit)) => shared.reply(state, &transmit, reply),
                 None => {}
             }

@@ -7,6 +7,7 @@ mod config;
 mod congestion;
 mod connection;
 mod endpoint;
+mod first_packet;
 mod handshake;
 mod keys;
 mod migration;

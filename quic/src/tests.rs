@@ -150,6 +150,41 @@ fn a_late_copy_of_a_packet_that_got_a_retry_starts_no_handshake() {
 }
 
 #[test]
+fn a_dialer_that_pauses_beyond_the_handshake_timeout_is_not_blamed() {
+    // quinn itself drops three in four of the late packets, whose reserved bits it decrypts with the wrong key.
+    for seed in 0..8 {
+        let mut net = Net::new(2, &Config::default(), &real());
+        net.hosts[1] = host(1, seed, &Config::default(), &real());
+        net.dial(1, 0);
+        net.step();
+        net.step();
+        let unread = std::mem::take(&mut net.in_flight);
+        let paused = net.hosts.pop().unwrap();
+        net.run(12 * SECOND, |_| false);
+        assert_eq!(close_reason(&net, 0), Some(CloseReason::UpgradeTimeout));
+
+        net.events[0].clear();
+        net.hosts.push(paused);
+        net.in_flight = unread;
+        net.run(SECOND / 2, |_| false);
+        assert_eq!(close_reason(&net, 0), None);
+    }
+}
+
+#[test]
+fn a_damaged_first_packet_is_dropped_and_its_copy_starts_the_handshake() {
+    let packet = first_packets(1).remove(0);
+    let mut damaged = packet.clone();
+    damaged.data[100] ^= 1;
+
+    let mut net = Net::new(2, &Config::default(), &real());
+    net.in_flight.extend([damaged, packet]);
+    net.step();
+    assert_eq!(close_reason(&net, 1), None);
+    assert_eq!(net.hosts[1].node().stats().pending_inbound, 1);
+}
+
+#[test]
 fn replies_that_wait_for_a_poll_are_limited() {
     let (mut net, packet) =
         (Net::new(2, &Config::default(), &real()), first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1));

@@ -3,7 +3,7 @@
 pub use septa_core::{
     ProtocolSet, SeedStream, SignedPeerRecord,
     channel::{
-        InboxStats, OutboxStats, Pushed,
+        Config as ChannelConfig, InboxStats, OutboxStats, Pushed, Watermarks,
         rpc::{ClientStats, ServerStats},
     },
     connection::{ProtocolStats, Security, Stats as ConnectionStats, StreamId as StreamNumber},

@@ -48,8 +48,12 @@ export class Stream {
 
   /** Aborts both halves. Unsent data is lost, and the peer gets `code`. */
   reset(code = 0): void {
+    this.#abort(code, new SeptaError('Ended', 'this program has reset the stream'))
+  }
+
+  #abort(code: number, error: unknown): void {
     this.#driver.tell('reset', this.#handle, BigInt(code))
-    this.#release(new SeptaError('Ended', 'this program has reset the stream'))
+    this.#release(error)
   }
 
   async #pull(controller?: ReadableStreamDefaultController<Bytes>): Promise<void> {
@@ -84,7 +88,7 @@ export class Stream {
       }
     } catch (error) {
       // Otherwise the peer would wait for an end that cannot be written any more.
-      if (error instanceof TypeError) this.#release(error)
+      if (error instanceof TypeError) this.#abort(0, error)
       this.#endWriting()
       throw error
     }

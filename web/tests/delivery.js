@@ -109,3 +109,22 @@ test('no loop of ready calls starves the page', async () => {
   }, peerId)
   assert.deepEqual(starving, [])
 })
+
+test('a write of the wrong type resets its stream, which is not reported as dropped', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  await far.evaluate((node) => node.accept('/held', (stream) => Object.assign(node, { stream })))
+  const { failure, reasons } = await near.evaluate(async (node, peer) => {
+    /** @type {string[]} */
+    const reasons = []
+    node.on('dropped', ({ reason }) => reasons.push(reason))
+    const writer = (await node.openStream(peer, '/held')).writable.getWriter()
+    // More than the window, so that a part stays queued.
+    await writer.write(new Uint8Array(300_000))
+    // @ts-expect-error: a number is no data
+    const failure = await tools.failure(() => writer.write(7))
+    await node.ping(peer)
+    return { failure, reasons }
+  }, peerId)
+  assert.match(failure, /^TypeError/)
+  assert.deepEqual(reasons, [])
+})

@@ -17,16 +17,25 @@ use septa_core::{
     },
 };
 
-/// Works like [`to_listen`], for the commands that listen on both transports.
-pub(super) fn to_listen_on_both(text: &str) -> Result<Binding, String> {
+/// Parses an address to listen on, which stands for TCP and QUIC unless it names a transport.
+///
+/// A port alone stands for every IPv4 address of this machine.
+pub(crate) fn to_listen_on_both(text: &str) -> Result<Binding, String> {
     let binding = notation::to_listen(text).map_err(AddressError::into_explanation)?;
     // The option takes a list, in which `[::]:PORT` can follow `PORT`.
     Ok(Binding { adds_ipv6: false, ..binding })
 }
 
-/// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
-pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
-    notation::to_listen(text).map(|binding| binding.address).map_err(AddressError::into_explanation)
+/// Returns the addresses that `bindings` name, and then those of QUIC that they add.
+pub(crate) fn expand(bindings: &[Binding]) -> Vec<Multiaddr> {
+    let named = bindings.iter().map(|binding| binding.address.clone());
+    let added = bindings.iter().filter(|binding| binding.adds_quic).filter_map(|binding| over_quic(&binding.address));
+    named.chain(added).collect()
+}
+
+/// Returns the binding of a free TCP port.
+pub(crate) fn any_tcp_port(ip: Ipv4Addr) -> Binding {
+    Binding { address: Transport::Tcp.at((ip, 0).into()), adds_quic: false, adds_ipv6: false }
 }
 
 /// Parses the address of a peer. A port alone is on this machine.

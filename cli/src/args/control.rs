@@ -168,6 +168,9 @@ pub(crate) enum StateCommand {
     Export {
         /// The file, such as backup.snapshot, or - for standard output. An earlier backup there is replaced.
         file: PathBuf,
+        /// Replace the earlier backup even if the state is empty, lacks some of its writes, or is another cluster's.
+        #[arg(long)]
+        force: bool,
     },
 }
 

@@ -32,9 +32,11 @@ pub(crate) enum DhtCommand {
         #[command(flatten)]
         join: DhtArgs,
         /// Address to listen on; can be repeated.
-        #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
-        #[arg(value_delimiter = ',', value_parser = address::to_listen)]
-        listen: Vec<Multiaddr>,
+        ///
+        /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
+        #[arg(long, default_value = "tcp://0.0.0.0:0", value_name = "ADDRESS")]
+        #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
+        listen: Vec<address::Binding>,
         /// Answer no questions of others. For public networks.
         #[arg(long)]
         client: bool,

@@ -16,14 +16,14 @@ pub(crate) enum IdCommand {
         #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t, ignore_case = true)]
         key_type: KeyType,
     },
-    /// Import a private key: libp2p, IPFS, 32 bytes (raw or hex), or for Ed25519 also PKCS#8 and OpenSSH.
+    /// Import a private key: libp2p, IPFS, OpenSSL, OpenSSH, or 32 bytes (raw or hex).
     Import {
         /// File with the key, or - for standard input. It is not changed.
         file: PathBuf,
         /// Identity file to write, readable by its owner only.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// The type of a key of 32 bytes, which does not name its own. Default: ed25519.
+        /// The type of a key of 32 bytes, which does not name its own. Default: ed25519, with a warning.
         #[arg(long = "type", value_name = "TYPE", value_enum, ignore_case = true)]
         key_type: Option<KeyType>,
     },

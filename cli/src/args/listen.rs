@@ -10,10 +10,12 @@ use super::{LimitArgs, MonitorArgs, PortMap, Relays, TransportArgs, address, qua
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
 pub(crate) struct ListenArgs {
-    /// Address to listen on; can be repeated. Default: 127.0.0.1:0; with --relay or --port-map 0.0.0.0:0; else none if
-    /// --peer is given.
-    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen)]
-    pub(crate) listen: Vec<Multiaddr>,
+    /// Address to listen on; can be repeated. Default: tcp://127.0.0.1:0; with --relay or --port-map 0.0.0.0:0; else
+    /// none if --peer is given.
+    ///
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen_on_both)]
+    pub(crate) listen: Vec<address::Binding>,
     #[command(flatten)]
     pub(crate) websocket: websocket::WebSocketArgs,
     /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.

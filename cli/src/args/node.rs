@@ -52,7 +52,12 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("key-file", "FILE", "The key of the cluster, or of a closed team; septa key new creates one"),
     one("second-key-file", "FILE", "Another valid key, while the key is being changed"),
     list("seed", "ADDRESS", "Where to find other nodes, as a multiaddr or HOST:PORT; can be repeated"),
-    list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
+    list(
+        "listen",
+        "ADDRESS",
+        "Address to listen on; can be repeated. HOST:PORT stands for both TCP and QUIC. \
+         Default: tcp://127.0.0.1:0; for packages 0.0.0.0:0",
+    ),
     list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
     one("port-map", SWITCH, "Ask the router, by UPnP or NAT-PMP, to forward the ports. --listen defaults to 0.0.0.0:0"),
     list("allow-origin", "ORIGIN", "Accept WebSockets only from the web pages of this site; can be repeated"),

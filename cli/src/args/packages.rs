@@ -16,7 +16,7 @@ pub(crate) const PACKAGES_FOLDER: &str = "septa_packages";
 pub(crate) enum PackageCommand {
     /// Publish a folder or file as a package. The first publication creates your registry.
     Publish(WithNode<PublishArgs>),
-    /// Withdraw a release of a package that you own. Lock files that name it still work.
+    /// Withdraw a release of a package that you own, for good. Lock files that name it still work.
     Yank(WithNode<YankArgs>),
     /// List, add or remove the owners of a package, who alone can publish under its name.
     Owner(WithNode<OwnerArgs>),
@@ -127,7 +127,7 @@ pub(crate) struct PublishArgs {
     /// List the files that would be published and check the release, but publish nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Also publish the files that git ignores, and the hidden files of a folder outside a repository.
+    /// Also publish the files that git ignores, hidden files that it does not track, and keys and passwords.
     #[arg(long)]
     pub(crate) no_ignore: bool,
     #[command(flatten)]
@@ -232,7 +232,7 @@ pub(crate) struct GetArgs {
     /// The folder for the packages.
     #[arg(long, default_value = PACKAGES_FOLDER, value_name = "FOLDER")]
     pub(crate) into: PathBuf,
-    /// Restore each package that differs from its release. This deletes your changes and added files in it.
+    /// Restore each package of septa.lock that differs, named or not. This deletes your changes and added files in it.
     #[arg(long)]
     pub(crate) repair: bool,
     #[command(flatten)]

@@ -37,7 +37,8 @@ pub(crate) struct SimArgs {
     /// Run this plan instead of seeds.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "nodes", "seeds", "shard", "minutes"])]
     pub(crate) plan: Option<PathBuf>,
-    /// Write the plan of the first seed that fails, shrunk as far as possible, to this file.
+    /// Write the plan of the first seed that fails, shrunk as far as possible, to this file. Another plan there is kept as
+    /// FILE.old-N.
     #[arg(long, value_name = "FILE", conflicts_with = "plan")]
     pub(crate) save_plan: Option<PathBuf>,
     /// Print the names of the scenarios and run nothing.

@@ -35,7 +35,7 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
     let retries = matches!(command, ControlCommand::Ready { wait: true, .. });
     let mut screen = None;
     let backup_file = match &command {
-        ControlCommand::State { command: StateCommand::Export { file }, .. } => Some(file.clone()),
+        ControlCommand::State { command: StateCommand::Export { file, force }, .. } => Some((file.clone(), *force)),
         _ => None,
     };
     let (args, request) = match command {
@@ -63,7 +63,7 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
     let read = async || ask(&socket, &args, &request, retries).await;
     let outcome = match (screen, backup_file) {
         (Some(screen), _) => screen.show(read).await,
-        (_, Some(file)) => read().await.and_then(|response| backup::write(&file, &response, output)),
+        (_, Some((file, force))) => read().await.and_then(|response| backup::write(&file, force, &response, output)),
         _ if matches!(request, Request::TopicFollow { .. }) => {
             follow(&socket, &args, &request, output.lossless()).await
         }
@@ -106,6 +106,9 @@ fn or_stdin(value: String) -> Result<String, Failure> {
     }
     let bytes = small_file::read_from(io::stdin(), MAX_REQUEST_LEN)
         .map_err(|error| Failure::new(format_args!("cannot read standard input: {error}"), "check the value"))?;
+    if bytes.is_empty() {
+        warn(super::EMPTY_INPUT);
+    }
     String::from_utf8(bytes.to_vec()).map_err(|_| Failure::new("the value is not UTF-8 text", "encode it with base64"))
 }
 

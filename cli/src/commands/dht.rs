@@ -11,13 +11,16 @@ use septa_driver::{
 };
 use serde_json::json;
 
-use super::dht_values;
+use super::{dht_values, listen::print_listeners};
 use crate::{
-    args::{DhtArgs, DhtCommand, DhtTarget},
+    args::{
+        DhtArgs, DhtCommand, DhtTarget,
+        address::{self, Binding},
+    },
     context::{Context, FALLBACK},
     failure::Failure,
     output::{Output, untrusted, warn},
-    port_map,
+    own_sockets, port_map,
     settings::dht::DhtSettings,
     signals,
 };
@@ -43,7 +46,7 @@ pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Fa
         }
         DhtCommand::Provide { key, join, listen, client, announce, relays, port_map } => {
             let mode = if client { Mode::Client } else { join.network.mode };
-            let announce = super::announced(&announce, &listen)?;
+            let announce = super::announced(&announce, &address::expand(&listen))?;
             let configure = |builder| port_map.configure(relays.configure(builder)).announce(announce);
             let work = async |node: &Node, dht: &Dht| {
                 relays.reserve(node).await?;
@@ -66,7 +69,7 @@ async fn joined(
     context: &Context,
     args: DhtArgs,
     mode: Mode,
-    listen: &[Multiaddr],
+    listen: &[Binding],
     configure: impl FnOnce(NodeBuilder) -> NodeBuilder,
     work: impl AsyncFnOnce(&Node, &Dht) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
@@ -76,13 +79,10 @@ async fn joined(
         return Err(Failure::usage("with --no-mdns, give the address of a server"));
     }
     let builder = context.node(context.identity(args.identity.as_deref())?, None)?.transport_fallback(FALLBACK);
-    let node = context.build_node(configure(builder))?;
-    let events = node.events();
+    let (node, events) = context.build_node_with(configure(builder), Node::events)?;
     let dht = DhtSettings::new(Config { mode, ..args.network }).join(&node)?;
-    for address in listen {
-        let bound =
-            node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        print_listening(&bound, context.output);
+    if !listen.is_empty() {
+        print_listeners(&own_sockets::listen(&node, listen).await?, listen, context.output, print_listening);
     }
     let _discovery = Mesh::builder(&node)
         .mdns(!args.no_mdns)

@@ -7,17 +7,24 @@ use septa_driver::dht::{Dht, Key};
 use serde_json::json;
 
 use super::dht::failure;
-use crate::{failure::Failure, output::Output, settings::dht::MAX_VALUE_LEN, small_file};
+use crate::{
+    failure::Failure,
+    output::{Output, warn},
+    settings::dht::MAX_VALUE_LEN,
+    small_file,
+};
 
 /// Returns the bytes of the argument, or standard input for `-`.
 pub(super) fn read(value: String) -> Result<Vec<u8>, Failure> {
     if value != "-" {
         return Ok(value.into_bytes());
     }
-    match small_file::read_from(io::stdin(), MAX_VALUE_LEN) {
-        Ok(bytes) => Ok(bytes.to_vec()),
-        Err(error) => Err(small_file::cannot_read("standard input", &error)),
+    let bytes = small_file::read_from(io::stdin(), MAX_VALUE_LEN)
+        .map_err(|error| small_file::cannot_read("standard input", &error))?;
+    if bytes.is_empty() {
+        warn(super::EMPTY_INPUT);
     }
+    Ok(bytes.to_vec())
 }
 
 pub(super) async fn put(dht: &Dht, key: Key, value: &[u8], quorum: u8, output: Output) -> Result<(), Failure> {

@@ -11,7 +11,12 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::{
-    args::KeyType, context::Context, failure::Failure, identity_file, key_import, output::Output, shell, small_file,
+    args::KeyType,
+    context::Context,
+    failure::Failure,
+    identity_file, key_import,
+    output::{Output, warn},
+    shell, small_file,
 };
 
 /// `septa id new`.
@@ -38,8 +43,27 @@ pub(crate) fn import(context: &Context, file: &Path, out: &Path, key_type: Optio
     }
 
     identity_file::save(out, &identity)?;
+    if key_type.is_none() {
+        warn_if_ambiguous(&name, &key, &identity, out);
+    }
+    if key_import::has_further_keys(&key) {
+        warn(format_args!("{name} holds several private keys, and only the first was imported"));
+    }
     print(&identity, context.output);
     Ok(())
+}
+
+/// Warns if `--type` would have given another identity.
+fn warn_if_ambiguous(name: &str, key: &[u8], imported: &Identity, out: &Path) {
+    let Ok(other) = key_import::read_as(key, KeyType::Secp256k1).map(|other| other.peer_id()) else { return };
+    if other != imported.peer_id() {
+        warn(format_args!(
+            "{name} does not name the type of its key, so --type ed25519 was assumed. As a secp256k1 key, such as \
+             geth's nodekey, it is {other}; for that peer, run: rm {} && {}",
+            shell::path(out),
+            shell::rerun(&[], "--type secp256k1")
+        ));
+    }
 }
 
 /// Fills in the paths of a hint.

@@ -39,10 +39,7 @@ impl Invitation {
             text.push('\n');
         }
         if !addresses.is_empty() && addresses.iter().all(is_loopback) {
-            // Neither a key log nor a swarm key can be combined with QUIC.
-            let quic =
-                if shell::has_option("--keylog") || !key.is_empty() { "" } else { " --listen quic://0.0.0.0:4001" };
-            let _ = write!(text, "To let other machines in, start it with --listen /ip4/0.0.0.0/tcp/4001{quic}. ");
+            text += "To let other machines in, start it with --listen 0.0.0.0:4001. ";
         }
         text + "Ctrl-C ends it."
     }
@@ -66,7 +63,7 @@ mod tests {
         let loopback = text(&plain, "/ip4/127.0.0.1/tcp/4001");
         assert!(loopback.contains("in another terminal of this machine"), "{loopback}");
         assert!(loopback.contains("  septa ping /ip4/127.0.0.1/tcp/4001\n"), "{loopback}");
-        assert!(loopback.contains("--listen /ip4/0.0.0.0/tcp/4001") && !loopback.contains("septa echo"), "{loopback}");
+        assert!(loopback.contains("--listen 0.0.0.0:4001") && !loopback.contains("septa echo"), "{loopback}");
         let everywhere = text(&plain, "/ip6/::/tcp/4001");
         assert!(everywhere.contains("instead of ::") && !everywhere.contains("0.0.0.0"), "{everywhere}");
         let all = Invitation { echo: Some(ProtocolId::from_static("/echo")), perf: true };

@@ -1,6 +1,6 @@
 //! `septa listen`.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
+use std::{collections::BTreeSet, mem, net::Ipv4Addr, path::Path, sync::Arc};
 
 use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
@@ -18,13 +18,16 @@ use super::{
     relays,
 };
 use crate::{
-    args::ListenArgs,
+    args::{
+        ListenArgs,
+        address::{Binding, any_tcp_port},
+    },
     context::{Context, FALLBACK, SHUTDOWN},
     echo,
     failure::Failure,
     log,
     output::{Output, untrusted, warn},
-    own_sockets::{all_addresses, ip_of},
+    own_sockets::{self, all_addresses, ip_of},
     port_map,
     settings::limits::{self, BookStorage},
     signals,
@@ -38,13 +41,10 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     let storage = if args.book.is_some() { BookStorage::File } else { BookStorage::Memory };
     let limits = limits::of_flags(&args.limits, storage)?;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
-    super::check_quic(
-        context,
-        args.keylog.as_deref(),
-        [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten(),
-    )?;
+    let listeners = args.listen.iter().map(|listen| &listen.address);
+    super::check_quic(context, args.keylog.as_deref(), listeners.clone().chain(&args.peer).chain(&args.relays.relay))?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
-    builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
+    builder = builder.websocket(crate::websocket::config(&args.websocket, listeners)?);
     builder = args.port_map.configure(builder);
     builder = builder.config(limits).transport_fallback(FALLBACK);
     if args.perf {
@@ -53,10 +53,17 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     if let Some(file) = &args.book {
         builder = builder.storage(Arc::new(open_book(file)?));
     }
-    let node = context.start_node(args.relays.configure(builder), book_failure).await?;
-    let monitors = Monitors::start(&args.monitor, &node, context.output).await?;
+
+    let output = context.output;
     let mut tasks = JoinSet::new();
-    begin(&node, args, context.output, &mut tasks).await?;
+    let setup = |node: &Node| subscribe(node, &args.echo, output, &mut tasks);
+    let (node, subscribed) = context.start_node(args.relays.configure(builder), book_failure, setup).await?;
+    let (events, mut kept) = subscribed?;
+    let monitors = Monitors::start(&args.monitor, &node, output).await?;
+    listen(&node, &args, output).await?;
+    kept.add(&args.peer)?;
+    tasks.spawn(report(node.clone(), events, kept, output));
+
     tokio::select! {
         biased;
         _ = signals::stop_requested() => {}
@@ -82,45 +89,66 @@ fn book_failure(error: StorageError) -> Failure {
     Failure::new(error, "check the file given to --book")
 }
 
-/// Starts everything that the arguments ask for.
-async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSet<()>) -> Result<(), Failure> {
+/// Subscribes to events and streams. It runs before the node dials the peers of its book.
+fn subscribe(
+    node: &Node,
+    echo: &[ProtocolId],
+    output: Output,
+    tasks: &mut JoinSet<()>,
+) -> Result<(Subscription, KeptPeers), Failure> {
     let events = node.events();
     tell_damage(node.recollection(), output);
-    let mut kept = KeptPeers::remembered(node, output);
-    let invitation = Invitation { echo: args.echo.first().cloned(), perf: args.perf };
-    // Protocols must be registered before the first peer asks for them.
-    for protocol in args.echo.into_iter().collect::<BTreeSet<ProtocolId>>() {
+    for protocol in BTreeSet::from_iter(echo.iter().cloned()) {
         let streams = node.accept(protocol).map_err(|error| Failure::new(error, "choose another --echo protocol"))?;
         tasks.spawn(serve(streams, output));
     }
-    let mut addresses = Vec::new();
-    let everywhere = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
+    Ok((events, KeptPeers::remembered(node, output)))
+}
+
+/// Listens as the arguments say, and prints the addresses.
+async fn listen(node: &Node, args: &ListenArgs, output: Output) -> Result<(), Failure> {
     let has_relays = !args.relays.relay.is_empty();
-    let is_default = (has_relays || args.port_map.port_map) && args.listen.is_empty();
-    let given = if is_default { vec![everywhere] } else { args.listen };
-    for address in listen_addresses(given, args.peer.is_empty())? {
-        let address =
-            node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        addresses.push(address);
-    }
-    if is_default {
-        let port = addresses.first().and_then(Multiaddr::socket_addr).map_or(0, |at| at.port());
-        addresses.extend(relays::punch_over_quic(node, port).await);
-    }
+    let mut addresses = if !args.listen.is_empty() {
+        own_sockets::listen(node, &args.listen).await?
+    } else if has_relays || args.port_map.port_map {
+        own_sockets::listen(node, &[Binding { adds_quic: true, ..any_tcp_port(Ipv4Addr::UNSPECIFIED) }]).await?
+    } else if args.peer.is_empty() {
+        own_sockets::listen(node, &[any_tcp_port(Ipv4Addr::LOCALHOST)]).await?
+    } else {
+        Vec::new()
+    };
     let relayed = args.relays.reserve(node).await?;
     addresses = [port_map::addresses(node).await?, addresses].concat();
+
     if output.is_for_people() {
         if addresses.iter().filter_map(ip_of).any(|ip| ip.is_unspecified()) {
             let own = all_addresses(node).await;
             addresses = own.iter().filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
         }
+        let invitation = Invitation { echo: args.echo.first().cloned(), perf: args.perf };
         output.note(invitation.text(if has_relays { &relayed } else { &addresses }));
     } else {
-        relayed.iter().chain(&addresses).for_each(|address| print_listening(address, output));
+        print_listeners(&[relayed, addresses].concat(), &args.listen, output, print_listening);
     }
-    kept.add(&args.peer)?;
-    tasks.spawn(report(node.clone(), events, kept, output));
     Ok(())
+}
+
+/// Prints each listener with `print`, except for the added ones of QUIC.
+///
+/// Those come last and have another label, because scripts expect one line for each address that they have given.
+pub(super) fn print_listeners(
+    listeners: &[Multiaddr],
+    given: &[Binding],
+    output: Output,
+    print: fn(&Multiaddr, Output),
+) {
+    let (added, named): (Vec<_>, Vec<_>) = listeners.iter().partition(|address| own_sockets::is_added(address, given));
+    for address in named {
+        print(address, output);
+    }
+    for address in added {
+        output.print(format_args!("QUIC {address}"), json!({ "event": "quic", "address": address.to_string() }));
+    }
 }
 
 /// Prints an address for scripts to read.
@@ -146,15 +174,16 @@ fn tell_damage(found: &Recollection, output: Output) {
     }
 }
 
-/// Returns the given addresses. Without any, a free loopback port, unless the node only dials.
-pub(super) fn listen_addresses(given: Vec<Multiaddr>, must_listen: bool) -> Result<Vec<Multiaddr>, Failure> {
-    if given.is_empty() && must_listen { Ok(vec![super::loopback()?]) } else { Ok(given) }
-}
-
 /// Prints events until the node has shut down.
 async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, output: Output) {
     let mut circuits = BTreeSet::new();
+    let mut lost = 0;
     while let Some(event) = events.next().await {
+        let reported = mem::replace(&mut lost, events.lost_events());
+        if lost > reported {
+            warn(format_args!("up to {} events are missing here, because too many came at once", lost - reported));
+        }
+
         kept.hear(&event);
         if let Some((text, json)) = relays::describe(&event) {
             output.print(text, json);

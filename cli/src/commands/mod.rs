@@ -51,6 +51,9 @@ use crate::{
     shell, signals,
 };
 
+/// The warning for a value from a pipe whose writer has probably failed.
+const EMPTY_INPUT: &str = "standard input is empty, so the value is empty too";
+
 /// The traffic that a command needs its connection to carry.
 #[derive(Clone, Copy, PartialEq)]
 enum Traffic {

@@ -22,19 +22,23 @@ use tokio::net::lookup_host;
 
 use super::{
     kept_peers::KeptPeers,
-    listen::{listen_addresses, print_listening},
+    listen::{print_listeners, print_listening},
     loopback,
     monitors::{announce_server, serve_http},
     packages::take_over,
     unless_stopped,
 };
 use crate::{
-    args::NodeFlags,
+    args::{
+        NodeFlags,
+        address::{self, Binding},
+    },
     context::{AGENT, Context, FALLBACK, SHUTDOWN},
     control::{Server, Socket, Target},
     failure::Failure,
     http, log,
     output::{Output, warn},
+    own_sockets::{first_port, listen_again},
     packages::{Service, cargo_index},
     port_map,
     settings::{self, ClusterSettings, Role, Stateless},
@@ -56,8 +60,9 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
         Role::Packages(mut options) => {
             options.announce = announced;
             sockets.push(unless_stopped(take_over(&options.home)).await?);
+            let given = options.listen.clone();
             let service = Service::start(context, *options).await?;
-            service.node.listen_addrs().iter().for_each(|address| print_listening(address, output));
+            print_listeners(&service.node.listen_addrs(), &given, output, print_listening);
             print_mapped(&service.node, output).await?;
             (Target::of_packages(service), None)
         }
@@ -84,8 +89,8 @@ async fn start(
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
     context.set_swarm_key(settings.swarm_key);
     let mut builder = context.node(identity, None)?.config(settings.limits).websocket(settings.websocket);
-    // Members are set up alike, so a seed has only the transports that this member has.
-    let listens_on = |transport| settings.listen.iter().any(|address| address.transport() == Some(transport));
+    // Members are set up alike, but a seed of an earlier release has only the transports that its settings name.
+    let listens_on = |transport| settings.listen.iter().any(|it| it.address.transport() == Some(transport));
     if settings.cluster.is_none() || (listens_on(Transport::Tcp) && listens_on(Transport::Quic)) {
         builder = builder.transport_fallback(FALLBACK);
     }
@@ -94,16 +99,16 @@ async fn start(
         settings.cluster.is_some() || settings.dht.as_ref().is_some_and(|dht| dht.config.mode == Mode::Server);
     let dht = settings.dht.map(|dht| dht.join(&node)).transpose()?;
 
-    if settings.port_map && settings.listen.is_empty() {
-        settings.listen.push(Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into()));
+    if settings.listen.is_empty() {
+        let ip = if settings.port_map { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+        settings.listen.push(address::any_tcp_port(ip));
     }
-    for address in listen_addresses(settings.listen.clone(), true)? {
-        print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
-    }
+    let listeners = listen(&node, &settings.listen, socket.filter(|_| settings.cluster.is_some())).await?;
+    print_listeners(&listeners, &settings.listen, output, print_listening);
     let public = [announced, &print_mapped(&node, output).await?].concat();
     if is_dialed {
         let seeds = settings.cluster.as_ref().map_or(&settings.peers, |cluster| &cluster.config.seeds);
-        loopback::watch(&node, &settings.listen, &public, seeds);
+        loopback::watch(&node, &address::expand(&settings.listen), &public, seeds);
     }
 
     keep(&node, &settings.peers, output)?;
@@ -137,21 +142,21 @@ async fn resolve(mut addresses: Vec<Multiaddr>) -> Result<Vec<Multiaddr>, Failur
 }
 
 /// Listens. Port 0 stands for the last port of the node with this socket, which other members may have as a seed.
-async fn listen(node: &Node, address: &Multiaddr, socket: Option<&Socket>) -> Result<Multiaddr, Failure> {
-    let free = address.socket().filter(|(_, at)| at.port() == 0).zip(socket);
-    if let Some(((transport, at), socket)) = free
-        && let Some(port) = socket.last_port()
-        && let Ok(bound) = node.listen(&transport.at(SocketAddr::new(at.ip(), port))).await
-    {
-        return Ok(bound);
+async fn listen(node: &Node, given: &[Binding], socket: Option<&Socket>) -> Result<Vec<Multiaddr>, Failure> {
+    let mut listeners = Vec::new();
+    for binding in given {
+        let socket = socket.filter(|_| binding.address.socket().is_some_and(|(_, at)| at.port() == 0));
+        let last_port = socket.and_then(Socket::last_port);
+        let bound = listen_again(node, binding, given, last_port).await?;
+        if let Some((socket, port)) = socket.zip(first_port(&bound))
+            && last_port != Some(port)
+            && let Err(error) = socket.note_port(port)
+        {
+            warn(format_args!("cannot note the port for the next start: {error}; pass a fixed port to --listen"));
+        }
+        listeners.extend(bound);
     }
-    let bound = node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-    if let Some(((_, socket), (_, at))) = free.zip(bound.socket())
-        && let Err(error) = socket.note_port(at.port())
-    {
-        warn(format_args!("cannot note the port for the next start: {error}; pass a fixed port to --listen"));
-    }
-    Ok(bound)
+    Ok(listeners)
 }
 
 /// Stays connected to the seeds of a plain node.

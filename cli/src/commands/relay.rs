@@ -31,8 +31,12 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let announced = announced(&args)?;
     let limits = limits::of_flags(&args.limits, BookStorage::Memory)?;
     let websocket = crate::websocket::config(&args.websocket, args.listen.iter().map(|listen| &listen.address))?;
+    let is_new = args.identity.as_ref().is_some_and(|file| !file.exists());
     let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
+    if is_new {
+        warn(format_args!("{} did not exist, so the relay has a new identity and address", file.display()));
+    }
     let terms = match args.allow.len() {
         0 => "It serves anyone for hole punching, and cuts a circuit after 2 minutes or 128 KiB.".to_owned(),
         1 => "It serves 1 peer, without limits.".to_owned(),
@@ -93,8 +97,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
 
 /// Returns the addresses of `--announce`. A host stands for each transport on which the relay listens.
 fn announced(args: &RelayArgs) -> Result<Vec<Multiaddr>, Failure> {
-    let mut listen = Vec::from_iter(args.listen.iter().map(|listen| listen.address.clone()));
-    listen.extend(args.listen.iter().filter(|it| it.adds_quic).filter_map(|it| address::over_quic(&it.address)));
+    let listen = address::expand(&args.listen);
     let has = |transport| listen.iter().any(|address| address.transport() == Some(transport));
     let (mut named, mut twins) = (Vec::new(), Vec::new());
     for (text, address) in args.announce.iter().zip(super::announced(&args.announce, &listen)?) {

@@ -1,5 +1,6 @@
 //! Imports private keys in the formats of other programs.
 
+mod der;
 mod pem;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,7 @@ pub(crate) const MAX_LEN: usize = 1024 * 1024;
 /// Why a file contains no usable identity.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Refusal {
-    /// An identity cannot have this type of key, or not from this format.
+    /// An identity cannot have this type of key.
     KeyType(String),
     /// The key is encrypted with a password. Holds the command that removes it.
     Encrypted(&'static str),
@@ -36,10 +37,7 @@ pub(crate) enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::KeyType(name) => write!(
-                f,
-                "holds a key of type {name}; an identity must be Ed25519, or secp256k1 in libp2p's format or as 32 bytes"
-            ),
+            Self::KeyType(name) => write!(f, "holds a key of type {name}; an identity must be Ed25519 or secp256k1"),
             Self::Encrypted(_) => f.write_str("holds a key that is protected by a password"),
             Self::Public => f.write_str("holds a public key, not the private one"),
             Self::Convertible(_) => f.write_str("holds a key in an unsupported format"),
@@ -58,7 +56,7 @@ impl Refusal {
             Self::Public => "choose the file with the private key",
             Self::Damaged(_) => "copy the whole key again",
             Self::Unknown => {
-                "septa reads libp2p keys (also in base64 or in an IPFS configuration), PKCS#8, OpenSSH, and 32 bytes, raw or in hex"
+                "septa reads libp2p keys (also in base64 or in an IPFS configuration), PKCS#8, SEC1, OpenSSH, and 32 bytes, raw or in hex"
             }
         }
     }
@@ -90,6 +88,11 @@ pub(crate) fn read_as(file: &[u8], raw: KeyType) -> Result<Identity, Refusal> {
     }
 }
 
+/// Whether the file has further private keys after the one that is read.
+pub(crate) fn has_further_keys(file: &[u8]) -> bool {
+    text_file::decode(file).is_ok_and(|text| pem::count_keys(&text) > 1)
+}
+
 /// Reads a binary key. `None` if the bytes are not one.
 fn binary(bytes: &[u8], raw: KeyType) -> Option<Result<Identity, Refusal>> {
     match bytes.len() {
@@ -97,10 +100,11 @@ fn binary(bytes: &[u8], raw: KeyType) -> Option<Result<Identity, Refusal>> {
             KeyType::Ed25519 => Ok(Identity::from_ed25519_seed(key)),
             KeyType::Secp256k1 => Identity::from_secp256k1_bytes(key).map_err(refusal_of),
         }),
-        64 => Some(pair(bytes)),
+        // A secp256k1 key in PKCS#8 has this length too, if it lacks its public key.
+        64 => Some(pair(bytes).or_else(|refusal| der::read(bytes).unwrap_or(Err(refusal)))),
         // A libp2p key begins with the field for its type.
         _ if bytes.first() == Some(&0x08) => Some(Identity::from_protobuf(bytes).map_err(refusal_of)),
-        _ => pem::pkcs8(bytes),
+        _ => der::read(bytes),
     }
 }
 
@@ -129,10 +133,12 @@ fn refusal_of(error: identity::Error) -> Refusal {
     }
 }
 
-/// Reads the key in the configuration of an IPFS node, or in the JSON of js-libp2p.
+/// Reads the key in the configuration of an IPFS node, or in the JSON of js-libp2p or ipfs-cluster.
 fn json(text: &str, raw: KeyType) -> Result<Identity, Refusal> {
     let parsed: serde_json::Value = serde_json::from_str(text).map_err(|error| Refusal::Damaged(error.to_string()))?;
-    let key = ["/Identity/PrivKey", "/PrivKey", "/privKey"].into_iter().find_map(|path| parsed.pointer(path)?.as_str());
+    let key = ["/Identity/PrivKey", "/PrivKey", "/privKey", "/private_key"]
+        .into_iter()
+        .find_map(|path| parsed.pointer(path)?.as_str());
     encoded(key.ok_or(Refusal::Unknown)?, raw)
 }
 
@@ -140,11 +146,14 @@ fn json(text: &str, raw: KeyType) -> Result<Identity, Refusal> {
 fn encoded(text: &str, raw: KeyType) -> Result<Identity, Refusal> {
     let text: Zeroizing<String> = Zeroizing::new(text.split_whitespace().collect());
     let digits = text.strip_prefix("0x").unwrap_or(&text);
-    let bytes = hex(digits).or_else(|| {
+    // A key in hex that was cut to 43 digits would be valid base64.
+    let bytes = if digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        hex(digits)
+    } else {
         let standard: Zeroizing<String> =
             Zeroizing::new(text.trim_end_matches('=').replace('-', "+").replace('_', "/"));
         Base64Unpadded::decode_vec(&standard).ok().map(Zeroizing::new)
-    });
+    };
     bytes.and_then(|bytes| binary(&bytes, raw)).unwrap_or(Err(Refusal::Unknown))
 }
 

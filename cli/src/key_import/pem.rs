@@ -1,26 +1,14 @@
-//! Reads PEM files: PKCS#8 and OpenSSH. Other formats are recognised and refused.
+//! Reads PEM files: PKCS#8, SEC1 and OpenSSH. Other formats are recognised and refused.
 
-use pkcs8::{
-    ObjectIdentifier, PrivateKeyInfoRef, SecretDocument,
-    der::{Decode, asn1::OctetStringRef},
-};
+use base64ct::{Base64, Encoding};
 use septa_core::Identity;
 use ssh_key::PrivateKey;
 use zeroize::Zeroizing;
 
-use super::Refusal;
+use super::{Refusal, der};
 
-/// RFC 8410, section 3.
-const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
-const OTHERS: [(&str, &str); 7] = [
-    ("1.2.840.113549.1.1.1", "RSA"),
-    ("1.2.840.113549.1.1.10", "RSA"),
-    ("1.2.840.10045.2.1", "ECDSA or secp256k1"),
-    ("1.2.840.10040.4.1", "DSA"),
-    ("1.3.101.110", "X25519, which cannot sign"),
-    ("1.3.101.111", "X448, which cannot sign"),
-    ("1.3.101.113", "Ed448"),
-];
+const ENCRYPTED: Refusal =
+    Refusal::Encrypted("remove the password from a copy, and import that: openssl pkey -in KEY -out COPY");
 
 /// Reads the first private key in a PEM file.
 pub(super) fn read(text: &str) -> Result<Identity, Refusal> {
@@ -35,17 +23,18 @@ pub(super) fn read(text: &str) -> Result<Identity, Refusal> {
     };
     let block = whole(block, label).ok_or_else(|| Refusal::Damaged("its end is missing".to_owned()))?;
     match *label {
-        "PRIVATE KEY" => {
-            let damaged = |why: String| Refusal::Damaged(why);
-            let (_, der) = SecretDocument::from_pem(&block).map_err(|error| damaged(error.to_string()))?;
-            pkcs8(der.as_bytes()).unwrap_or_else(|| Err(damaged("it is not PKCS#8".to_owned())))
-        }
+        "ENCRYPTED PRIVATE KEY" => Err(ENCRYPTED),
+        "EC PRIVATE KEY" if block.contains("Proc-Type: 4,ENCRYPTED") => Err(ENCRYPTED),
+        "PRIVATE KEY" | "EC PRIVATE KEY" | "ED25519 PRIVATE KEY" => openssl(&block),
         "OPENSSH PRIVATE KEY" => openssh(&block),
-        "ENCRYPTED PRIVATE KEY" => {
-            Err(Refusal::Encrypted("remove the password from a copy, and import that: openssl pkey -in KEY -out COPY"))
-        }
-        other => Err(Refusal::KeyType(other.trim_end_matches("PRIVATE KEY").trim().replace("EC", "ECDSA"))),
+        other => Err(Refusal::KeyType(other.trim_end_matches("PRIVATE KEY").trim().to_owned())),
     }
+}
+
+/// Counts the private keys in a PEM file.
+pub(super) fn count_keys(text: &str) -> usize {
+    let labels = text.match_indices("-----BEGIN ").filter_map(|(start, _)| label(text.get(start..)?));
+    labels.filter(|label| label.ends_with("PRIVATE KEY")).count()
 }
 
 fn label(block: &str) -> Option<&str> {
@@ -66,18 +55,14 @@ fn whole(block: &str, label: &str) -> Option<Zeroizing<String>> {
     Some(lines)
 }
 
-/// Reads PKCS#8 in DER; `None` if the bytes are something else.
-pub(super) fn pkcs8(der: &[u8]) -> Option<Result<Identity, Refusal>> {
-    let info = PrivateKeyInfoRef::try_from(der).ok()?;
-    let oid = info.algorithm.oid;
-    if oid != ED25519 {
-        let known = OTHERS.iter().find(|(other, _)| ObjectIdentifier::new(other).is_ok_and(|other| other == oid));
-        return Some(Err(Refusal::KeyType(known.map_or_else(|| oid.to_string(), |(_, name)| (*name).to_owned()))));
-    }
-    // RFC 8410, section 7: the key is an octet string within that of PKCS#8.
-    let inner = <&OctetStringRef>::from_der(info.private_key.as_bytes()).ok();
-    let seed = inner.and_then(|inner| <[u8; 32]>::try_from(inner.as_bytes()).ok());
-    Some(seed.map(Identity::from_ed25519_seed).ok_or_else(|| Refusal::Damaged("it is not 32 bytes long".to_owned())))
+/// Reads a block that holds DER. As in OpenSSL, its lines can have any length.
+fn openssl(block: &str) -> Result<Identity, Refusal> {
+    let body = block.split("-----").nth(2).unwrap_or_default();
+    let mut digits = Zeroizing::new(String::with_capacity(body.len()));
+    digits.extend(body.split_whitespace());
+
+    let bytes = Base64::decode_vec(&digits).map(Zeroizing::new).map_err(|error| Refusal::Damaged(error.to_string()))?;
+    der::read(&bytes).unwrap_or_else(|| Err(Refusal::Damaged("it is neither PKCS#8 nor SEC1".to_owned())))
 }
 
 fn openssh(block: &str) -> Result<Identity, Refusal> {

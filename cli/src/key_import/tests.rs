@@ -33,6 +33,7 @@ fn one_key_in_every_format_is_the_same_identity() {
         ("base64 without padding", base64.clone().into_bytes()),
         ("base64 from Windows", utf16),
         ("IPFS configuration", include_bytes!("../../tests/keys/ipfs-config.json").to_vec()),
+        ("ipfs-cluster", format!(r#"{{"id": "{PEER}", "private_key": "{base64}="}}"#).into_bytes()),
         ("libp2p in hex", digits.clone().into_bytes()),
         ("raw seed", bytes(SEED)),
         ("seed in hex", format!("0x{}\n", SEED.to_uppercase()).into_bytes()),
@@ -48,12 +49,39 @@ fn one_key_in_every_format_is_the_same_identity() {
 }
 
 #[test]
+#[cfg(feature = "secp256k1")]
+fn a_secp256k1_key_is_read_in_each_form_that_openssl_writes() {
+    // As `openssl pkey -text` prints it.
+    let scalar = b"ec22927a2a8180228073b8f6b4d0a7998dbf61612a40e80032414e0a0ecd350e";
+    let expected = read_as(scalar, KeyType::Secp256k1).unwrap().peer_id().to_string();
+    let sec1 = include_str!("../../tests/keys/secp256k1.sec1.pem");
+    let mut der = *include_bytes!("../../tests/keys/secp256k1.compressed.der");
+    for (name, file) in [
+        ("SEC1 after its curve", sec1.as_bytes()),
+        ("pasted on one line", sec1.replace('\n', " ").as_bytes()),
+        ("DER", &der),
+        ("DER with -text", &[&der[..], b"Private-Key: (256 bit)\n"].concat()),
+        ("explicit curve", include_bytes!("../../tests/keys/secp256k1.explicit.pem")),
+        ("PKCS#8 with -text", include_bytes!("../../tests/keys/secp256k1.pkcs8.pem")),
+        ("PKCS#8 of 64 bytes", include_bytes!("../../tests/keys/secp256k1.no-public.der")),
+    ] {
+        assert_eq!(peer(file).as_ref(), Ok(&expected), "{name}");
+        assert!(!has_further_keys(file), "{name}");
+    }
+    assert!(has_further_keys(sec1.repeat(2).as_bytes()));
+
+    der[20] ^= 1;
+    assert!(matches!(peer(&der), Err(Refusal::Damaged(_))));
+}
+
+#[test]
 fn keys_of_other_types_are_named() {
     let libp2p = |key_type: u8| [&[8, key_type, 0x12, 32][..], &[1; 32]].concat();
     for (file, name) in [
         (include_bytes!("../../tests/keys/rsa.pkcs8.pem").to_vec(), "RSA"),
         (include_bytes!("../../tests/keys/rsa.pkcs1.pem").to_vec(), "RSA"),
-        (include_bytes!("../../tests/keys/ec.pkcs8.pem").to_vec(), "ECDSA or secp256k1"),
+        (include_bytes!("../../tests/keys/ec.pkcs8.pem").to_vec(), "ECDSA"),
+        (include_bytes!("../../tests/keys/ec.explicit.pem").to_vec(), "ECDSA"),
         (include_bytes!("../../tests/keys/ec.sec1.pem").to_vec(), "ECDSA"),
         (include_bytes!("../../tests/keys/rsa.openssh").to_vec(), "ssh-rsa"),
         (include_bytes!("../../tests/keys/ecdsa.openssh").to_vec(), "ecdsa-sha2-nistp256"),
@@ -69,11 +97,19 @@ fn what_is_no_private_key_is_told_apart() {
     for encrypted in [
         &include_bytes!("../../tests/keys/ed25519.encrypted.pem")[..],
         include_bytes!("../../tests/keys/ed25519.encrypted.openssh"),
+        include_bytes!("../../tests/keys/ed25519.encrypted.der"),
+        include_bytes!("../../tests/keys/secp256k1.encrypted.pem"),
     ] {
         assert!(matches!(peer(encrypted), Err(Refusal::Encrypted(_))));
     }
+    assert!(matches!(peer(include_bytes!("../../tests/keys/ed25519.p12")), Err(Refusal::Convertible(_))));
     let public = [&[8, 1, 0x12, 32][..], &[1; 32]].concat();
-    for public in [&b"ssh-ed25519 AAAA me"[..], include_bytes!("../../tests/keys/ed25519.public.pem"), &public] {
+    for public in [
+        &b"ssh-ed25519 AAAA me"[..],
+        include_bytes!("../../tests/keys/ed25519.public.pem"),
+        include_bytes!("../../tests/keys/ed25519.public.der"),
+        &public,
+    ] {
         assert_eq!(peer(public), Err(Refusal::Public));
     }
     let pem = include_str!("../../tests/keys/ed25519.pkcs8.pem");
@@ -84,7 +120,7 @@ fn what_is_no_private_key_is_told_apart() {
             peer(damaged.as_bytes())
         );
     }
-    for unknown in ["", "notes", "{}", "-----BEGIN DH PARAMETERS-----", "PuTTY", "0x12"] {
+    for unknown in ["", "notes", "{}", "-----BEGIN DH PARAMETERS-----", "PuTTY", "0x12", &SEED[..43]] {
         assert_eq!(peer(unknown.as_bytes()), Err(Refusal::Unknown), "{unknown}");
     }
 }

@@ -7,8 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Maximum number of paths that a message names.
-const MAX_NAMED: usize = 10;
+use crate::short_list;
 
 /// The paths at which a copy differs, relative to it. An empty path is the copy itself.
 #[derive(Default)]
@@ -20,6 +19,11 @@ pub(super) struct Differences {
 }
 
 impl Differences {
+    /// Stands for a copy that cannot be compared.
+    pub(super) fn everything() -> Self {
+        Self { changed: [PathBuf::new()].into(), added: BTreeSet::new() }
+    }
+
     /// Compares two files or folders. Follows no link inside them.
     pub(super) fn between(published: &Path, copy: &Path) -> io::Result<Self> {
         let (mut found, mut pending) = (Self::default(), vec![(PathBuf::new(), published.to_owned(), copy.to_owned())]);
@@ -47,8 +51,7 @@ impl Differences {
 pub(super) fn named(paths: &BTreeSet<PathBuf>) -> String {
     let shown =
         |path: &PathBuf| if path.as_os_str().is_empty() { "all of it".into() } else { path.display().to_string() };
-    let more = (paths.len() > MAX_NAMED).then(|| format!("and {} more", paths.len() - MAX_NAMED));
-    Vec::from_iter(paths.iter().take(MAX_NAMED).map(shown).chain(more)).join(", ")
+    short_list::named(paths.iter().map(shown))
 }
 
 fn is_alike(one: &Metadata, other: &Metadata) -> bool {

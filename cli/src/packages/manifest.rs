@@ -31,10 +31,13 @@ impl Manifest {
     /// Reads the manifest of a package. It is empty if there is none.
     pub(crate) fn of(package: &Path) -> Result<Self, Failure> {
         // Any case counts, so that a folder has the same dependencies on every system.
-        let mut files = package.read_dir().into_iter().flatten().flatten();
-        let Some(file) = files.find(|file| file.file_name().eq_ignore_ascii_case("septa.toml")) else {
-            return Ok(Self::default());
-        };
+        let entries = package.read_dir().into_iter().flatten().flatten();
+        let mut files = entries.filter(|file| file.file_name().eq_ignore_ascii_case("septa.toml"));
+        let Some(file) = files.next() else { return Ok(Self::default()) };
+        if let Some(other) = files.next() {
+            let what = format!("both {} and {} describe the package", file.path().display(), other.path().display());
+            return Err(Failure::new(what, "rename or delete one"));
+        }
         // A named pipe would block for ever.
         if !file.path().is_file() {
             return Err(Failure::new(format_args!("{} is no file", file.path().display()), "replace it with one"));
@@ -58,6 +61,16 @@ impl Manifest {
             tags: labels(packed.keywords()),
             needs: Vec::new(),
         }
+    }
+
+    /// Returns the fields of which [`of_crate`](Self::of_crate) has left out a part.
+    pub(crate) fn shortened_fields(&self, packed: &Crate) -> Vec<&'static str> {
+        let fields = [
+            ("description", self.description.chars().count() < packed.description().chars().count()),
+            ("categories", self.categories.len() < packed.categories().len()),
+            ("keywords", self.tags.len() < packed.keywords().len()),
+        ];
+        fields.into_iter().filter_map(|(name, is_shortened)| is_shortened.then_some(name)).collect()
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod git;
 mod ignore_file;
+mod report;
 mod secrets;
 #[cfg(all(test, unix))]
 mod tests;
@@ -16,8 +17,9 @@ use std::{
 use tempfile::TempDir;
 
 use super::Home;
-use crate::{failure::Failure, output::warn, whole_file};
-use secrets::{Intent, Secret};
+use crate::{failure::Failure, output::warn, secrets::Secret, whole_file};
+use report::Report;
+use secrets::Intent;
 use walk::{Chosen, MAX_ENTRIES, Rules, Walk};
 
 /// Maximum number of links to folders within each other. Ends a loop.
@@ -27,8 +29,7 @@ const MAX_LINK_DEPTH: usize = 8;
 pub(crate) struct Selection {
     /// The place of each in the package, and on this machine.
     pub(crate) files: BTreeMap<PathBuf, PathBuf>,
-    /// Number of files and folders that are left out, and that `--no-ignore` would include.
-    pub(crate) left_out: usize,
+    report: Report,
     /// Whether the user's folder has links, or any entry that is left out.
     needs_staging: bool,
 }
@@ -39,12 +40,13 @@ struct Chooser<'a> {
     /// The repository, or else `root`.
     top: &'a Path,
     rules: Rules,
+    has_git: bool,
     /// What is chosen below `root`.
     chosen: Chosen,
 }
 
 impl Selection {
-    /// Lists the folder `root`, which is canonical. Returns `None` for a file, which is only searched for keys.
+    /// Lists the folder `root`, which is canonical. Returns `None` for a file, which is only searched for secrets.
     pub(crate) fn of(root: &Path, obeys_ignore_files: bool, home: &Home) -> Result<Option<Self>, Failure> {
         home.keep_private(root)?;
         if !root.is_dir() {
@@ -66,15 +68,13 @@ impl Selection {
             chosen = Walk::run(rules, top, root, root)?;
         }
 
-        let chooser = Chooser { home, root, top, rules, chosen };
+        let chooser = Chooser { home, root, top, rules, has_git: git::is_installed(), chosen };
         let omitted = chooser.omitted();
-        let is_ignored =
-            |entry: &&DirEntry| entry.file_type().is_ok_and(|kind| !walk::is_never_published(&entry.path(), kind));
-        let left_out = omitted.iter().filter(is_ignored).count();
-        let mut selection = Self { files: BTreeMap::new(), left_out, needs_staging: !omitted.is_empty() };
+        let report = chooser.report_absent(&omitted);
+        let mut selection = Self { files: BTreeMap::new(), report, needs_staging: !omitted.is_empty() };
         chooser.add(root, Path::new(""), 0, &mut selection)?;
         if selection.files.values().all(|source| is_folder(source)) {
-            if selection.left_out > 0 && obeys_ignore_files {
+            if !selection.report.left_out.is_empty() {
                 let what = format!("everything in {} is hidden or ignored", root.display());
                 return Err(Failure::new(what, "add --no-ignore to publish it anyway"));
             }
@@ -85,6 +85,11 @@ impl Selection {
             warn(what);
         }
         Ok(Some(selection))
+    }
+
+    /// Names the files that the user may not expect the package to have, or to lack.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.report.warnings()
     }
 
     /// Puts the files into a folder of their own, unless the user's has exactly these.
@@ -133,10 +138,12 @@ impl Chooser<'_> {
             if !is_folder(leaf) {
                 let intent = match self.rules {
                     Rules::None => Intent::Forced,
-                    _ if chosen.tracked.contains(leaf) => Intent::Listed,
+                    _ if chosen.tracked.contains(leaf) && !chosen.modified.contains(leaf) => Intent::Listed,
+                    _ if chosen.named.contains(leaf) => Intent::Named,
                     _ => Intent::Unknown,
                 };
                 secrets::check(leaf, &name, intent, |secret| self.advice(leaf, secret))?;
+                self.report_status(chosen, leaf, &name, &mut to.report);
             }
             to.files.insert(name, leaf.clone());
         }
@@ -153,20 +160,58 @@ impl Chooser<'_> {
         }
         self.home.keep_private(&target)?;
         to.needs_staging = true;
+        if !target.starts_with(self.root) {
+            to.report.outer_links.insert(name.into());
+        }
 
         let project = if self.rules == Rules::Folder { self.root } else { self.top };
         if !target.starts_with(project) || !self.add(&target, name, depth + 1, to)? {
-            return Err(refusal("leads to a file that is ignored, or outside the project"));
+            return Err(refusal("leads to a file that is ignored, hidden, or outside the project"));
         }
         Ok(())
     }
 
-    /// Returns the narrowest way to publish a file that holds a key.
+    /// Returns the narrowest way to publish a file that holds a secret.
     fn advice(&self, file: &Path, secret: Secret) -> String {
-        let is_enough = self.rules == Rules::Repository && secret.can_be_listed();
+        let is_enough = self.rules == Rules::Repository && Intent::Listed.allows(secret);
         match git::add_command(self.top, file).filter(|_| is_enough) {
             Some(command) => format!("move it away, or if it is no secret, track it: {command}"),
+            None if Intent::Named.allows(secret) => {
+                let name = file.file_name().unwrap_or_default().display();
+                format!("move it away, or if it is no secret, add the line !{name} to a .gitignore beside it")
+            }
             None => "move it away, or add --no-ignore, which also publishes all hidden and ignored files".to_owned(),
+        }
+    }
+
+    /// Notes a file that git does not have as it is published.
+    fn report_status(&self, chosen: &Chosen, file: &Path, name: &Path, report: &mut Report) {
+        if self.rules != Rules::Repository {
+            return;
+        }
+        if chosen.modified.contains(file) {
+            report.modified.insert(name.into());
+        } else if self.has_git && !chosen.tracked.contains(file) {
+            report.untracked.insert(name.into());
+        } else if !self.has_git && name.iter().any(|part| part.as_encoded_bytes().starts_with(b".")) {
+            report.unchecked.insert(name.into());
+        }
+    }
+
+    /// Begins a report with the entries that the package lacks.
+    fn report_absent(&self, omitted: &[DirEntry]) -> Report {
+        let name = |path: &Path| Some(path.strip_prefix(self.root).ok()?.to_owned());
+        let is_ignored = |entry: &&DirEntry| {
+            self.rules != Rules::None
+                && entry.file_type().is_ok_and(|kind| !walk::is_never_published(&entry.path(), kind))
+        };
+        // Git tracks a folder only as a submodule.
+        let is_missing =
+            |path: &&PathBuf| path.symlink_metadata().map_or(true, |found| found.is_dir() && is_empty(path));
+        Report {
+            left_out: omitted.iter().filter(is_ignored).filter_map(|entry| name(&entry.path())).collect(),
+            missing: self.chosen.tracked.iter().filter(is_missing).filter_map(|path| name(path)).collect(),
+            ..Report::default()
         }
     }
 
@@ -180,15 +225,20 @@ impl Chooser<'_> {
 }
 
 fn check_file(path: &Path, obeys_ignore_files: bool) -> Result<(), Failure> {
+    let unless_forced = |intent| if obeys_ignore_files { intent } else { Intent::Forced };
     if path.extension().is_some_and(|ending| ending == "crate") {
-        secrets::check_crate(path, if obeys_ignore_files { Intent::Listed } else { Intent::Forced })
-    } else {
-        let intent = if obeys_ignore_files { Intent::Unknown } else { Intent::Forced };
-        secrets::check(path, path, intent, |_| "name another file, or add --no-ignore to publish it anyway".to_owned())
+        return secrets::check_crate(path, unless_forced(Intent::Listed));
     }
+    secrets::check_archive(path, unless_forced(Intent::Archived))?;
+    let advice = |_| "name another file, or add --no-ignore to publish it anyway".to_owned();
+    secrets::check(path, path, unless_forced(Intent::Named), advice)
 }
 
 /// False for a link to a folder.
 fn is_folder(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|found| found.is_dir())
+}
+
+fn is_empty(folder: &Path) -> bool {
+    folder.read_dir().is_ok_and(|mut entries| entries.next().is_none())
 }

@@ -21,7 +21,7 @@ pub(crate) fn settings_file(data: &[u8]) {
     }
     Failure::settings(mistakes).mistakes().iter().for_each(assert_short);
     for value in entries.iter().flat_map(|entry| &entry.values).map(|value| value.to_string_lossy()) {
-        let _ = (quantity::bytes(&value), quantity::seconds(&value), address::to_listen(&value));
+        let _ = (quantity::bytes(&value), quantity::seconds(&value), address::to_listen_on_both(&value));
         if let Ok(seed) = address::of_seed(&value) {
             assert_eq!(address::of_seed(&seed.to_string()), Ok(seed), "a printed seed means the same");
         }

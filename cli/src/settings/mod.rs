@@ -75,7 +75,7 @@ pub(crate) struct Stateless {
     pub(crate) cluster: Option<ClusterSettings>,
     /// The seeds of a plain node, to which it stays connected.
     pub(crate) peers: Vec<Multiaddr>,
-    pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) listen: Vec<address::Binding>,
     pub(crate) port_map: bool,
     pub(crate) limits: node::Config,
     pub(crate) websocket: websocket::Config,
@@ -113,7 +113,7 @@ pub(crate) fn of_command(flags: NodeFlags) -> Result<(Options, Option<Congestion
     // The home folder would remember the cluster's key, and the node would take a member's port.
     layers.reject("cluster", "these are the settings of a cluster; packages need their own");
     let mut options = packages::options(&mut layers, true);
-    options.websocket = websocket(&mut layers, &options.listen);
+    options.websocket = websocket(&mut layers, &address::expand(&options.listen));
     let congestion = layers.one("congestion", congestion::parse);
     layers.finish().map(|()| (options, congestion))
 }
@@ -137,9 +137,10 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
         Role::Packages(options) => (&options.listen, &mut options.websocket),
         Role::Stateless(settings) => (&settings.listen, &mut settings.websocket),
     };
-    *config = websocket(&mut layers, listen);
+    let listen = address::expand(listen);
+    *config = websocket(&mut layers, &listen);
     let settings = Settings {
-        announce: layers.list("announce", |text| announced(text, listen)),
+        announce: layers.list("announce", |text| announced(text, &listen)),
         role,
         congestion: layers.one("congestion", congestion::parse),
         socket: layers.path("socket", Socket::check),
@@ -181,7 +182,7 @@ fn role(layers: &mut Layers) -> Role {
     Role::Stateless(Box::new(Stateless {
         cluster,
         peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
-        listen: layers.list("listen", address::to_listen),
+        listen: layers.list("listen", address::to_listen_on_both),
         port_map: layers.one("port-map", packages::switch).unwrap_or_default(),
         websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),

@@ -25,9 +25,9 @@ pub(super) fn home(layers: &mut Layers) -> Option<Home> {
 }
 
 pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
-    let listen = layers.list("listen", address::to_listen);
+    let listen = layers.list("listen", address::to_listen_on_both);
     let is_local =
-        !listen.is_empty() && listen.iter().filter_map(|at| at.socket()).all(|(_, at)| at.ip().is_loopback());
+        !listen.is_empty() && listen.iter().filter_map(|it| it.address.socket()).all(|(_, at)| at.ip().is_loopback());
     Options {
         home: home(layers).unwrap_or_else(|| {
             layers.mistakes.push("this user has no home folder; pass --home FOLDER".to_owned());

@@ -105,7 +105,7 @@ fn a_connection_is_replaced(firewall: &Firewall) {
 }
 
 fn a_ping_continues(firewall: &Firewall) {
-    let listener = firewall.host(&["listen", "--listen", "10.9.2.1:4001", "--listen", "quic://10.9.2.1:4002"]);
+    let listener = firewall.host(&["listen", "--listen", "tcp://10.9.2.1:4001", "--listen", "quic://10.9.2.1:4002"]);
     let line = listener.stdout.find(&firewall.blocked());
     let ping = firewall.guest(&["ping", last_word(&line), "--count", "1000", "--interval", "100ms"]);
     ping.stdout.find("ping 4:");

@@ -201,6 +201,9 @@ fn a_book_keeps_peers_between_runs() {
     let mut dialer = Listen::start(&["--book", &book]);
     let states = dialer.states_until("established");
     assert!(address.ends_with(states[0]["peer"].as_str().expect("a peer id")));
+    // The first dial starts with the node, and its events are printed all the same.
+    assert_eq!(Vec::from_iter(states.iter().map(|state| &state["state"])), ["connecting", "established"]);
+    dialer.after("identified ");
     dialer.terminate();
 
     // What cannot be read is not lost, and the node says so.

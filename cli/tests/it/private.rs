@@ -85,3 +85,30 @@ fn a_secp256k1_key_is_created_imported_and_used() {
     let error = failure(&["id", "import", &created, "--type", "ed25519", "--out", &refused]);
     assert!(error.contains("of type Secp256k1"), "{error}");
 }
+
+#[test]
+#[cfg(feature = "secp256k1")]
+fn an_import_warns_only_if_it_guesses_the_type() {
+    let folder = Folder::new("guessed-type");
+    let [raw, typed, guessed, copy] = ["raw", "typed", "guessed", "copy"].map(|name| folder.file(name));
+    fs::write(&raw, "5c".repeat(32)).unwrap();
+    let exact = septa(&["id", "import", &raw, "--type", "secp256k1", "--out", &typed]);
+    assert_eq!(stderr(&exact), "");
+    assert_eq!(stderr(&septa(&["id", "import", &typed, "--out", &copy])), "");
+
+    let guess = septa(&["id", "import", &raw, "--out", &guessed]);
+    assert!(guess.status.success() && stdout(&guess).starts_with("12D3KooW"), "{guess:?}");
+    let warning = stderr(&guess);
+    assert!(warning.contains(stdout(&exact).trim()) && warning.contains("--type secp256k1"), "{warning}");
+}
+
+#[test]
+fn a_note_after_a_swarm_key_is_ignored_with_a_warning() {
+    let folder = Folder::new("swarm-note");
+    let key = new_key(&folder, "swarm.key");
+    let listen = Listen::start(&["--swarm-key", &key]);
+    fs::write(&key, fs::read_to_string(&key).unwrap() + "added in May\n").unwrap();
+
+    let output = septa(&["identify", &listen.address, "--swarm-key", &key]);
+    assert!(output.status.success() && stderr(&output).contains("has data after"), "{output:?}");
+}

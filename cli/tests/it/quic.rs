@@ -106,3 +106,22 @@ fn a_relay_whose_udp_port_is_taken_says_so_and_goes_on_with_tcp() {
     assert!(errors.line().ends_with("only TCP is used there"));
     assert!(septa(&["ping", &lines.after("LISTENING "), "--count", "1"]).status.success());
 }
+
+#[test]
+fn an_address_without_a_transport_also_opens_quic() {
+    let folder = Folder::new("both-transports");
+    assert!(septa(&["key", "new", "--out", &folder.file("key")]).status.success());
+    let lines = ["listen", "dht provide name:a --network test --no-mdns", "node --cluster shop --key-file key"];
+    for line in lines.into_iter().chain(cfg!(unix).then_some("node --home home")) {
+        let (mut events, pipe) = Reader::new();
+        let mut command = command(&Vec::from_iter(line.split(' ')));
+        command.args(["--json", "--listen", "127.0.0.1:0"]).current_dir(folder.file(""));
+        let _process = Running::start(command.stdout(pipe));
+
+        assert_eq!(json_lines(&events.line())[0]["event"], "listening", "{line}");
+        let added = json_lines(&events.line()).remove(0);
+        assert_eq!(added["event"], "quic", "{line}");
+        let reached = septa(&["identify", added["address"].as_str().unwrap(), "--json"]);
+        assert_eq!(json_lines(&stdout(&reached))[0]["transport"], "quic", "{line}");
+    }
+}

@@ -169,7 +169,7 @@ fn a_file_that_holds_something_else_is_not_overwritten() {
     let key = septa_core::Identity::from_ed25519_seed([7; 32]).to_protobuf();
     let key_file = file("node.key", "");
     fs::write(&key_file, &key).unwrap();
-    let plan = file("mine.plan", "scenario nat\nseed 3\n");
+    let plan = file("mine.plan", "# From CI, seed 3\nscenario nat\nseed 3\n");
     let comments = file("comments", "# listen = 4001\n\n# peers = 9\n");
     for (option, target) in [
         ("--save-plan", &comments),

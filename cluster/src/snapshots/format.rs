@@ -16,6 +16,11 @@ pub(crate) const DAMAGED: Defect =
 pub(crate) const OTHER_KEY: Defect = "was saved by a cluster with another key; give each cluster its own store and move \
     it there, or if that key was this cluster's, start a member with it as its second key";
 
+pub(super) const OTHER_NAME: Defect =
+    "belongs to a cluster of another name; check the name, and give each cluster its own store";
+
+const LATER_VERSION: Defect = "has the format of a later version; update this instance";
+
 pub(crate) fn cluster_hash(name: &str) -> [u8; 32] {
     Sha256::new_with_prefix(MAGIC).chain_update(name).finalize().into()
 }
@@ -25,14 +30,17 @@ pub(crate) fn seal(cluster: &[u8; 32], entries: &[u8]) -> Vec<u8> {
     [&head, entries, &Sha256::new_with_prefix(&head).chain_update(entries).finalize()].concat()
 }
 
+/// Returns the hash of the cluster's name, without checking the snapshot.
+pub(super) fn cluster_of(snapshot: &[u8]) -> Option<&[u8; 32]> {
+    snapshot.strip_prefix(MAGIC)?.strip_prefix(&[VERSION])?.first_chunk()
+}
+
 /// Returns the entries.
 pub(crate) fn open<'s>(cluster: &[u8; 32], snapshot: &'s [u8]) -> Result<&'s [u8], Defect> {
     let (content, hash) = snapshot.split_last_chunk::<32>().ok_or(DAMAGED)?;
     match content.strip_prefix(MAGIC).filter(|_| *Sha256::digest(content) == *hash).and_then(<[u8]>::split_first) {
         None => Err(DAMAGED),
-        Some((&VERSION, rest)) => rest
-            .strip_prefix(cluster)
-            .ok_or("belongs to a cluster of another name; check the name, and give each cluster its own store"),
-        Some(_) => Err("has the format of a later version; update this instance"),
+        Some((&VERSION, rest)) => rest.strip_prefix(cluster).ok_or(OTHER_NAME),
+        Some(_) => Err(LATER_VERSION),
     }
 }

@@ -37,6 +37,12 @@ impl Versions {
         other.0.iter().all(|&(id, stamp)| self.has(id, stamp))
     }
 
+    /// Counts the values in `entries` that these writes neither include, overwrite nor delete.
+    pub(crate) fn count_missing_values(&self, entries: &[u8]) -> usize {
+        let values = decode(entries).map_while(Result::ok).filter(|(_, write)| matches!(write, Write::Set { .. }));
+        values.filter(|(stamp, write)| !self.has(write.id(), *stamp)).count()
+    }
+
     pub(super) fn are_in(&self, map: &Map) -> bool {
         self.0.iter().all(|&(id, stamp)| map.stamp(id) >= Some(stamp))
     }

@@ -56,7 +56,10 @@ impl Watermarks {
     }
 }
 
-/// The policy for sending to a full queue.
+/// The policy for sending to a full queue. Set it in `config.when_full` of [`ChannelOptions`](super::ChannelOptions).
+///
+/// The queue fills only after the stream's window has, so a peer that pauses still gets many old messages. To send only
+/// the latest state, skip an update while the channel's [`stats`](super::OutboxStats) show a backlog for the peer.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum WhenFull {
     /// The sender waits, or learns that it would have to.

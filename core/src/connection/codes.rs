@@ -76,7 +76,7 @@ pub mod stream {
     /// Explains `code` as sent by the peer, if it is known.
     pub(crate) fn meaning(code: u32) -> Option<&'static str> {
         Some(match code {
-            NEGOTIATION_FAILED => "it does not support the protocol",
+            NEGOTIATION_FAILED => "the negotiation of the protocol has timed out or failed at its end",
             RESOURCE_LIMIT => "the peer's limit of streams or memory is reached",
             RATE_LIMITED => "too many requests in too short a time",
             PROTOCOL_VIOLATION => "this node broke the rules of the protocol on the stream",

@@ -121,7 +121,7 @@ pub struct Config {
     /// a connection slot by sending its handshake slowly or never. Default: 10 s.
     pub upgrade_timeout: Duration,
     /// Longest time for multistream-select on one stream. Stops a peer that holds a stream slot without using it.
-    /// Default: 10 s.
+    /// A request of this node waits for its own timeout instead. Default: 10 s.
     pub negotiation_timeout: Duration,
     /// How long the streams of a [retiring](super::Connection::retire) connection can carry no data before it closes.
     /// Stops an endless stream from keeping a connection that another one has replaced. Detected at most a quarter of

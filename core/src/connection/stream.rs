@@ -211,6 +211,14 @@ impl Stream<'_> {
         }
     }
 
+    /// Lifts the negotiation timeout until the stream is released, for an owner that has a timeout of its own.
+    #[doc(hidden)]
+    pub fn use_own_timeout(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.has_own_timeout = true;
+        }
+    }
+
     /// Undoes [`hold`](Self::hold).
     #[doc(hidden)]
     pub fn unhold(&mut self) {
@@ -295,6 +303,22 @@ impl Stream<'_> {
     pub fn excuse_input(&mut self) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
             entry.is_input_excused = true;
+        }
+    }
+
+    /// Makes the release count the input as unread, because a part of it is left in the buffer of a binding.
+    #[doc(hidden)]
+    pub fn note_buffered_input(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.has_buffered_input = true;
+        }
+    }
+
+    /// Keeps the release from reporting lost output. Unlike after a reset, unread input is still reported.
+    #[doc(hidden)]
+    pub fn cancel_output(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.best_effort_from = Some(0);
         }
     }
 

@@ -8,7 +8,10 @@
 use core::{mem, time::Duration};
 
 use super::{Connection, Timer, mux::Mux, phase::Phase};
-use crate::{link::Silence, yamux::BACKLOG};
+use crate::{
+    link::Silence,
+    yamux::{BACKLOG, Outstanding},
+};
 
 /// Time between two checks. Silence is counted in checks, so that a pause of this process does not count.
 const TICK: Duration = Duration::from_secs(1);
@@ -43,6 +46,8 @@ pub(super) struct Watchdog {
     has_pinged: bool,
     /// Whether input has ended a silence, but no acknowledgement has followed.
     may_be_one_way: bool,
+    /// Whether the last sign of life has left output of the application unconfirmed, without a ping.
+    has_unconfirmed: bool,
     quiet_ticks: u8,
     checked: Counts,
     /// Bytes that had been sent when it was last idle.
@@ -149,9 +154,34 @@ impl Connection {
         }
     }
 
+    /// Pings for output that only a pong can confirm, so that a later break does not report it as undelivered.
+    ///
+    /// The ping for silence does the same, but never comes if the connection stays busy or has no stream left.
+    fn confirm_output(&mut self) {
+        let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
+        let was_unconfirmed = mem::take(&mut reporting.watchdog.has_unconfirmed);
+        if !streams.session.yamux().is_some_and(|session| session.can_confirm()) {
+            return;
+        }
+        let outstanding = streams.outstanding().max(streams.outstanding_responses());
+        if outstanding != Outstanding::Unconfirmed {
+            return;
+        }
+
+        if was_unconfirmed || streams.session.stream_count() == 0 {
+            streams.session.ping_early();
+        } else {
+            reporting.watchdog.has_unconfirmed = true;
+        }
+    }
+
     pub(super) fn watchdog_timed_out(&mut self) {
         let counts = self.counts();
         let is_alive = self.has_sign_of_life(counts);
+        if is_alive {
+            self.confirm_output();
+        }
+
         let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
         let watchdog = &mut reporting.watchdog;
         let session = &mut streams.session;

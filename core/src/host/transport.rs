@@ -181,6 +181,12 @@ impl Transport for Host {
         }
     }
 
+    fn use_own_timeout(&mut self, stream: StreamId) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.use_own_timeout();
+        }
+    }
+
     fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>> {
         match self.stream(stream).and_then(|stream| stream.protocol().cloned()) {
             Some(protocol) => Poll::Ready(Ok(protocol)),

@@ -182,6 +182,10 @@ pub trait Transport {
     #[doc(hidden)]
     fn set_best_effort(&mut self, _stream: StreamId, _is_best_effort: bool) {}
 
+    /// Calls [`Stream::use_own_timeout`](crate::connection::Stream::use_own_timeout).
+    #[doc(hidden)]
+    fn use_own_timeout(&mut self, _stream: StreamId) {}
+
     /// Polls for the protocol of a stream.
     fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>>;
 

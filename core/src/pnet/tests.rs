@@ -82,6 +82,21 @@ fn a_key_is_read_as_people_save_it() {
 }
 
 #[test]
+fn data_after_the_key_is_ignored_as_in_kubo() {
+    let saved = SwarmKey::from_bytes(KEY).to_saved();
+    let base64 = format!("/key/swarm/psk/1.0.0/\n/base64/\n{}Cgo", "CgoK".repeat(10));
+    let binary = [&b"/key/swarm/psk/1.0.0/\n/bin/\n"[..], &KEY].concat();
+    for start in [saved.trim().as_bytes(), base64.as_bytes(), &binary] {
+        assert!(!SwarmKey::has_trailing_data(&[start, b"\r\n"].concat()));
+        for rest in [&b"\n# B\xfcro\n"[..], b"$ ", b"12345"] {
+            let file = [start, rest].concat();
+            assert_eq!(SwarmKey::from_saved(&file).unwrap().to_saved(), saved, "{file:?}");
+            assert!(SwarmKey::has_trailing_data(&file), "{file:?}");
+        }
+    }
+}
+
+#[test]
 fn a_damaged_file_gives_no_key() {
     let text = SwarmKey::from_bytes(KEY).to_saved();
     let binary = [&b"/key/swarm/psk/1.0.0/\n/bin/\n"[..], &[0xa7; 32]].concat();
@@ -89,9 +104,8 @@ fn a_damaged_file_gives_no_key() {
         for len in 0..file.len() {
             assert!(SwarmKey::from_saved(&file[..len]).is_err(), "cut at {len}");
         }
-        assert!(SwarmKey::from_saved(&[file, b"00"].concat()).is_err());
     }
-    for other in [text.replace("1.0.0", "2.0.0"), text.replace("base16", "base64"), "p".repeat(32)] {
+    for other in [text.replace("1.0.0", "2.0.0"), text.replace("0a\n", "\nadded in May"), "p".repeat(32)] {
         assert!(other.parse::<SwarmKey>().is_err(), "{other}");
     }
 }

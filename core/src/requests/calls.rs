@@ -13,6 +13,7 @@ use crate::{
     Instant, PeerId,
     channel::rpc::RequestId,
     collections::OrdMap,
+    grace::Grace,
     machine::Deadlines,
     metrics::{Histogram, Metrics, Tally},
     stream_id::StreamId,
@@ -35,6 +36,7 @@ pub(super) struct Call {
     pub(super) peer: PeerId,
     pub(super) began: Instant,
     pub(super) deadline: Instant,
+    pub(super) grace: Grace,
     /// Kept until the end, since the peer may turn the request away.
     pub(super) body: Bytes,
     /// Whether the application has asked for a dial with it.

@@ -23,6 +23,7 @@ use crate::{
     },
     collections::OrdMap,
     connection::codes::stream::NO_ERROR,
+    grace::Grace,
     machine::{Deadlines, Io, Obstacle, UniqueQueue},
     node::{self, MessageCounts},
     stream_id::StreamId,
@@ -69,7 +70,8 @@ impl Client {
         }
         let body = body.to_bytes();
         let deadline = now.saturating_add(timeout);
-        let id = self.calls.begin(Call { peer, began: now, deadline, body, is_dial_explicit, sent: None, span });
+        let grace = Grace::default();
+        let id = self.calls.begin(Call { peer, began: now, deadline, grace, body, is_dial_explicit, sent: None, span });
 
         let to = self.peers.entry(peer).or_default();
         to.waiting.insert(id);
@@ -122,12 +124,12 @@ impl Client {
     /// Ends a request without a result, and tells the peer if it was sent.
     pub(super) fn cancel(&mut self, id: OutboundId) {
         if let Some(call) = self.calls.remove(id, Ok("cancelled")) {
-            self.withdraw(id, call);
+            self.withdraw(id, call, rpc::Client::cancel);
         }
     }
 
-    /// Takes a request that has ended out of its queue or its stream.
-    fn withdraw(&mut self, id: OutboundId, Call { peer, sent, .. }: Call) {
+    /// Takes a request that has ended out of its queue or its stream. `end` ends it on a multiplexed stream.
+    fn withdraw(&mut self, id: OutboundId, Call { peer, sent, .. }: Call, end: fn(&mut rpc::Client, rpc::RequestId)) {
         let Some((stream, number)) = sent else {
             if let Some(peer) = self.peers.get_mut(&peer) {
                 peer.waiting.remove(&id);
@@ -136,7 +138,7 @@ impl Client {
         };
         if let (Some((_, Outbound::Multiplexed(shared))), Some(number)) = (self.streams.get_mut(&stream), number) {
             shared.calls.remove(&number);
-            shared.client.cancel(number);
+            end(&mut shared.client, number);
         }
         self.due_streams.push(stream);
     }
@@ -261,9 +263,10 @@ impl Client {
         if let Some(replaced) = peer.current.take_if(|current| !io.transport.takes_streams(current.connection)) {
             self.due_streams.push(replaced);
         }
-        if mem::take(&mut peer.is_changed) && peer.current.is_some() {
-            // Only for the further changes that this asks for.
-            io.connection_to(id);
+        if mem::take(&mut peer.is_changed)
+            && let Some(replaced) = peer.current.take_if(|current| io.successor(id, current.connection).is_some())
+        {
+            self.due_streams.push(replaced);
         }
     }
 
@@ -279,6 +282,7 @@ impl Client {
                 return None;
             };
             io.transport.set_best_effort(stream, true);
+            io.transport.use_own_timeout(stream);
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
             let shared = Multiplexed::new(client, takes_contexts);
@@ -300,8 +304,9 @@ impl Client {
         while shared.client.is_ready() {
             let id = peer.waiting.pop_first()?;
             let call = self.calls.open.get_mut(&id)?;
-            let timeout = call.deadline.saturating_duration_since(io.now);
-            let number = shared.client.request_in(call.span.context(propagator), io.now, &call.body, timeout).ok()?;
+            let context = call.span.context(propagator);
+            // Its deadline is kept here.
+            let number = shared.client.request_in(context, io.now, &call.body, Duration::MAX).ok()?;
             shared.calls.insert(number, id);
             shared.uncounted = shared.uncounted.saturating_add(1);
             call.sent = Some((stream, Some(number)));
@@ -338,6 +343,7 @@ impl Client {
             };
             // A request is sent again or fails with its own error, so the node has no loss to report.
             io.transport.set_best_effort(stream, true);
+            io.transport.use_own_timeout(stream);
 
             // Its length was checked, and its deadline is kept here.
             let mut requester = Requester::new(&setup.options.config, io.now, &call.body, Duration::MAX).ok()?;
@@ -446,13 +452,19 @@ impl Client {
         if let Some((stream, _)) = self.calls.open.get(&id).and_then(|call| call.sent) {
             self.drive_stream(io, setup, stream);
         }
-        let Some(call) = self.calls.open.get(&id) else { return };
+        let Some(call) = self.calls.open.get_mut(&id) else { return };
+        if call.sent.is_some()
+            && let Some(later) = call.grace.extend(call.deadline, io.now)
+        {
+            return self.calls.deadlines.set(id, later);
+        }
+
         let error = match self.peers.get(&call.peer) {
             Some(peer) if call.sent.is_none() => peer.error_of_waiting(call, io.transport.status(&call.peer)),
             _ => RequestError::TimedOut { peer: call.peer },
         };
         if let Some(call) = self.calls.finish(io.now, id, Err(error)) {
-            self.withdraw(id, call);
+            self.withdraw(id, call, rpc::Client::time_out);
         }
     }
 

@@ -45,7 +45,7 @@ pub enum RequestError {
     },
     /// Too many callers already wait for this peer; see [`Config::max_waiting`](rpc::Config::max_waiting). Nothing
     /// was sent.
-    #[error("too many callers are waiting for their turn to send {peer} a request")]
+    #[error("too many callers are waiting for their turn to send {peer} a request; {}", self.advice())]
     TooManyWaiting {
         /// The peer.
         peer: PeerId,
@@ -70,6 +70,8 @@ pub enum RequestError {
         peer: PeerId,
     },
     /// The response did not arrive before the deadline. The peer may or may not have acted on the request.
+    ///
+    /// If this node did not run at the deadline, it has waited up to 0.5 s longer, to read what had arrived.
     #[error("{peer} did not answer in time")]
     TimedOut {
         /// The peer.
@@ -212,6 +214,7 @@ impl RequestError {
 
 crate::error_hints!(RequestError {
     Self::TooLong { .. } => TooLong::ADVICE,
+    Self::TooManyWaiting { .. } => "send fewer at once: by default, 4096 can wait (`max_waiting` in Rust)",
     Self::ToSelf { .. } => "answer within the program",
     Self::CannotConnect { cause, .. } => cause.hint()?,
     Self::CircuitOpen { retry_in, .. } => format_args!("try again in {retry_in:?}"),

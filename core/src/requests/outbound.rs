@@ -91,7 +91,7 @@ impl Multiplexed {
         Self { client, calls: OrdMap::new(), takes_contexts, uncounted: 0, sharing: None }
     }
 
-    /// Writes requests, reads responses and handles timeouts. A stream that is not current ends once it is idle.
+    /// Writes requests and reads responses. A stream that is not current ends once it is idle.
     pub(super) fn drive(
         &mut self,
         io: &mut Io<'_>,
@@ -136,7 +136,6 @@ impl Multiplexed {
                 return Next::Release(Some(PROTOCOL_VIOLATION));
             }
         }
-        self.client.handle_timeout(io.now);
         self.deliver(peer, None, finish);
         let is_current = is_current && !self.is_going_away();
         if self.client.write_to(io.transport, stream).is_ready() && !is_current && self.calls.is_empty() {

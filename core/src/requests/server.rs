@@ -18,12 +18,13 @@ use crate::{
     channel::{
         Payload,
         rpc::{
-            AnswerError, RequestId, ServerStats,
+            AnswerError, RequestId, ServerStats, TOO_LONG_REASON,
             answering::{Mode, RequestStream, Scheduler, Wake},
         },
     },
     collections::{OrdMap, OrdSet},
     connection::codes::stream::NO_ERROR,
+    grace::Grace,
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
     stream_id::StreamId,
@@ -70,6 +71,7 @@ struct Inbound {
     awaited: OrdMap<RequestId, InboundId>,
     /// Once the stream has ended gracefully: until when its last responses are written.
     flush_until: Option<Instant>,
+    flush_grace: Grace,
     /// The end of a delay for the peer's rate, in which the stream is not read.
     not_before: Option<Instant>,
     /// Set while responses wait for the stream.
@@ -184,13 +186,15 @@ impl Server {
             self.due.push(taken.stream);
         }
 
+        // A shared stream must end a request as an exchange would, which has no place for a reason.
+        let fallback = if answer.is_ok() && !is_shared { TOO_LONG_REASON } else { DROPPED };
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
                 Err(reason) => requests.refuse(taken.id, code.as_deref().unwrap_or(reason), wake),
             };
             if answered.is_err() {
-                let _ = requests.refuse(taken.id, DROPPED, wake);
+                let _ = requests.refuse(taken.id, fallback, wake);
             }
             answered
         });
@@ -352,6 +356,7 @@ impl Inbound {
             requests,
             awaited: OrdMap::new(),
             flush_until: None,
+            flush_grace: Grace::default(),
             not_before,
             hold: Hold::default(),
             has_response: false,

@@ -40,6 +40,16 @@ enum Delivery {
     Writable(End),
 }
 
+impl Delivery {
+    fn host(&self) -> usize {
+        match self {
+            Self::Connected { listener, .. } => *listener,
+            Self::Refused { dialer } => dialer.0,
+            Self::Data(end, _) | Self::Eof(end) | Self::Reset(end) | Self::Writable(end) => end.0,
+        }
+    }
+}
+
 /// Random failures of sockets.
 #[derive(Clone, Copy, Default, Debug)]
 #[doc(alias = "Faults")]
@@ -69,6 +79,9 @@ pub struct Net {
     /// Sockets that the loops hold, connecting ones included.
     pub sockets: Vec<End>,
     buffer: Vec<u8>,
+    /// The host that does not run, and the input that waits for it.
+    stalled: Option<usize>,
+    unread: Vec<Delivery>,
 }
 
 /// Returns the address at which a host listens.
@@ -107,6 +120,8 @@ impl Net {
             others: BTreeMap::new(),
             sockets: Vec::new(),
             buffer: vec![0; TRANSMIT_BUFFER],
+            stalled: None,
+            unread: Vec::new(),
         }
     }
 
@@ -126,7 +141,7 @@ impl Net {
                 return true;
             }
             self.settle();
-            let timers = self.hosts.iter().filter_map(Host::poll_timeout).min();
+            let timers = self.running().filter_map(|host| self.hosts[host].poll_timeout()).min();
             let delivery = self.arrivals.keys().next().map(|(at, _)| *at);
             let Some(next) = timers.into_iter().chain(delivery).min().filter(|next| *next <= end) else {
                 self.now = self.now.max(end);
@@ -134,8 +149,8 @@ impl Net {
             };
             self.now = self.now.max(next);
             self.deliver();
-            for host in &mut self.hosts {
-                host.handle_timeout(self.now);
+            for host in self.running() {
+                self.hosts[host].handle_timeout(self.now);
             }
         }
     }
@@ -145,9 +160,30 @@ impl Net {
         self.run(time, |_| false);
     }
 
+    /// Lets time pass for all hosts but one. That one then fires its timers before it reads its sockets.
+    #[cfg(test)]
+    pub(crate) fn stall(&mut self, host: usize, time: Duration) {
+        self.settle();
+        self.stalled = Some(host);
+        self.wait(time);
+        self.stalled = None;
+
+        self.hosts[host].handle_timeout(self.now);
+        for delivery in core::mem::take(&mut self.unread) {
+            self.order += 1;
+            // Ahead of the data that is still on its way.
+            self.arrivals.insert((Instant::EPOCH, self.order), delivery);
+        }
+    }
+
+    fn running(&self) -> impl Iterator<Item = usize> + use<> {
+        let stalled = self.stalled;
+        (0..self.hosts.len()).filter(move |host| Some(*host) != stalled)
+    }
+
     /// Handles all outputs of this instant.
     fn settle(&mut self) {
-        for index in 0..self.hosts.len() {
+        for index in self.running() {
             while let Some(output) = self.hosts[index].poll(self.now, &mut self.buffer) {
                 match output {
                     Output::Action(action) => self.act(index, action),
@@ -258,6 +294,7 @@ impl Net {
     fn deliver(&mut self) {
         while let Some(entry) = self.arrivals.first_entry().filter(|entry| entry.key().0 <= self.now) {
             match entry.remove() {
+                delivery if self.stalled == Some(delivery.host()) => self.unread.push(delivery),
                 Delivery::Connected { dialer, listener } => self.connect(dialer, listener),
                 Delivery::Refused { dialer: (host, id) } => {
                     self.hosts[host].handle_dial_failed(self.now, id, DialFailure::Refused);

@@ -377,6 +377,14 @@ impl Stream {
         });
     }
 
+    pub(crate) fn use_own_timeout(&self) {
+        self.shared.with_lock(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).use_own_timeout();
+            }
+        });
+    }
+
     pub(crate) fn set_idle(&self, is_idle: bool) {
         self.shared.with_lock(|inner| {
             if let Ok(core) = inner.core() {

@@ -126,6 +126,12 @@ impl EventLoop {
         poll_fn(|cx| self.poll_next(cx, host)).await
     }
 
+    /// Makes the next poll read the ready sockets before the host acts.
+    #[cfg(feature = "mio")]
+    pub(crate) fn read_first(&mut self) {
+        self.pump.is_behind = true;
+    }
+
     /// Continues a pass of the [`Pump`].
     pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>, host: &mut Host) -> Poll<Event> {
         self.poll_interfaces(cx, host);

@@ -48,6 +48,8 @@ pub struct Pump {
     armed: Option<Instant>,
     /// Whether the timer may hold the waker of another task.
     has_moved: bool,
+    /// Whether the loop has stalled, so that the host's view of its connections is out of date.
+    pub(super) is_behind: bool,
     /// When to accept again after an error.
     accept_at: Option<Instant>,
     /// The sockets that are not read, because a host with a bounded heap has no room for their input.
@@ -90,6 +92,7 @@ impl Pump {
             stage: Stage::Idle,
             armed: None,
             has_moved: false,
+            is_behind: false,
             accept_at: None,
             paused: Vec::new(),
             congestion_refused: AtomicBool::new(false),
@@ -135,8 +138,11 @@ impl Pump {
         if self.stage == Stage::Idle {
             self.begin_pass(cx.waker(), host, now, scratch, hooks);
         }
+        if std::mem::take(&mut self.is_behind) {
+            self.catch_up(host, now, scratch, hooks);
+        }
 
-        // Outputs come first, so that input meets a host that has carried out the application's commands.
+        // Otherwise outputs come first, so that input meets a host that has carried out the application's commands.
         loop {
             if let Some(event) = self.handle_outputs(host, now, &mut scratch.bytes, hooks) {
                 return Poll::Ready(event);
@@ -190,6 +196,12 @@ impl Pump {
                 self.read(index, host, now, &mut scratch.bytes, hooks);
             }
         }
+    }
+
+    /// Gives all ready sockets their turns before the host is polled again, within the budget of the pass.
+    fn catch_up<H: Hooks>(&mut self, host: &mut Host, now: Instant, scratch: &mut Scratch, hooks: &mut H) {
+        self.sockets.ready.append(&mut scratch.batch);
+        while scratch.spent < H::PASS_BUDGET && self.step(host, now, scratch, hooks) {}
     }
 
     /// Schedules a turn for the paused sockets whose input has room again.

@@ -61,6 +61,14 @@ impl Ready {
         }
     }
 
+    /// Adds the woken sockets to the turns that are left in `batch`.
+    pub(super) fn append(&self, batch: &mut Batch) {
+        batch.indexes.drain(..batch.done);
+        batch.done = 0;
+        batch.indexes.append(&mut self.lock().woken);
+        batch.remove_duplicates();
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

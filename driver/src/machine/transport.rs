@@ -354,6 +354,12 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn use_own_timeout(&mut self, id: StreamId) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.use_own_timeout();
+        }
+    }
+
     fn set_idle(&mut self, id: StreamId, is_idle: bool) {
         if let Ok((stream, _)) = self.stream(id) {
             stream.set_idle(is_idle);

@@ -29,6 +29,8 @@ use crate::{EventLoop, ListenError, Runtime, adapter::MonotonicClock};
 
 /// Maximum number of readiness events that one pass takes from the system. The others wait for the next.
 const MAX_EVENTS: usize = 1024;
+/// After this long without a call, input comes before output. A frame of a game takes less.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The sockets, name lookups and timers of one [`Host`]. [`start`](super::start) creates both.
 ///
@@ -132,7 +134,7 @@ impl Sockets {
                 now = self.now();
             }
 
-            if let Some(event) = self.continue_pass(now, host) {
+            if let Some(event) = self.continue_pass(now, host)? {
                 return Ok(Some(event));
             }
             now = self.now();
@@ -173,7 +175,7 @@ impl Sockets {
         if !self.is_in_pass {
             self.poll_sockets(Some(Duration::ZERO))?;
         }
-        Ok(self.continue_pass(now, host))
+        self.continue_pass(now, host)
     }
 
     /// Works like [`timeout`](Self::timeout), for a host on the caller's clock.
@@ -195,24 +197,38 @@ impl Sockets {
     }
 
     /// Begins a pass with the events of [`poll_sockets`](Self::poll_sockets), or continues one. `None` ends it.
-    fn continue_pass(&mut self, now: Instant, host: &mut Host) -> Option<Event> {
+    fn continue_pass(&mut self, now: Instant, host: &mut Host) -> io::Result<Option<Event>> {
+        let has_paused = now.saturating_duration_since(self.reactor.now()) >= MIN_PAUSE;
         self.reactor.set_now(now);
         if !self.is_in_pass {
             self.begin_pass();
+        }
+        if has_paused && host.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            self.catch_up()?;
         }
 
         match unlocked(&mut self.event_loop).poll_next(&mut Context::from_waker(&self.task), host) {
             Poll::Ready(event) => {
                 self.has_ended |= matches!(event, Event::ShutDown);
-                Some(event)
+                Ok(Some(event))
             }
             Poll::Pending => {
                 self.is_in_pass = false;
                 self.signal.end_pass();
                 self.was_woken = self.interrupt.take();
-                None
+                Ok(None)
             }
         }
+    }
+
+    /// Keeps the host from sending on a connection that has ended during a pause, or timing out what has arrived.
+    fn catch_up(&mut self) -> io::Result<()> {
+        // The pause can have come after the last look at the sockets, or have interrupted it.
+        self.poll_sockets(Some(Duration::ZERO))?;
+        self.reactor.dispatch(&self.events);
+        self.check_overflow();
+        unlocked(&mut self.event_loop).read_first();
+        Ok(())
     }
 
     fn begin_pass(&mut self) {
@@ -222,8 +238,11 @@ impl Sockets {
         self.signal.begin_pass();
         self.reactor.dispatch(&self.events);
         self.signal.begin_pass();
+        self.check_overflow();
+    }
 
-        // An outer `Poll` is not told again of events that did not fit.
+    /// Asks for another pass if events did not fit, since an outer `Poll` is not told of them again.
+    fn check_overflow(&self) {
         if self.events.iter().count() == MAX_EVENTS {
             self.task.wake_by_ref();
         }

@@ -18,6 +18,7 @@ use septa_core::{
     host::Event,
     node::{self, Component},
     protocol::identify::Info,
+    requests::{self, Requests},
 };
 
 use super::{Sockets, reactor::Reactor, runtime::MioRuntime, start, start_with};
@@ -79,6 +80,33 @@ fn binding_announces_tcp_and_quic_and_a_name_reaches_both() {
 
     waker.wake();
     serving.join().unwrap();
+}
+
+#[test]
+fn a_request_after_a_pause_is_not_sent_on_a_connection_that_has_ended() {
+    for pauses_at_event in [false, true] {
+        let (mut server, mut server_sockets) = start(identity(1)).unwrap();
+        let address = server_sockets.bind(&mut server, "/ip4/127.0.0.1/tcp/0").unwrap();
+        let (mut client, mut sockets) = start(identity(2)).unwrap();
+        let calls = client.run(sockets.now(), Requests::typed(client.peer_id(), "/join/1").unwrap()).unwrap();
+        client.keep(sockets.now(), address).unwrap();
+        while !matches!(sockets.pump(&mut client).unwrap(), Some(Event::Identified { .. })) {
+            frame(&mut server, &mut server_sockets);
+        }
+        if !pauses_at_event {
+            frame(&mut client, &mut sockets);
+        }
+
+        drop(server_sockets);
+        thread::sleep(Duration::from_millis(150));
+        client[calls].request(sockets.now(), server.peer_id(), "1", Duration::from_millis(50)).unwrap();
+
+        let error = wait_for(&mut client, &mut sockets, |client, _| match client.next_event(calls)? {
+            requests::Event::Response { result, .. } => result.err(),
+            _ => None,
+        });
+        assert!(error.is_unhandled(), "{error}");
+    }
 }
 
 #[test]

@@ -323,7 +323,17 @@ impl NodeBuilder {
     /// # Errors
     /// The configuration is invalid, with all wrong values, or the storage cannot be read.
     pub fn build(self, runtime: Arc<dyn Runtime>) -> Result<Node, BuildError> {
-        self.prepare(runtime).map(Prepared::start)
+        self.build_with(runtime, |_| ()).map(|(node, ())| node)
+    }
+
+    /// Works like [`build`](Self::build), and calls `setup` before the node dials its relays and stored peers.
+    #[doc(hidden)]
+    pub fn build_with<T>(
+        self,
+        runtime: Arc<dyn Runtime>,
+        setup: impl FnOnce(&Node) -> T,
+    ) -> Result<(Node, T), BuildError> {
+        Ok(self.prepare(runtime)?.start(setup))
     }
 
     /// Works like [`build`](Self::build), but reads the storage without blocking a task.
@@ -333,9 +343,19 @@ impl NodeBuilder {
     /// # Errors
     /// The errors of [`build`](Self::build), or [`StorageError::Interrupted`] if the storage panics.
     pub async fn start(self, runtime: Arc<dyn Runtime>) -> Result<Node, BuildError> {
+        self.start_with(runtime, |_| ()).await.map(|(node, ())| node)
+    }
+
+    /// Works like [`start`](Self::start), and calls `setup` before the node dials its relays and stored peers.
+    #[doc(hidden)]
+    pub async fn start_with<T>(
+        self,
+        runtime: Arc<dyn Runtime>,
+        setup: impl FnOnce(&Node) -> T,
+    ) -> Result<(Node, T), BuildError> {
         let threads = runtime.clone();
         let prepared = Blocking::new(&*threads, move || self.prepare(runtime)).done().await;
-        prepared.unwrap_or(Err(StorageError::Interrupted.into())).map(Prepared::start)
+        prepared.unwrap_or(Err(StorageError::Interrupted.into())).map(|prepared| prepared.start(setup))
     }
 
     fn prepare(self, runtime: Arc<dyn Runtime>) -> Result<Prepared, BuildError> {
@@ -394,11 +414,13 @@ struct Prepared {
 }
 
 impl Prepared {
-    fn start(self) -> Node {
+    fn start<T>(self, setup: impl FnOnce(&Node) -> T) -> (Node, T) {
         let node = Node::new(self.node.clone(), self.recollection);
         if let Some(propagator) = self.propagator {
             node.extension::<std::sync::OnceLock<Propagator>>().get_or_init(|| propagator);
         }
+        let outcome = setup(&node);
+
         // First, because a stored peer with a circuit address would start it with the defaults.
         if self.nat != NatConfig::default() {
             node.start_nat(self.nat);
@@ -407,7 +429,7 @@ impl Prepared {
             node.start_port_mapping();
         }
         self.node.endpoint.tasks.spawn_unpin("node", NodeTask::new(self.node.clone(), self.persister));
-        node
+        (node, outcome)
     }
 }
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
@@ -29,6 +29,10 @@ from .events import (
 
 # uvloop's clock counts milliseconds: a deadline appears to move by that much, and a shorter timer would spin.
 TIMER_SLACK = 0.002
+# After this many seconds without a poll, the loop may have been blocked.
+MIN_PAUSE = 0.1
+# Turns of the loop in which asyncio reads a socket's last data, finds its end, and reports that.
+READ_TURNS = 3
 
 
 class Driver:
@@ -49,12 +53,20 @@ class Driver:
         self._has_stopped = False
         self._timer: asyncio.TimerHandle | None = None
         self._deadline = math.inf
+        self._polled_at = self.loop.time()
+        self._is_catching_up = False
 
     def poll_soon(self) -> None:
         """Poll before the loop next waits. Must follow every call of the host; many calls share one poll."""
         if not self._will_poll:
             self._will_poll = True
             self.loop.call_soon(self._poll)
+
+    def read_first(self) -> None:
+        """After a pause, read the sockets before the next poll, so that it uses no connection that has ended."""
+        if not self._is_catching_up and self.loop.time() - self._polled_at >= MIN_PAUSE:
+            self._is_catching_up = True
+            self.loop.call_soon(self._catch_up, READ_TURNS)
 
     async def negotiated(self, stream: int) -> Error | None:
         """Wait until the peer answers a stream that was just opened, or until it ends. Return a refusal."""
@@ -81,20 +93,30 @@ class Driver:
             self._timer.cancel()
         # The host may be disabled.
         with suppress(RuntimeError):
-            self._report_losses()
+            for loss in self.cut_off():
+                self._on_event(loss)
 
-    def _report_losses(self) -> None:
+    def cut_off(self) -> Iterator[Dropped]:
+        """Stop the host at once, and yield its losses. This needs no event loop."""
         # Without a deadline first, or the open stream of each cancelled handler would count as lost data.
         self.host.shutdown()
         self.host.shutdown(0)
         while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):
             self._has_stopped = isinstance(event, Stopped)
             if isinstance(event, Dropped):
-                self._on_event(event)
+                yield event
+
+    def _catch_up(self, turns: int) -> None:
+        if turns:
+            self.loop.call_soon(self._catch_up, turns - 1)
+        else:
+            self._is_catching_up = False
+            self._poll()
 
     def _poll(self) -> None:
-        if self.sockets.aborted:
+        if self.sockets.aborted or self._is_catching_up:
             return
+        self._polled_at = self.loop.time()
         self._will_poll = True
         self.polls += 1
         ready: list[Wakeup] = []

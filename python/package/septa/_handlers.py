@@ -49,9 +49,17 @@ class Handlers:
     async def _run(self, stream: Stream) -> None:
         try:
             async with stream:
-                await self.by_protocol[stream.protocol](stream)
+                await self._call_handler(stream)
         except Exception as error:
             report(stream, error)
+
+    async def _call_handler(self, stream: Stream) -> None:
+        try:
+            await self.by_protocol[stream.protocol](stream)
+        except asyncio.CancelledError:
+            # The program does not see this exception, so the host must report lost output.
+            stream._release()
+            raise
 
     def _end(self, task: asyncio.Task[None]) -> None:
         # The stream is still open if the task was cancelled before it began.

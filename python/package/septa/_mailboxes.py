@@ -44,6 +44,11 @@ class Mailboxes:
         if self._pacer and self._pacer.is_due():
             await self._pacer.pause()
 
+    def read_first(self) -> None:
+        """Call `Driver.read_first`, if the node has started."""
+        if self._driver and not self.has_stopped():
+            self._driver.read_first()
+
     def command_even_if_closed(self) -> Host:
         """Work like `command`, for a call that is also allowed while and after the node closes."""
         try:

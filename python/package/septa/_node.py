@@ -2,10 +2,9 @@
 
 import asyncio
 import inspect
-import logging
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import copy_context
 from typing import Self
 from weakref import WeakSet
@@ -28,6 +27,7 @@ from ._requests import NO_TIMEOUT, Requests
 from ._sockets import Socket, share_port
 from ._stream import Stream
 from ._topic import Topic
+from ._unclosed import UnclosedWarning
 from .errors import ClosedError, ConnectionLostError, DialError, Error
 
 # Seconds. A peer need not answer identify at all.
@@ -126,6 +126,9 @@ class Node:
         drain_timeout_ms = settings.get("drain_timeout_ms", DEFAULT_DRAIN_TIMEOUT_MS)
         self._cancel_timeout = (CANCEL_TIMEOUT_MS + drain_timeout_ms - CLEANUP_MS) / 1000
         self._exception_at_start: BaseException | None = None
+        self._unclosed_warning: UnclosedWarning | None = None
+        # The tasks that are waiting in the grace of `aclose`.
+        self._draining_tasks: set[asyncio.Task[object] | None] = set()
         self._closing = False
         self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -289,12 +292,16 @@ class Node:
         await self._shutting_down.wait()
 
     async def start(self) -> None:
-        """Start the node, as `async with` does. Raise OSError if it cannot listen."""
+        """Start the node, as `async with` does. Raise OSError if it cannot listen.
+
+        Call `aclose` before the event loop ends. Otherwise queued data is lost, and a warning is logged.
+        """
         if self._driver or self._closing:
             raise RuntimeError("a node starts only once; create another with the same key")
         self._exception_at_start = sys.exception()
         driver = self._driver = Driver(self._host, self._handle)
         driver.sockets.congestion = self._congestion
+        self._unclosed_warning = UnclosedWarning(driver)
         self._mailboxes.start(driver)
         try:
             # Before the first await, during which the host can dial.
@@ -332,7 +339,8 @@ class Node:
         """Stop the node, as the end of `async with` does.
 
         New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
-        the running ones go on and can use the whole node. A stream whose peer sends nothing for 2 seconds gets none.
+        the running handlers go on and can use the whole node, also those whose stream has ended. This does not wait for
+        a handler that is reading while its peer has sent nothing for 2 seconds.
 
         Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
         have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
@@ -387,6 +395,8 @@ class Node:
             for task in handlers:
                 task.cancel()
             driver.abort()
+            if self._unclosed_warning:
+                self._unclosed_warning.cancel()
             self._mailboxes.wake_all()
             if self._interfaces:
                 self._interfaces.close()
@@ -405,7 +415,7 @@ class Node:
         if kind is not None:
             # Peers must not mistake interrupted streams for complete ones. Handlers see to their own.
             for stream in set(self._streams).difference(self._handlers.tasks.values()):
-                await stream.__aexit__(kind)
+                stream._release()
         await self.aclose()
 
     def __repr__(self) -> str:
@@ -422,6 +432,8 @@ class Node:
         self._shutting_down.set()
 
         deadline = loop.time() + grace
+        caller = asyncio.current_task()
+        self._draining_tasks.add(caller)
         try:
             # A stream becomes idle by time alone, without an event.
             while not self._closing and self._has_work() and loop.time() < deadline:  # noqa: ASYNC110
@@ -429,15 +441,26 @@ class Node:
         except asyncio.CancelledError:
             await self.aclose(0)
             raise
+        finally:
+            self._draining_tasks.discard(caller)
 
     def _has_work(self) -> bool:
         self._mailboxes.command_even_if_closed()
+        # Handlers that close the node must not wait for themselves or for each other.
+        closers = {asyncio.current_task(), *self._draining_tasks}
         try:
-            # A handler that closes the node must not wait for itself.
-            return self._host._drain() and self._handler_tasks() != [asyncio.current_task()]
+            # The host also knows the requests that have no task yet, but it cannot leave out those of the closers.
+            if self._host._drain() and closers.isdisjoint(self._handler_tasks()):
+                return True
+            return any(task not in closers and not task.done() for task in self._busy_handlers())
         except RuntimeError:
             # The host is disabled, and its sockets must be closed all the same.
             return False
+
+    def _busy_handlers(self) -> Iterator[asyncio.Task[None]]:
+        """Yield the handlers that a grace waits for. They can outlive their streams and connections."""
+        yield from self._named.tasks()
+        yield from (task for task, stream in self._handlers.tasks.items() if stream._is_handler_busy())
 
     def _report_cut_off(self, *, had_grace: bool) -> None:
         """Report the handlers that a close cancels. Without a grace, that is the ordinary end of a stream's handler."""
@@ -537,7 +560,15 @@ class Node:
             self._multicast.send(event.interface, event.data)
         self._named.handle(event)
         if isinstance(event, events.PeerEvent):
-            is_bad = isinstance(event, events.Failing | events.Dropped)
-            log.log(logging.WARNING if is_bad else logging.INFO, "%r", event)
+            _log_event(event)
             if self._on_event:
                 asyncio.get_running_loop().call_soon(self._on_event, event, context=self._context)
+
+
+def _log_event(event: events.PeerEvent) -> None:
+    if isinstance(event, events.Dropped) and event.is_queued:
+        log.warning("messages for %s are still queued: %s", event.peer, event.reason)
+    elif isinstance(event, events.Failing | events.Dropped):
+        log.warning("%r", event)
+    else:
+        log.info("%r", event)

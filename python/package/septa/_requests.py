@@ -44,11 +44,14 @@ class Requests:
         If the peer is kept or has been connected, the request follows it through a restart until the timeout, and is
         never handled twice. Any other peer is dialed once. Cancelling the call cancels the peer's handler.
 
+        Up to 4096 requests to one peer wait for their turn. A further one raises Error, and is not sent.
+
         Raise RequestRefusedError if that refuses or fails, and StreamRefusedError if the peer does not know the name.
         Unless an error `is_unhandled`, the peer may have acted on the request.
         """
         data = as_bytes(data)
         seconds = NO_TIMEOUT if timeout is None else min(timeout, NO_TIMEOUT)
+        self._mailboxes.read_first()
         try:
             if not self._mailboxes.command()._is_expected(peer):
                 seconds = await self._connect(peer, seconds)

@@ -41,6 +41,7 @@ class Stream:
         self._write_lock = asyncio.Lock()
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
+        self._has_read_failed = False
 
     @property
     def peer(self) -> str:
@@ -132,7 +133,6 @@ class Stream:
             await self._pacer.pause()
         self._check_readable()
         while not (body := _find_message(self._buffer, limit)) or len(self._buffer) < body.stop:
-            # Later messages stay in the host, which reports them if they are dropped.
             if data := await self._receive(body.stop - len(self._buffer) if body else 1):
                 self._buffer += data
             elif self._buffer:
@@ -207,8 +207,12 @@ class Stream:
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is None:
             self.close()
-        else:
-            self._release()
+            return
+        if not self._closed and not self._finished:
+            # The exception tells the program of the loss. `reset` would also hide unread input from its sender.
+            with suppress(Error):
+                self._host._cancel_output(self._handle)
+        self._release()
 
     def __aiter__(self) -> Self:
         return self
@@ -245,7 +249,11 @@ class Stream:
     async def _receive(self, n: int) -> bytes:
         driver, handle = self._driver, self._handle
         while not self._closed:
-            data = self._host.read(handle, n)
+            try:
+                data = self._host.read(handle, n)
+            except Error:
+                self._has_read_failed = True
+                raise
             # A read can grant the peer credit, or release the answer to its proposal of a protocol.
             driver.poll_soon()
             if data is not None:
@@ -300,12 +308,24 @@ class Stream:
         self._rest = BytesIO(b"".join(chunks))
         self.close()
 
+    def _is_handler_busy(self) -> bool:
+        """Return whether the grace of a close should wait for the running handler of this stream."""
+        awaits_input = self._handle in self._driver.readers and not self._waiting_writes
+        return self._host._is_handler_busy(self._handle, awaits_input)
+
+    def _drop_buffer(self) -> None:
+        # A failed read has told the program that the input is incomplete.
+        if self._buffer and not self._has_read_failed:
+            with suppress(Error):
+                self._host._note_buffered_input(self._handle)
+        self._buffer.clear()
+
     def _release(self) -> None:
         """Give the stream up. The host resets it unless it is finished."""
         if not self._closed:
             self._closed = True
             if self._rest is None:
-                self._buffer.clear()
+                self._drop_buffer()
             with suppress(Error):
                 self._host.close(self._handle)
             self._driver.wake_stream(self._handle)

@@ -50,6 +50,8 @@ impl Kind {
             // A file of comments alone is a valid plan, but it may be anything.
             Self::Plan => text.parse::<Plan>().is_ok_and(|plan| plan.scenario.is_some()),
             Self::Report => text.starts_with("<!doctype html>") && text.contains(", seed "),
+            // A plan can begin with a comment that looks like the title of an export.
+            Self::Export if Self::Plan.is_in(text) => false,
             Self::Export => text.lines().next().is_some_and(|line| line.starts_with("# ") && line.contains(", seed ")),
         }
     }

@@ -47,8 +47,8 @@ extern "C" {
 /* The version of this header. Later versions keep its functions, layouts and values. */
 #define SEPTA_VERSION_MAJOR 0
 #define SEPTA_VERSION_MINOR 1
-#define SEPTA_VERSION_PATCH 0
-#define SEPTA_VERSION "0.1.0"
+#define SEPTA_VERSION_PATCH 1
+#define SEPTA_VERSION "0.1.1"
 
 /* Sizes in bytes. */
 #define SEPTA_BUFFER 65656  /* the best buffer for septa_poll and septa_recv */
@@ -218,7 +218,7 @@ const char *septa_strerror(int error);
 int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_host **host);
 
 /* Frees a host without telling its peers. Close its sockets yourself. No other call on the host may run at the same
- * time or later. Does nothing for NULL. */
+ * time or later. Does nothing for NULL. Queued data is lost without a report, so finish septa_shutdown first. */
 void septa_free(septa_host *host);
 
 /* Writes the cause of the host's latest error as text. SEPTA_BLOCKED does not count. If the host cannot be used

@@ -12,6 +12,10 @@ fn assert_means(parse: Parser, table: &[(&str, &str)]) {
     }
 }
 
+fn to_listen(text: &str) -> Result<Multiaddr, String> {
+    to_listen_on_both(text).map(|binding| binding.address)
+}
+
 #[test]
 fn a_pasted_address_means_the_same() {
     let plain = "/ip4/127.0.0.1/tcp/4001";

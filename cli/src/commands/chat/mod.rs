@@ -28,7 +28,7 @@ use std::{
 
 use futures_util::future::OptionFuture;
 use septa_core::Multiaddr;
-use septa_driver::mesh::Mesh;
+use septa_driver::{Node, mesh::Mesh};
 use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -74,8 +74,9 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let builder = args.port_map.configure(builder.transport_fallback(FALLBACK));
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
-    let node = context.build_node(all_relays.configure(builder.websocket(websocket)))?;
-    let (mut events, mut paths) = (node.events(), relays::path_events(&node));
+    let builder = all_relays.configure(builder.websocket(websocket));
+    let (node, mut events) = context.build_node_with(builder, Node::events)?;
+    let mut paths = relays::path_events(&node);
     let listening = |address: Multiaddr| {
         context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     };

@@ -12,7 +12,9 @@ use crate::{
     failure::Failure,
     output::{Output, warn},
     packages::{Action, Entry, Incomplete, LockFile, REPAIR_HINT, Text},
-    shell, table, whole_file,
+    shell,
+    short_list::named,
+    table, whole_file,
 };
 
 /// Time between two attempts to lock the project.
@@ -59,10 +61,23 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     }
     if has_names {
         lock.write()?;
+        report_dropped(&old, &lock);
     }
     refusal.map_or(Ok(()), Err)?;
     output.result(table::format(["PACKAGE", "VERSION", "PATH"], rows), json!({ "ok": true, "packages": packages }));
     Ok(())
+}
+
+/// Names the releases that an update has replaced, or that no entry needs any more.
+fn report_dropped(old: &LockFile, new: &LockFile) {
+    let kept = BTreeSet::from_iter(new.entries().map(Entry::to_string));
+    let dropped = Vec::from_iter(old.entries().map(Entry::to_string).filter(|entry| !kept.contains(entry)));
+    if !dropped.is_empty() {
+        warn(format_args!(
+            "septa.lock no longer has {}; old folders stay until you delete them",
+            named(dropped.iter())
+        ));
+    }
 }
 
 fn resolve(specs: &[Spec]) -> Action {

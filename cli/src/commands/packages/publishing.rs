@@ -6,7 +6,7 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
-use septa_driver::registry::{Name, Package, Release, Version};
+use septa_driver::registry::{Name, Package, Release, Spec, Version};
 
 use super::{ServiceClient, read};
 use crate::{
@@ -16,6 +16,7 @@ use crate::{
     failure::Failure,
     output::{Output, warn},
     packages::{Action, Crate, Listed, Manifest, Publication, Selection, Text},
+    short_list::named,
 };
 
 pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
@@ -23,12 +24,8 @@ pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, out
     let mut publication = publication(args)?;
     let source = PathBuf::from(&publication.path);
     let selection = Selection::of(&source, obeys_ignore_files, link.home())?;
-    if let Some(count @ 1..) = selection.as_ref().map(|chosen| chosen.left_out).filter(|_| obeys_ignore_files) {
-        let hint = "--dry-run lists what is published, and --no-ignore includes more";
-        warn(format_args!(
-            "leaving out {count} hidden or ignored {}; {hint}",
-            if count == 1 { "entry" } else { "entries" }
-        ));
+    for warning in selection.iter().flat_map(Selection::warnings) {
+        warn(warning);
     }
     let staged = selection.as_ref().map(|selection| selection.stage(link.home())).transpose()?.flatten();
     if let Some(staged) = &staged {
@@ -39,12 +36,43 @@ pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, out
         return dry_run(link, publication, selection.map_or_else(only, |all| all.files.into_keys().collect()), output)
             .await;
     }
-    let response = link.call(Action::Publish(publication)).await?;
-    let (Listed { entry, .. }, follow) = (read(&response["release"])?, read::<String>(&response["follow"])?);
+
+    let response = link.call(Action::Publish(publication.clone())).await?;
+    let release: Listed = read(&response["release"])?;
+    let follow: String = read(&response["follow"])?;
+    let mut done = "published";
+    if let Some(warning) = ignored_metadata(&publication, &release) {
+        warn(warning);
+        done = "already published";
+    }
+
+    let entry = release.entry;
     let copied = if response["copies"] == 0 { "" } else { ", and another node has a copy" };
     let size = DecimalBytes(entry.size);
-    output.result(format_args!("published {entry} ({size}){copied}. Others can type:\n\n  {follow}"), response);
+    output.result(format_args!("{done} {entry} ({size}){copied}. Others can type:\n\n  {follow}"), response);
     Ok(())
+}
+
+/// Returns a warning if the release has other metadata than was asked for, because it existed before.
+///
+/// The command compares them, because the running node can be of an earlier version.
+fn ignored_metadata(asked: &Publication, release: &Listed) -> Option<String> {
+    let mut kept = Package::new(asked.name.0.clone(), asked.version.0.clone());
+    kept.words.clone_from(&release.words);
+    kept = release.categories.iter().flat_map(|label| label.parse()).fold(kept, Package::category);
+    kept = release.tags.iter().flat_map(|label| label.parse()).fold(kept, Package::tag);
+
+    let mut changes = Vec::new();
+    if asked.description != release.description {
+        changes.push("changing the description".to_owned());
+    }
+    for (change, words, others) in [("adding", &asked.words, &kept.words), ("removing", &kept.words, &asked.words)] {
+        changes.extend(words.iter().filter(|word| !others.contains(word)).map(|word| format!("{change} {word}")));
+    }
+    (!changes.is_empty()).then(|| {
+        let what = format!("{} already exists and stays unchanged", release.entry);
+        format!("{what}, so this has no effect: {}; publish a new version", named(changes.iter()))
+    })
 }
 
 async fn dry_run(
@@ -58,7 +86,12 @@ async fn dry_run(
     if !output.is_json() {
         output.result(Vec::from_iter(files.iter().map(|file| escape::line(file))).join("\n"), Default::default());
     }
-    let mut response = link.call(Action::DryRun(publication)).await?;
+    let mut response = link.call(Action::DryRun(publication.clone())).await?;
+    if let Some(release) = response.as_object_mut().and_then(|fields| fields.remove("release"))
+        && let Some(warning) = ignored_metadata(&publication, &read(&release)?)
+    {
+        warn(warning);
+    }
     response["files"] = files.into();
     output.result("this was a dry run; nothing was published", response);
     Ok(())
@@ -79,6 +112,7 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
     }
     let packed = Crate::at(&args.path)?;
     let manifest = packed.as_ref().map_or_else(|| Manifest::of(&args.path), |packed| Ok(Manifest::of_crate(packed)))?;
+    warn_of_omissions(&args, &manifest, packed.as_ref());
     let version = args.version.or(manifest.version).or(args.dry_run.then_some(Version::new(0, 0, 0)));
     let version = version.ok_or_else(|| Failure::usage("add --version 1.0.0, or write the version into septa.toml"))?;
     // Versions that differ only in their build metadata are one version. Cargo gets it from the crate.
@@ -114,6 +148,24 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
         login: login_name().map(Text),
         copies: args.copies,
     })
+}
+
+/// Names the parts of the flags and the manifest that the release will lack.
+fn warn_of_omissions(args: &PublishArgs, manifest: &Manifest, packed: Option<&Crate>) {
+    let version = args.version.as_ref().or(manifest.version.as_ref());
+    if let Some(version) = version.filter(|version| packed.is_none() && !version.build.is_empty()) {
+        warn(format_args!("leaving out +{}, because the version of a release has no build metadata", version.build));
+    }
+
+    let is_dropped = |need: &&Text<Spec>| args.needs.iter().all(|given| given.package != need.0.package);
+    let dropped = Vec::from_iter(manifest.needs.iter().filter(is_dropped));
+    if !args.needs.is_empty() && !dropped.is_empty() {
+        warn(format_args!("leaving out {}, because --needs replaces the list in septa.toml", named(dropped.iter())));
+    }
+
+    for field in packed.iter().flat_map(|packed| manifest.shortened_fields(packed)) {
+        warn(format_args!("a release cannot hold all of the crate's {field}; only septa search is affected"));
+    }
 }
 
 fn given_or<T>(flags: Vec<T>, manifest: Vec<Text<T>>) -> Vec<Text<T>> {

@@ -228,7 +228,9 @@ fn report_failure(
     output.json_only(|| json::shrunk(found));
     output.note(format_args!("replay the seed with: {}", seed_command(&found.found)));
     if let Some(file) = args.save_plan.as_ref().filter(|_| is_first) {
-        write(file, &found.smallest.plan.to_string())?;
+        let plan = found.smallest.plan.to_string();
+        output_file::keep_other_plan(file, &plan)?;
+        write(file, &plan)?;
         output.note(format_args!(
             "the plan is in {}; replay it with: {}",
             file.display(),

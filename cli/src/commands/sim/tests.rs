@@ -90,6 +90,24 @@ fn the_first_failure_is_saved_and_shown_and_all_are_named() {
     assert!(html.contains(&command) && html.contains("there was one"), "{html}");
 }
 
+#[test]
+fn a_saved_plan_does_not_destroy_another() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = folder.path().join("plan");
+    fs::write(&plan, "scenario mine\n").unwrap();
+    for _ in 0..2 {
+        play_all(&scenarios(&[("ill", 0)]), &args(&["--save-plan", plan.to_str().unwrap()]), quiet()).unwrap_err();
+    }
+    assert_eq!(fs::read_to_string(folder.path().join("plan.old-1")).unwrap(), "scenario mine\n");
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
+}
+
+#[test]
+fn two_spellings_of_an_output_are_one_file() {
+    let failure = output_file::check(&args(&["--report", "run", "--export", "./run"])).unwrap_err();
+    assert!(failure.to_string().contains("named for two outputs"), "{failure}");
+}
+
 /// A scenario that only fails for faults without effect has no failed run to show.
 #[test]
 fn a_report_shows_a_run_that_failed_if_there_is_one() {

@@ -3,6 +3,7 @@
 mod archive;
 mod excludes;
 mod failure;
+mod filter;
 mod pipe;
 pub(crate) mod recv;
 pub(crate) mod send;
@@ -26,8 +27,8 @@ const TICK: Duration = Duration::from_millis(50);
 async fn start(context: &Context, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
     let builder = network.port_map.configure(builder);
     // TLS has AES, which most processors run faster than the cipher of Noise. A relay may have only Noise.
-    let node = context.build_node(builder.dial_security(DialSecurity::TlsOrNoise))?;
-    port_map::report_failures(&node);
+    let builder = builder.dial_security(DialSecurity::TlsOrNoise);
+    let (node, ()) = context.build_node_with(builder, port_map::report_failures)?;
     own_sockets::listen(&node, &network.listen).await?;
     Ok(node)
 }

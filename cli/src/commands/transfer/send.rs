@@ -12,7 +12,9 @@ use serde_json::json;
 use super::{
     amount,
     excludes::Excludes,
-    failure, id,
+    failure,
+    filter::Filter,
+    id,
     pipe::Spool,
     showing,
     sources::{self, Source},
@@ -37,7 +39,8 @@ pub(crate) async fn run(
     let mut excludes = Excludes::new(&exclude)?;
     let tell =
         |Source { typed, name, .. }: &Source| warn(format_args!("{typed:?} is sent as {name:?}, a name of its own"));
-    let (sources, excludes) = (sources::find(&paths, &mut excludes, tell)?, Arc::new(excludes));
+    let sources = sources::find(&paths, &mut excludes, tell)?;
+    let filter = Arc::new(Filter::new(excludes));
     let name = match (sources[0].name.to_string_lossy(), sources.len() - 1) {
         (name, 0) => name.into_owned(),
         (name, more) => format!("{} and {more} more", name.trim_start_matches('.')),
@@ -64,7 +67,7 @@ pub(crate) async fn run(
 
     let (output, bar) = (context.output, Bar::new(context.output));
     let mut screen =
-        Screen { output, bar, excludes: Some(excludes.clone()), is_ready: false, is_delivered: false, receivers: 0 };
+        Screen { output, bar, filter: Some(filter.clone()), is_ready: false, is_delivered: false, receivers: 0 };
     let report_relays = async {
         loop {
             warn(format_args!("a receiver cannot be served: {}", next_limited(&node, &mut paths).await));
@@ -72,7 +75,7 @@ pub(crate) async fn run(
     };
     let outcome = tokio::select! {
         never = report_relays => never,
-        sent = showing(send(&sending, sources, excludes), || screen.update(&sending)) => sent,
+        sent = showing(send(&sending, sources, filter), || screen.update(&sending)) => sent,
         by = signals::stop_requested() => Err(Failure::stopped(by)),
     };
     screen.tell_news(&sending);
@@ -104,7 +107,7 @@ fn lines(addresses: Vec<Multiaddr>) -> Vec<String> {
     lines
 }
 
-async fn send(sending: &Sending, sources: Vec<Source>, excludes: Arc<Excludes>) -> Result<Info, Failure> {
+async fn send(sending: &Sending, sources: Vec<Source>, filter: Arc<Filter>) -> Result<Info, Failure> {
     let (mut paths, mut spools) = (Vec::new(), Vec::new());
     for Source { name, typed, real } in sources {
         let path = match real {
@@ -117,7 +120,7 @@ async fn send(sending: &Sending, sources: Vec<Source>, excludes: Arc<Excludes>) 
         paths.push((name, path));
     }
     let only = if let [(_, path)] = &paths[..] { Some(path.clone()) } else { None };
-    let sent = sending.send_all(paths, move |path, is_dir| excludes.includes(path, is_dir)).await;
+    let sent = sending.send_all(paths, move |path, is_dir| filter.includes(path, is_dir)).await;
     sent.map_err(|error| match &error {
         // The only path cannot be excluded.
         OfferError::Content(ContentError::Io { path, .. }) if Some(path) == only.as_ref() => {
@@ -132,7 +135,7 @@ struct Screen {
     output: Output,
     bar: Bar,
     /// `None` once the user knows what is left out.
-    excludes: Option<Arc<Excludes>>,
+    filter: Option<Arc<Filter>>,
     is_ready: bool,
     is_delivered: bool,
     receivers: usize,
@@ -140,9 +143,9 @@ struct Screen {
 
 impl Screen {
     fn tell_news(&mut self, sending: &Sending) {
-        if let Some((left_out, excludes)) = sending.left_out().and_then(|paths| Some((paths, self.excludes.take()?))) {
+        if let Some((left_out, filter)) = sending.left_out().and_then(|paths| Some((paths, self.filter.take()?))) {
             self.bar.clear();
-            for warning in excludes.warnings() {
+            for warning in filter.warnings() {
                 warn(warning);
             }
             left_out.iter().for_each(|path| warn(format_args!("{path:?} is left out: it is a socket, pipe or device")));

@@ -52,8 +52,28 @@ pub(super) fn is_top(folder: &Path) -> bool {
 
 /// Returns the paths at `start` that `git ls-files` lists in the repository `top`; none if git is not installed.
 pub(super) fn list(top: &Path, start: &Path, options: &[&str]) -> Result<BTreeSet<PathBuf>, Failure> {
+    list_with(&[], top, start, options)
+}
+
+/// Returns the tracked paths at `start` that differ from the index of the repository `top`.
+pub(super) fn modified(top: &Path, start: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
+    // To compare a file, git runs its filter, and a repository can name any program as one.
+    let names = run(top, &["config", "-z", "--name-only", "--list"])?.unwrap_or_default();
+    let mut settings = Vec::new();
+    for name in String::from_utf8_lossy(&names).split('\0').filter(|name| name.starts_with("filter.")) {
+        if name.contains(['=', char::REPLACEMENT_CHARACTER]) {
+            // `-c` cannot switch this filter off, so no file is known to be unchanged.
+            return list(top, start, &[]);
+        }
+        settings.push(format!("{name}="));
+    }
+    list_with(&settings, top, start, &["--modified"])
+}
+
+fn list_with(settings: &[String], top: &Path, start: &Path, options: &[&str]) -> Result<BTreeSet<PathBuf>, Failure> {
     let start = Path::new(".").join(start.strip_prefix(top).unwrap_or(start));
-    let mut args = Vec::from_iter(["--literal-pathspecs", "ls-files", "-z"].iter().chain(options).map(Path::new));
+    let mut args = Vec::from_iter(settings.iter().flat_map(|setting| ["-c", setting]).map(Path::new));
+    args.extend(["--literal-pathspecs", "ls-files", "-z"].iter().chain(options).map(Path::new));
     args.extend([Path::new("--"), &start]);
 
     let listed = run(top, &args)?.unwrap_or_default();
@@ -95,7 +115,7 @@ fn run(folder: &Path, args: &[impl AsRef<std::ffi::OsStr>]) -> Result<Option<Vec
     }
 }
 
-fn is_installed() -> bool {
+pub(super) fn is_installed() -> bool {
     let name = format!("git{}", env::consts::EXE_SUFFIX);
     env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|folder| folder.join(&name).is_file())
 }

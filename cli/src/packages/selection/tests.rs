@@ -28,7 +28,7 @@ fn the_ignore_files_apply_as_in_cargo() {
     for (script, expected) in [
         ("mkdir p/empty; mkfifo p/pipe", "a empty sub/b.log sub/c"),
         ("printf '*.log\\n!.env' > p/.gitignore; echo a > .gitignore", ".env a sub/c"),
-        ("git init -q p; echo '*.log' > p/sub/.gitignore; echo /a > p/.git/info/exclude", ".env sub/.gitignore sub/c"),
+        ("git init -q p; echo '*.log' > p/sub/.gitignore; echo /a > p/.git/info/exclude", "sub/.gitignore sub/c"),
         ("git init -q; printf '.env\\n/p/sub/*' > .gitignore; mkdir p/septa_packages", "a"),
         ("git init -q; git add p/sub; rm p/sub/c; printf 'sub\\n.env' > .gitignore", "a sub/b.log"),
         ("git init -q; echo .env > mine; git config core.excludesFile \"$PWD/mine\"", "a sub/b.log sub/c"),
@@ -44,6 +44,25 @@ fn the_ignore_files_apply_as_in_cargo() {
         assert_eq!(chosen(script, true).trim_end_matches(" to publish it anyway"), expected, "{script}");
     }
     assert_eq!(chosen("git init -q p; echo '*' > p/.git/info/exclude", false), ".env a sub/b.log sub/c");
+}
+
+#[test]
+fn a_hidden_file_of_a_repository_must_be_tracked_or_named() {
+    if !has_git() {
+        return;
+    }
+    for (script, hidden) in [
+        ("touch p/sub/.token; mkdir p/.aws; touch p/.aws/config", ""),
+        ("git add p/.env", ".env "),
+        ("mkdir p/.cargo; touch p/.cargo/config p/.cargo/login; git add p/.cargo/config", ".cargo/config "),
+        ("echo '!.env' > .gitignore; echo TOKEN=abc > p/.env", ".env "),
+        (r"printf '!p/**\n!*.env' > .gitignore", ""),
+        ("git init -q p/sub; touch p/sub/.env", ""),
+        ("mkdir .above; mv p .above; ln -s .above/p p; git add .above/p/a", ""),
+    ] {
+        assert_eq!(chosen(&format!("git init -q; {script}"), true), format!("{hidden}a sub/b.log sub/c"), "{script}");
+    }
+    assert!(chosen("git init -q; ln -s .env p/l", true).contains("p/l leads to a file that is ignored"));
 }
 
 #[test]

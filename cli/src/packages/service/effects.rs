@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use septa_driver::registry::{Catalogue, Name, Registry, Release};
 
 use super::Job;
-
-/// Maximum number of releases or names that a warning lists.
-const MAX_NAMED: usize = 10;
+use crate::short_list::named;
 
 /// How `get` treats a release.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,6 +23,8 @@ pub(super) struct Snapshot {
     /// In the order of the catalogue's log, which only grows.
     releases: Vec<(String, Standing)>,
     owners: BTreeMap<Name, Vec<Name>>,
+    /// The releases that are not withdrawn, but have a dependency that no release fits.
+    unresolvable: BTreeSet<String>,
 }
 
 impl Snapshot {
@@ -38,13 +38,13 @@ impl Snapshot {
                 (release.to_string(), standing(catalogue, release, has_bare_name))
             });
             let owners = names.iter().map(|name| ((*name).clone(), catalogue.owners(name)));
-            Self { releases: releases.collect(), owners: owners.collect() }
+            Self { releases: releases.collect(), owners: owners.collect(), unresolvable: unresolvable(catalogue) }
         })
     }
 
     /// Returns a warning for each kind of change. Releases that have arrived meanwhile are no change.
     fn changes_of_releases(&self, after: &Self) -> Vec<String> {
-        use Standing::{Available, FullNameOnly, Late, Yanked};
+        use Standing::{Available, FullNameOnly, KeyRemoved, Late, Yanked};
 
         let mut groups = BTreeMap::<_, BTreeSet<_>>::new();
         for ((release, old), (_, new)) in self.releases.iter().zip(&after.releases) {
@@ -56,11 +56,20 @@ impl Snapshot {
                     "can no longer be chosen, because an earlier yank now counts; an owner can publish a new version"
                 }
                 (Available | FullNameOnly, Late) => "can no longer be chosen, because the publisher is a former owner",
+                (Available | FullNameOnly, KeyRemoved) => "can no longer be chosen, because the key is removed",
                 _ => continue,
             };
             groups.entry(effect).or_default().insert(release);
         }
-        groups.into_iter().map(|(effect, releases)| format!("{} {effect}", named(releases.into_iter()))).collect()
+        let changes = groups.into_iter().map(|(effect, releases)| format!("{} {effect}", named(releases.into_iter())));
+        changes.chain(self.broken_dependents(after)).collect()
+    }
+
+    /// Returns a warning of the releases that have lost the last release that fits one of their dependencies.
+    pub(super) fn broken_dependents(&self, after: &Self) -> Option<String> {
+        let broken = Vec::from_iter(after.unresolvable.difference(&self.unresolvable));
+        let effect = "can now be fetched only by a lock file, because no release fits a dependency";
+        (!broken.is_empty()).then(|| format!("{} {effect}", named(broken.iter())))
     }
 
     fn changes_of_owners(&self, after: &Self) -> Option<String> {
@@ -107,8 +116,8 @@ fn standing(catalogue: &Catalogue, release: &Release, has_bare_name: bool) -> St
     }
 }
 
-/// Lists the first [`MAX_NAMED`] items, and counts the others.
-pub(super) fn named(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
-    let more = (items.len() > MAX_NAMED).then(|| format!("and {} more", items.len() - MAX_NAMED));
-    Vec::from_iter(items.take(MAX_NAMED).map(|item| item.to_string()).chain(more)).join(", ")
+fn unresolvable(catalogue: &Catalogue) -> BTreeSet<String> {
+    let available = catalogue.log().iter().filter(|release| standing(catalogue, release, true) == Standing::Available);
+    let broken = available.filter(|release| release.needs.iter().any(|need| catalogue.satisfy(need).is_none()));
+    broken.map(ToString::to_string).collect()
 }

@@ -88,20 +88,24 @@ impl Job<'_> {
             if repairs {
                 fs::rename(&copy, scratch.path().join("replaced"))?;
                 fs::rename(&published, &copy)?;
-                return Ok(found.unwrap_or_default());
+                return Ok(found.unwrap_or_else(|_| Differences::everything()));
             }
             found
         };
         let found = spawn_blocking(compare).await.map_err(io::Error::from).and_then(|found| found);
-        let (Differences { mut changed, mut added }, path) = (found.map_err(cannot_write)?, path.display());
-        if repairs {
-            changed.append(&mut added);
+        let Differences { changed, added } = found.map_err(cannot_write)?;
+
+        let path = path.display();
+        // Also before a failure, whose advice would delete these files.
+        if !added.is_empty() {
+            let what = if repairs { format!("repaired {path} by deleting") } else { format!("{path} also has") };
+            self.events.warn(format!("{what} files that were not published: {}", named(&added))).await;
+        }
+        if repairs && !changed.is_empty() {
             self.events.warn(format!("repaired {path}: {}", named(&changed))).await;
         } else if !changed.is_empty() {
             let what = format!("{path} differs from the published {entry} in {}", named(&changed));
             return Err(Failure::new(what, REPAIR_HINT));
-        } else if !added.is_empty() {
-            self.events.warn(format!("{path} also has files that were not published: {}", named(&added))).await;
         }
         Ok(json!({}))
     }

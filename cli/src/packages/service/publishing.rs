@@ -1,6 +1,6 @@
 //! The calls that change a registry.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use septa_core::PeerId;
 use septa_driver::registry::{
@@ -33,19 +33,26 @@ impl Job<'_> {
         let registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
         let package = package(self, &registry, publication)?;
         if let Some(name) = new_name(&registry, publication)? {
-            registry.admit(name, registry.key()).await?;
+            registry.admit(name.clone(), registry.key()).await?;
+            if publication.publisher.is_none() {
+                self.events.warn(format!("your login name, {name}, is now your name in this registry")).await;
+            }
         }
+        let is_repeated = existing(&registry, &package).is_some();
         let details = crates::details_of(path.into(), package.clone()).await;
         let published = registry.publish_with_details(path, package.clone(), &details).await;
         let release = published.map_err(|error| self.refusal(&registry, error))?;
         ensure_not_yanked(&registry, &package)?;
+        if is_repeated {
+            self.events.warn(format!("{release} was already published with these files")).await;
+        }
         crates::describe_earlier(&registry, &service.files).await;
         let copies = self.spread(&registry, &release, publication.copies).await?;
         let invitation = service.invitation(registry.owner()).await;
         Ok(json!({ "release": listed(&registry, &release), "copies": copies, "follow": invitation }))
     }
 
-    /// Checks what [`publish`](Self::publish) would, and changes nothing.
+    /// Checks what [`publish`](Self::publish) would, and changes nothing. Returns the `release` if it exists.
     pub(super) async fn dry_run(&self, publication: &Publication) -> Result<Value, Failure> {
         self.check_key()?;
         let (service, path) = (self.service, Path::new(&publication.path));
@@ -57,6 +64,9 @@ impl Job<'_> {
             if new_name(&registry, publication)?.is_none() {
                 registry.check(path, &package).await.map_err(|error| self.refusal(&registry, error))?;
                 ensure_not_yanked(&registry, &package)?;
+                if let Some(release) = existing(&registry, &package) {
+                    return Ok(json!({ "id": Text(id), "release": listed(&registry, &release) }));
+                }
             }
         }
         Ok(json!({ "id": Text(id) }))
@@ -130,6 +140,8 @@ impl Job<'_> {
             let hint = format!("to yank it, {}", self.how_to_own(&registry, &spec.package, &own));
             return Err(Failure::new(format_args!("{spec} is not yours"), hint).with_code(NOT_OWNER));
         }
+
+        let before = Snapshot::of(&registry);
         registry.yank(spec.package.clone(), version.clone()).await.map_err(|error| {
             match (&error, registry.name()) {
                 (RegistryError::Refused(PublishError::FormerOwner(package)), Some(own)) => {
@@ -139,6 +151,9 @@ impl Job<'_> {
                 _ => error.into(),
             }
         })?;
+        if let Some(warning) = before.broken_dependents(&Snapshot::of(&registry)) {
+            self.events.warn(warning).await;
+        }
         Ok(self.announce(&registry).await)
     }
 
@@ -258,6 +273,12 @@ fn package(job: &Job<'_>, registry: &Registry, publication: &Publication) -> Res
         .with_code(("unmet_dependency", false))),
         None => Ok(package),
     }
+}
+
+/// Returns the release that publishing `package` would leave as it is. That of a removed key is replaced.
+fn existing(registry: &Registry, package: &Package) -> Option<Arc<Release>> {
+    let name = FullName { publisher: registry.name()?, package: package.name.clone() };
+    registry.inspect(|all| all.release(&name, &package.version).filter(|known| !all.is_removed(&known.key)).cloned())
 }
 
 fn ensure_not_yanked(registry: &Registry, Package { name, version, .. }: &Package) -> Result<(), Failure> {

@@ -6,12 +6,8 @@ use septa_core::PeerId;
 use septa_driver::registry::{FullName, Name, PublishError, Registry, RegistryError};
 use serde_json::{Value, json};
 
-use super::{
-    Job,
-    effects::{Snapshot, named},
-    reading::source,
-};
-use crate::{failure::Failure, packages::Text};
+use super::{Job, effects::Snapshot, reading::source};
+use crate::{failure::Failure, packages::Text, short_list::named};
 
 impl Job<'_> {
     pub(super) async fn owners(&self, package: &Name, changes: &[(Text<Name>, bool)]) -> Result<Value, Failure> {

@@ -1,7 +1,7 @@
 //! Starts and stops the service.
 
 use std::{
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr},
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -26,10 +26,11 @@ use tokio::{
 
 use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
 use crate::{
+    args::address::{Binding, any_tcp_port},
     context::{Context, QUICK_FALLBACK, SHUTDOWN},
     failure::Failure,
     identity_file,
-    own_sockets::listen_preferably,
+    own_sockets::{first_port, listen_again, listen_preferably},
     packages::{Home, state::State},
     port_map,
     settings::dht::DhtSettings,
@@ -51,7 +52,7 @@ pub(crate) struct Options {
     /// Another valid key, which is not remembered.
     pub(crate) second_key: Option<Key>,
     pub(crate) swarm_key: Option<SwarmKey>,
-    pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) listen: Vec<Binding>,
     pub(crate) websocket: septa_core::websocket::Config,
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) port_map: bool,
@@ -101,10 +102,12 @@ impl Service {
             .announce(options.announce.clone())
             .port_mapping(options.port_map)
             .websocket(options.websocket.clone());
-        let node = context.start_node(builder.storage(book.clone()), book_failure).await?;
-        if options.is_temporary {
-            port_map::report_failures(&node);
-        }
+        let setup = |node: &Node| {
+            if options.is_temporary {
+                port_map::report_failures(node);
+            }
+        };
+        let (node, ()) = context.start_node(builder.storage(book.clone()), book_failure, setup).await?;
         let port = listen(&node, &options.listen, state.port).await?;
         options.key = home.group_key(options.key.as_ref())?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
@@ -153,18 +156,10 @@ impl Service {
 }
 
 /// Listens, by default on every address. Port 0 stands for `last` if that is free. Returns the port to remember.
-async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> Result<Option<u16>, Failure> {
-    let default = addresses.is_empty().then_some((Transport::Tcp, (Ipv4Addr::UNSPECIFIED, 0).into()));
-    for (transport, socket) in addresses.iter().filter_map(Multiaddr::socket).chain(default) {
-        let at = |port| transport.at(SocketAddr::new(socket.ip(), port));
-        if let (0, Some(port)) = (socket.port(), last)
-            && node.listen(&at(port)).await.is_ok()
-        {
-            continue;
-        }
-        let bound = node.listen(&at(socket.port())).await;
-        let bound = bound.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        last = bound.socket().map(|(_, bound)| bound.port());
+async fn listen(node: &Node, addresses: &[Binding], mut last: Option<u16>) -> Result<Option<u16>, Failure> {
+    let default = addresses.is_empty().then(|| any_tcp_port(Ipv4Addr::UNSPECIFIED));
+    for binding in addresses.iter().chain(&default) {
+        last = first_port(&listen_again(node, binding, addresses, last).await?);
     }
     if addresses.is_empty() {
         let port = last.unwrap_or(0);

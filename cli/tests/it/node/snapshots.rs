@@ -330,6 +330,39 @@ fn an_export_needs_no_store_and_replaces_only_a_backup() {
 }
 
 #[test]
+fn an_export_that_would_lose_data_needs_force() {
+    let fleet = Fleet::new("export-loss", 3);
+    let file = fleet.folder.file("backup.snapshot");
+    let export = ["state", "export", &file];
+    let first = fleet.join(0, &[], &[]);
+    for key in ["a", "b"] {
+        first.ask(&["state", "set", key, "v"]);
+    }
+    first.ask(&export);
+    let backup = fs::read(&file).unwrap();
+
+    let fresh = fleet.join(1, &[], &[]);
+    assert_fails(fresh.run(&export), 1, "state is empty");
+    assert!(stderr(&fresh.run(&["state", "export", "-"])).contains("holds no keys"));
+    let other = fleet.join(2, &[], &["--cluster", "other"]);
+    for key in ["a", "c", "d"] {
+        fresh.ask(&["state", "set", key, "v"]);
+        other.ask(&["state", "set", key, "v"]);
+    }
+    assert_fails(fresh.run(&export), 1, "lacks 1 of the 2 values");
+    assert_fails(other.run(&export), 1, "of another name");
+    assert_eq!(fs::read(&file).unwrap(), backup);
+
+    println!("a deletion is no loss, unless it leaves nothing");
+    first.ask(&["state", "del", "a"]);
+    assert_eq!(first.ask(&export)["keys"], 1);
+    first.ask(&["state", "del", "b"]);
+    assert_fails(first.run(&export), 1, "--force");
+    assert_eq!(first.ask(&["state", "export", &file, "--force"])["keys"], 0);
+    assert_fails(first.run(&["state", "export", &fleet.key, "--force"]), 1, "is no backup");
+}
+
+#[test]
 fn the_last_member_keeps_a_deletion_that_it_cannot_save() {
     let fleet = Fleet::new("last-deletion", 1);
     let node = fleet.join(0, &[], &[]);

@@ -3,6 +3,7 @@
 
 mod advice;
 mod cargo;
+mod effects;
 mod files;
 mod labels;
 mod manual;

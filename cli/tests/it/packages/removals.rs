@@ -90,9 +90,10 @@ fn the_releases_of_a_removed_key_leave_the_lock_file_and_its_owners_are_named() 
     alice.publish("app@1.0.0", "--needs tool@1.1 --copies 0");
     assert_eq!(alice.list("get tool@1 tool@2"), ["bob/tool@1.1.0", "bob/tool@2.0.0"]);
 
-    for flag in ["", " --stolen"] {
-        alice.warns(&format!("remove {key}{flag}"), "the key's changes to the owners of tool stay");
-    }
+    let owners = "the key's changes to the owners of tool stay";
+    let hidden = "bob/tool@1.1.0, bob/tool@2.0.0 can no longer be chosen";
+    warns_of(&alice, &format!("remove {key}"), &[owners, hidden, "alice/app@1.0.0 can now be fetched only"]);
+    alice.warns(&format!("remove {key} --stolen"), owners);
     alice.fails("get app", "but the key of bob that it relies on was removed");
     assert!(alice.obeys(&alice.advice("get app")).contains("alice/tool"));
 

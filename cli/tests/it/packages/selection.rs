@@ -124,3 +124,66 @@ fn the_advice_for_a_broken_repository_and_an_ignored_folder_works() {
     assert!(error.contains("is hidden or ignored; add --no-ignore"), "{error}");
     assert_eq!(listed(&alice, &format!("septa {DRY} --no-ignore")).unwrap(), "main.py");
 }
+
+#[test]
+fn each_difference_from_git_is_named() {
+    let alice = author();
+    if !refused(&mut alice.shell("git init -q p")).status.success() {
+        return eprintln!("SKIPPED: git is not installed");
+    }
+    alice.obeys("git init -q lib; cd lib; touch a; git add a; git -c user.name=a -c user.email=a@b commit -qm a");
+    alice.obeys("for name in here absent; do git -C p -c protocol.file.allow=always submodule add ~/lib $name; done");
+    alice.obeys("cd p; touch gone; mkdir sub; ln -s ../main.py sub/link; git add .");
+    assert_eq!(stderr(&alice.run(DRY)), "");
+
+    alice.obeys("cd p; rm -rf gone absent .git/modules/absent; mkdir absent; echo a | tee main.py here/a new .token");
+    let warnings = stderr(&alice.run(DRY));
+    for part in
+        ["entry: .token;", "not track: new\n", "git: here/a, main.py, sub/link\n", "checked out: absent, gone\n"]
+    {
+        assert!(warnings.contains(part), "{part}: {warnings}");
+    }
+    alice.warns("publish p/sub --dry-run", "in place of links: link");
+    let without_git = stderr(&refused(alice.command(DRY).env("PATH", "/nowhere")));
+    assert!(without_git.contains("whether they are tracked: .gitmodules, .token"), "{without_git}");
+
+    // A file of the same length has to be compared, for which git would run its filter.
+    alice.write("p/main.py", "PRINT()");
+    alice.write("p/.gitattributes", "* filter=mark");
+    alice.obeys("cd p; git config filter.mark.clean 'touch ~/ran; cat'; git config filter.mark.required true");
+    alice.warns(DRY, "main.py");
+    assert!(!alice.path("ran").exists());
+}
+
+#[test]
+fn a_password_is_refused_until_the_advice_is_followed() {
+    let alice = author();
+    let published = "prod.env looks like a file with a password or token, and is part of the package";
+    alice.write("p/prod.env", "TOKEN=abc");
+    alice.fails(DRY, "add the line !prod.env to a .gitignore beside it");
+    alice.write("p/.gitignore", "!prod.env");
+    alice.warns(DRY, published);
+
+    alice.write("p/Cargo.toml", "[package]\nname = 'p'\nversion = '1.0.0'");
+    alice.write("p/.cargo_vcs_info.json", r#"{"git": {"dirty": true}}"#);
+    alice.obeys("tar czf clean.crate p/*; tar czf dirty.crate p/.cargo_vcs_info.json p/*");
+    alice.warns("publish clean.crate --dry-run", "p/prod.env in");
+    alice.fails("publish dirty.crate --dry-run", "add --no-ignore");
+    alice.warns("publish dirty.crate --dry-run --no-ignore", "p/prod.env in");
+
+    alice.obeys("tar cf p.tar p; tar czf p.tgz p; echo a | tee p.zip damaged.tgz");
+    for archive in ["p.tar", "p.tgz"] {
+        alice.fails(&format!("publish {archive} --name p --dry-run"), "p/prod.env in");
+    }
+    for archive in ["p.zip", "damaged.tgz"] {
+        alice.warns(&format!("publish {archive} --name p --dry-run"), "cannot search the files in");
+    }
+
+    if !refused(&mut alice.shell("rm p/.gitignore; git init -q p; git -C p add .")).status.success() {
+        return eprintln!("SKIPPED: git is not installed");
+    }
+    alice.write("p/prod.env", "TOKEN=the-real-one");
+    let error = stderr(&alice.run(DRY));
+    alice.obeys(error.split_once("track it: ").expect(&error).1.trim_end());
+    alice.warns(DRY, published);
+}

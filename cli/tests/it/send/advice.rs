@@ -105,3 +105,12 @@ fn patterns_that_are_malformed_or_leave_nothing_are_refused_before_a_code_is_pri
         assert!(error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn the_secrets_in_a_folder_are_named_before_a_receiver_connects() {
+    let folders = Folders::new("send-secrets", 5);
+    paste(&folders, "from", "cd trip; echo TOKEN=abc | tee .env >old.env; ln -s .env link.env; mkfifo pipe.env");
+    let (sender, _) = offer(&folders, "septa send trip --exclude old.env");
+    let warning = sender.stderr.find("look like keys or passwords");
+    assert!(warning.contains("trip/.env; ") && warning.matches(".env").count() == 1, "{warning}");
+}

@@ -10,7 +10,8 @@ use crate::channel::{Config, TotalLimits};
 /// Limits and settings of a channel.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ChannelOptions {
-    /// The limits for each peer and each stream. Default: [`Config::default`].
+    /// The limits for each peer and each stream. Its field `watermarks` sets the length of a peer's queue, and `when_full`
+    /// the [policy for a full one](crate::channel::WhenFull). Default: [`Config::default`].
     pub config: Config,
     /// Maximum number of peers that messages are queued for or that a stream is open to. Stops an application that
     /// sends to every peer it meets from filling memory. Peers that send to this node are limited to the same number,

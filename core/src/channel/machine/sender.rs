@@ -257,6 +257,10 @@ impl Sender {
                 State::Opening(attempt) => match self.poll_accepted(turn, attempt) {
                     Poll::Ready(Ok(attempt)) => self.start_sending(turn.setup, attempt),
                     Poll::Ready(Err(failure)) => self.after_refusal(turn, &attempt, failure),
+                    Poll::Pending if self.can_open_elsewhere(turn, attempt.stream) => {
+                        turn.streams.end_sending(turn.io, attempt.stream, false);
+                        State::Start
+                    }
                     Poll::Pending => return None,
                 },
                 State::Paused { .. } if is_closed && !self.is_worth_a_pause() => {
@@ -370,6 +374,13 @@ impl Sender {
         Poll::Ready(Ok(attempt))
     }
 
+    /// Whether a stream that the peer has not accepted yet gives way to one on a better connection.
+    fn can_open_elsewhere(&self, turn: &mut Turn<'_, '_>, stream: StreamId) -> bool {
+        // The peer may already send on a shared stream, and a late greeting would take the session from the next one.
+        let is_unused = turn.setup.mode != Mode::Shared && !self.link.has_greeted();
+        is_unused && turn.io.successor(self.peer, stream.connection).is_some()
+    }
+
     fn after_refusal(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt, failure: Failure) -> State {
         match failure {
             Failure::Unsupported => self.obstruct(turn, UndeliveredCause::Refused),
@@ -462,10 +473,11 @@ impl Sender {
     /// How this stream ends, if messages are to continue on another.
     fn elsewhere(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> Option<End> {
         let Attempt { stream, role, .. } = *attempt;
-        if mem::take(&mut self.is_changed) {
-            // Only for the further changes that this asks for.
-            turn.io.connection_to(self.peer);
+        // The flag stays set during a move, which can take several turns to finish a message.
+        if self.is_changed && self.should_leave(turn.io, stream.connection) {
+            return Some(End::Moved);
         }
+        self.is_changed = false;
 
         if !turn.io.transport.takes_streams(stream.connection) {
             if turn.io.connection_to(self.peer).is_some() {
@@ -489,6 +501,15 @@ impl Sender {
             None if turn.streams.is_at_end(stream) && self.sent_on(attempt) > 0 => Some(End::Moved),
             None => Some(End::Lost(Failure::Reset)),
         }
+    }
+
+    /// Whether to move to the peer's preferred connection before the current one has retired.
+    fn should_leave(&self, io: &mut Io<'_>, current: ConnectionId) -> bool {
+        let Some(successor) = io.successor(self.peer, current) else { return false };
+        // Without a session, a move can reorder messages. That is only worth it if one end has dialed both connections,
+        // and so has abandoned the first.
+        let mut role = |connection| io.transport.arrival(connection).map(|to| to.role);
+        self.session.is_some() || role(current) == role(successor)
     }
 
     /// The number of messages that a stream has taken completely.

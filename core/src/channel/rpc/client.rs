@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{Instant, trace::TraceContext};
 
-/// The reason with which a client refuses a response whose parts exceed its limit.
+/// The reason of a refusal for a response that exceeds the limit of its server or its client.
 pub(crate) const TOO_LONG_REASON: &str = "the response is too long";
 
 /// Why a request was not sent. The state is unchanged.
@@ -243,6 +243,14 @@ impl Client {
     pub fn cancel(&mut self, id: RequestId) {
         if self.pending.give_up(id) {
             self.stats.cancelled = self.stats.cancelled.saturating_add(1);
+            self.send_cancel(id);
+        }
+    }
+
+    /// Works like [`cancel`](Self::cancel), but counts a timeout, for an owner that keeps the deadlines.
+    pub(crate) fn time_out(&mut self, id: RequestId) {
+        if self.pending.give_up(id) {
+            self.stats.timed_out = self.stats.timed_out.saturating_add(1);
             self.send_cancel(id);
         }
     }

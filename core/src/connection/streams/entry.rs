@@ -11,6 +11,7 @@ use crate::{
         negotiation::Negotiation,
         stats::Traffic,
     },
+    grace::Grace,
     multistream::Progress,
     yamux::{self, Delivery, Purpose, StreamId},
 };
@@ -20,6 +21,9 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) state: EntryState,
     /// Deadline of the negotiation; once that is done, of our answer if it is held back.
     pub(super) deadline: Instant,
+    pub(super) grace: Grace,
+    /// Whether its owner decides how long to wait for the peer, also during the negotiation.
+    pub(in crate::connection) has_own_timeout: bool,
     /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working.
     pub(super) active_at: Instant,
     /// Whether the peer has received our proposal.
@@ -52,6 +56,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) knows_reset: bool,
     /// Whether its owner has turned the rest of the input down, or reports its loss by itself.
     pub(in crate::connection) is_input_excused: bool,
+    /// Whether a binding has read input into a buffer, from which the application has not taken it.
+    pub(in crate::connection) has_buffered_input: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
     /// Whether a read has found no data since the application finished its half.
@@ -80,6 +86,8 @@ impl Entry {
         Self {
             state: EntryState::Negotiating(Box::new(negotiation)),
             deadline,
+            grace: Grace::default(),
+            has_own_timeout: false,
             active_at: Instant::EPOCH,
             delivery: Delivery::default(),
             answer_held: false,
@@ -97,6 +105,7 @@ impl Entry {
             best_effort_from: None,
             knows_reset: false,
             is_input_excused: false,
+            has_buffered_input: false,
             has_response: false,
             awaits_response: false,
             carries_responses: false,

@@ -17,12 +17,24 @@ impl Streams {
             } else if let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.is_agreed()) {
                 entry.answer_held = false;
                 self.flush_answer(id);
-            } else if let Some(deadline) = self.later_deadline(id, now, cx) {
+            } else if let Some(deadline) = self.later_deadline(id, now, cx).or_else(|| self.extend_proposal(id, cx)) {
                 self.deadlines.insert(deadline, id);
             } else {
                 self.refuse(id, RefuseReason::TimedOut, cx);
             }
         }
+    }
+
+    /// Returns the new deadline of a proposal whose owner still waits, or whose answer may be unread after a stall.
+    fn extend_proposal(&mut self, id: StreamId, cx: &Context<'_>) -> Option<Instant> {
+        let entry = self.entries.get_mut(&id).filter(|entry| entry.is_proposal())?;
+        // The timer keeps running, because the owner can release the stream before the answer.
+        entry.deadline = if entry.has_own_timeout && entry.is_held() {
+            cx.negotiation_deadline()
+        } else {
+            entry.grace.extend(entry.deadline, cx.now)?
+        };
+        Some(entry.deadline)
     }
 
     /// Returns the new deadline of a negotiation whose last message from this end may have been delayed.

@@ -187,9 +187,10 @@ impl Streams {
 
     /// Returns the code for an inbound stream that the application drops unfinished.
     pub(super) fn code_of_drop(&mut self, id: StreamId) -> Option<u32> {
-        self.entries.get(&id).filter(|entry| self.takes_receipts && entry.purpose == Purpose::Expected)?;
+        let entry = self.entries.get(&id).filter(|entry| self.takes_receipts && entry.purpose == Purpose::Expected)?;
         match self.session.peek(id) {
             Ok([_, ..]) => Some(codes::stream::UNREAD),
+            Ok([]) | Err(ReadError::Blocked) if entry.has_buffered_input => Some(codes::stream::UNREAD),
             Ok([]) | Err(ReadError::Blocked) => Some(self.receipt_code(id)),
             Err(_) => None,
         }

@@ -24,11 +24,13 @@ impl Streams {
             return;
         }
 
-        let Some(EntryState::Agreed(protocol)) = self.entries.get(&id).map(|entry| &entry.state) else { return };
-        match self.session.peek(id) {
-            Ok([_, ..]) => *self.session.unread() = Some(Box::new(protocol.clone())),
-            Err(ReadError::Blocked) => self.session.watch_input(id, protocol),
-            Ok([]) | Err(_) => {}
+        let Some(entry) = self.entries.get(&id) else { return };
+        let EntryState::Agreed(protocol) = &entry.state else { return };
+        let input = self.session.peek(id);
+        if entry.has_buffered_input || matches!(input, Ok([_, ..])) {
+            *self.session.unread() = Some(Box::new(protocol.clone()));
+        } else if matches!(input, Err(ReadError::Blocked)) {
+            self.session.watch_input(id, protocol);
         }
     }
 }

@@ -4,10 +4,12 @@ use alloc::vec;
 
 use super::delivery::{SECOND, dialed, open, reports};
 use crate::{
+    ProtocolId,
     channel::{ChannelOptions, Received},
     connection::{self, CloseReason},
     host::Event,
     node::{self, Intent},
+    requests::{RequestOptions, Requests},
     testing::hosts::{addr, peer},
 };
 
@@ -78,4 +80,34 @@ fn a_peer_that_is_heard_again_but_hears_nothing_does_not_delay_the_replacement_f
         net.wait(SECOND);
     }
     assert!(matches!(net.hosts[1][listener].recv(), Some(Received::Message { .. })));
+}
+
+#[test]
+fn a_break_casts_no_doubt_on_a_response_that_arrived_seconds_before() {
+    for (is_busy, has_arrived) in [(true, true), (false, true), (true, false), (false, false)] {
+        let mut net = dialed(1, &connection::Config::default());
+        let protocol = ProtocolId::from_static("/join/1");
+        let create = |at| Requests::exchanges(peer(at), protocol.clone(), RequestOptions::default()).unwrap();
+        let [server, client] = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+        let [_, inputs] = [0, 1].map(|at| open(&mut net, at, ChannelOptions::default()));
+
+        net.hosts[1][client].request(net.now, peer(0), "join", 10 * SECOND).unwrap();
+        net.wait(SECOND / 10);
+        if !has_arrived {
+            net.silence_output(0);
+        }
+        let request = net.hosts[0][server].next_request().unwrap();
+        net.hosts[0][server].respond(request.id, "welcome").unwrap();
+        for _ in 0..5 {
+            if is_busy {
+                net.hosts[1][inputs].try_send(peer(0), "input").unwrap();
+            }
+            net.wait(SECOND / 2);
+        }
+
+        let connection = net.hosts[0].connection_to(&peer(1)).unwrap();
+        net.hosts[0].connection(connection).unwrap().handle_failure(net.now, "timed out");
+        net.wait(SECOND);
+        assert_eq!(reports(&mut net).is_empty(), has_arrived, "busy: {is_busy}");
+    }
 }

@@ -19,11 +19,13 @@ mod machines;
 mod messages;
 mod one_socket;
 mod plain;
+mod rejoining;
 mod scale;
 mod services;
 mod sharing_wire;
 mod shutdown;
 mod sockets;
+mod stalls;
 mod typed;
 
 /// Hosts with real cryptography.

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId, Role,
     channel::message::{MessageReader, grow},
+    grace::Grace,
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
     multiaddr::Transport::Quic,
     node::MessageCounts,
@@ -68,6 +69,7 @@ pub(super) struct Conversation {
     pub(super) hold: Hold,
     /// Set if responses are bulk data.
     pub(super) progress: Option<Progress>,
+    grace: Grace,
 }
 
 /// Why a turn has ended, if not for the stream or the machine.
@@ -101,6 +103,7 @@ impl Conversation {
             unsent,
             hold: Hold::default(),
             progress: None,
+            grace: Grace::default(),
         }
     }
 
@@ -137,6 +140,12 @@ impl Conversation {
         let is_sending = self.role == Role::Listener && self.has_request;
         let has_backlog = is_sending && stream.is_some_and(|stream| cx.transport.may_have_backlog(stream.connection));
         progress.check(cx.now, moved, has_backlog)
+    }
+
+    /// Returns a later deadline if the stream's input may be unread because this node has stalled.
+    pub(super) fn grace_after_stall(&mut self, deadline: Instant, now: Instant) -> Option<Instant> {
+        self.stream()?;
+        self.grace.extend(deadline, now)
     }
 
     /// Holds the stream while a response waits for it. The asking end needs none: its request fails.

@@ -120,9 +120,12 @@ impl<M: Dialogue> Form<M> for Dialogues {
             let Some(id) = self.ready.pop() else { break };
             self.advance(cx, machine, id);
         }
-        while let Some(id) = self.deadlines.pop_due(cx.now) {
+        while let Some(deadline) = self.deadlines.next()
+            && let Some(id) = self.deadlines.pop_due(cx.now)
+        {
             let Some(conversation) = self.running.get_mut(&id) else { continue };
-            match conversation.later_deadline(cx, machine.protocols()) {
+            let later = conversation.later_deadline(cx, machine.protocols());
+            match later.or_else(|| conversation.grace_after_stall(deadline, cx.now)) {
                 Some(later) => self.deadlines.set(id, later),
                 None => self.abort(cx, machine, id, NO_ERROR, Err(Failure::TimedOut)),
             }
@@ -241,6 +244,10 @@ impl Dialogues {
             let Some(stream) = cx.open(connection, machine.proposals(id), machine) else {
                 return self.retries.set(id, cx.after(OPEN_RETRY));
             };
+            // A machine that recovers by itself can turn to another peer sooner.
+            if !machine.is_best_effort() {
+                cx.transport.use_own_timeout(stream);
+            }
             let inbound = conversation.attach(stream, cx.shared.limits.max_answer_len, self.framing);
             if cx.shared.limits.bulk_answers {
                 inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);

@@ -93,6 +93,14 @@ impl Io<'_> {
         Some(connection)
     }
 
+    /// Works like [`connection_to`](Self::connection_to), but returns only a connection other than `current`.
+    ///
+    /// `current` can take streams for seconds more. If the peer has the larger id, the node waits for it to retire the
+    /// duplicate, which a restarted peer never does.
+    pub(crate) fn successor(&mut self, peer: PeerId, current: ConnectionId) -> Option<ConnectionId> {
+        self.connection_to(peer).filter(|preferred| *preferred != current)
+    }
+
     /// Opens a stream. After `None`, [`Unmanaged::handle_change`] follows when it is worth another attempt.
     pub(crate) fn open(
         &mut self,

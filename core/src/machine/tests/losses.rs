@@ -112,6 +112,8 @@ impl Exchange for Echo {
 fn a_break_is_no_loss_for_a_best_effort_machine_of_any_name() {
     for is_best_effort in [false, true] {
         let mut world = World::new(2, [0, 1].map(|_| Echo { is_best_effort, request: None })).star();
+        // Lets the watchdog's first check pass, whose ping would confirm the response.
+        world.run(SECOND / 2);
         // The first response is not confirmed, and the second request gets none.
         for id in 0..2 {
             world.machine(0).request = Some(Question { id, to: peer(1), body: "key".into(), timeout: 600 * SECOND });

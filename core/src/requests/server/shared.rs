@@ -8,6 +8,7 @@ use crate::{
     Instant, PeerId,
     channel::{rpc::answering::Ending, transmit::Source},
     connection::codes::stream::NOT_HANDLED,
+    grace::Grace,
     machine::{Io, report_loss},
     node::UndeliveredCause,
     requests::{setup::Setup, sharing::READY},
@@ -24,6 +25,7 @@ const MAX_UNREAD_LEN: usize = 256 * 1024;
 pub(super) struct Shared {
     /// When the peer has left the long responses unread for too long.
     pub(super) deadline: Option<Instant>,
+    grace: Grace,
     /// Whether a loss of the output is reported. That of [`READY`] alone is not.
     is_tracked: bool,
 }
@@ -79,6 +81,10 @@ impl Server {
             shared.deadline = None;
         }
 
+        match &mut shared.deadline {
+            Some(deadline) => *deadline = shared.grace.extend(*deadline, io.now).unwrap_or(*deadline),
+            None => shared.grace = Grace::default(),
+        }
         if shared.deadline.take_if(|deadline| *deadline <= io.now).is_some() {
             let count = requests.drop_parts(MAX_UNREAD_LEN);
             if count > 0 {

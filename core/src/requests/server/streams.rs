@@ -11,6 +11,7 @@ use crate::{
         transmit::Source,
     },
     connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    grace::Grace,
     machine::{InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
     requests::setup::{CHUNKS_PER_TURN, Setup},
@@ -226,8 +227,12 @@ impl Server {
                 // A stream that takes one byte has made progress.
                 if inbound.requests.write_up_to(io.transport, stream, 1).is_ready() || io.transport.is_shutting_down() {
                     inbound.flush_until = None;
+                    inbound.flush_grace = Grace::default();
                 }
-                let until = *inbound.flush_until.get_or_insert(io.now.saturating_add(LINGER));
+                let until = inbound.flush_until.unwrap_or(io.now.saturating_add(LINGER));
+                let until = inbound.flush_grace.extend(until, io.now).unwrap_or(until);
+                inbound.flush_until = Some(until);
+
                 match inbound.requests.write_to(io.transport, stream) {
                     Poll::Ready(Ok(())) => io.transport.finish(stream),
                     Poll::Pending if io.now < until => return self.deadlines.set(stream, until),

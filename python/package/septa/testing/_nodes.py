@@ -21,6 +21,8 @@ def simulate(seed: int) -> None:
     vars(_node)["Multicast"] = _refuse_mdns
     # The addresses of the real machine must not reach a simulated node.
     vars(_node)["InterfaceWatch"] = lambda *_: None
+    # A crash closes no node, and a line that the garbage collector logs would differ in a replay.
+    vars(_node)["UnclosedWarning"] = lambda _: None
 
 
 def _inputs(identities: Random) -> tuple[bytes, float, Callable[[], float]]:

@@ -9,16 +9,20 @@ use septa_core::Seed;
 use ssh_key::{LineEnding, PrivateKey, private::Ed25519Keypair};
 use zeroize::Zeroizing;
 
-use crate::{failure::Failure, identity_file, packages::Home, small_file, whole_file::cannot_write};
+use crate::{failure::Failure, identity_file, output::warn, packages::Home, small_file, whole_file::cannot_write};
 
 /// Maximum length of the file, in bytes. An RSA key of 16,384 bits fits.
 const MAX_LEN: usize = 16 * 1024;
 
 /// Reads a key in OpenSSH's format. If the file is missing, creates an Ed25519 key that only this user can read.
 pub(super) fn load_or_create(file: Option<PathBuf>, seed: Seed) -> Result<PrivateKey, Failure> {
+    let is_named = file.is_some();
     let file = file.map_or_else(|| Home::usual_file("ssh_host.key", "pass --host-key FILE"), Ok)?;
     if file.symlink_metadata().is_err() {
         create(&file, seed)?;
+        if is_named {
+            warn(format_args!("{} did not exist, so the chat has a new host key", file.display()));
+        }
     }
     let text = Zeroizing::new(small_file::read_text(&file, MAX_LEN)?);
     // A key that was pasted can have spaces around its lines.

@@ -83,6 +83,10 @@ impl Link {
         }
     }
 
+    pub(super) fn has_greeted(&self) -> bool {
+        self.offer.is_some()
+    }
+
     pub(super) fn deadline(&self) -> Option<Instant> {
         if self.has_more_receipts { Some(Instant::EPOCH) } else { self.leaves_at }
     }

@@ -15,6 +15,7 @@ use crate::{
             exchange::{Error, Responder},
         },
     },
+    grace::Grace,
     progress::{MIN_PROGRESS, Progress},
 };
 
@@ -43,6 +44,8 @@ pub(super) struct SingleRequest {
     /// Set while the stream accepts nothing.
     write_deadline: Option<Instant>,
     has_progressed: bool,
+    /// Renewed whenever the peer reads.
+    grace: Grace,
     is_timed_out: bool,
 }
 
@@ -61,7 +64,26 @@ impl SingleRequest {
         }
         match self.progress.check(now, Some(self.received), false) {
             Some(next) => self.next_check = next,
+            None => self.expire_request(now),
+        }
+    }
+
+    fn expire_request(&mut self, now: Instant) {
+        match self.read_deadline().and_then(|deadline| self.grace.extend(deadline, now)) {
+            Some(later) => {
+                self.next_check = later;
+                self.responder.set_deadline(later);
+            }
             None => self.responder.handle_timeout(now),
+        }
+    }
+
+    /// Fails a response that the peer has left unread for too long.
+    fn check_response(&mut self, now: Instant) {
+        let Some(deadline) = self.write_deadline.filter(|deadline| *deadline <= now) else { return };
+        match self.grace.extend(deadline, now) {
+            Some(later) => self.write_deadline = Some(later),
+            None => self.is_timed_out = true,
         }
     }
 }
@@ -103,6 +125,7 @@ impl Wire {
                 timeout,
                 write_deadline: None,
                 has_progressed: false,
+                grace: Grace::default(),
                 is_timed_out: false,
             }),
         }
@@ -166,7 +189,7 @@ impl Wire {
             if exchange.read_deadline().is_some_and(|deadline| deadline <= now) {
                 exchange.check_request(now);
             }
-            exchange.is_timed_out |= exchange.write_deadline.is_some_and(|deadline| deadline <= now);
+            exchange.check_response(now);
         }
     }
 
@@ -225,6 +248,9 @@ impl Wire {
     pub(super) fn update_write_deadline(&mut self, blocked_at: Option<Instant>) {
         if let Self::Exchange(exchange) = self {
             let has_progressed = mem::take(&mut exchange.has_progressed);
+            if has_progressed {
+                exchange.grace = Grace::default();
+            }
             let running = exchange.write_deadline.filter(|_| !has_progressed);
             exchange.write_deadline = blocked_at.map(|now| running.unwrap_or(now.saturating_add(exchange.timeout)));
         }
