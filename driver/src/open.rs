@@ -31,6 +31,10 @@ impl Node {
     /// A peer that is shutting down or has no room for another stream is asked again for 10 s. A peer that is kept or
     /// has been connected is dialed again for as long, so the call survives its restart.
     ///
+    /// While the connection has [`max_streams`](septa_core::connection::YamuxConfig::max_streams), calls wait in order
+    /// until a stream ends. After 10 s the node reports [`LimitReached`](crate::node::Event::LimitReached). Drop the
+    /// future to give up.
+    ///
     /// # Errors
     /// See [`OpenError`]. No data was sent.
     pub async fn open(&self, address: impl ToMultiaddr, protocol: impl AsRef<str>) -> Result<Stream, OpenError> {

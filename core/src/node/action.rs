@@ -146,7 +146,8 @@ pub enum Event {
         /// The reason.
         error: BookError,
     },
-    /// A node-wide limit took effect. Not emitted again until usage has dropped below 80 % of the limit.
+    /// A limit took effect. Not emitted again until usage has dropped below 80 % of the limit, or for
+    /// [`Streams`](LimitName::Streams) until no call waits.
     LimitReached {
         /// The limit.
         name: LimitName,

@@ -26,7 +26,7 @@ use crate::{
 /// | is not connected | dials it |
 /// | cannot be dialed | fails; if the peer is kept or has been connected, it dials again for 10 s |
 /// | is shutting down, or has no room for a stream | asks again for 10 s |
-/// | has `max_streams` open | waits its turn |
+/// | has `max_streams` open | waits its turn without a deadline; after 10 s the node reports `LimitReached` |
 /// | has lost the connection unnoticed | dials once more |
 /// | denies this node, has another key, or lacks the protocol | fails at once |
 ///

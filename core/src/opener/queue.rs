@@ -13,12 +13,15 @@ use crate::{
         open_retry_delay,
     },
     machine::{Io, Obstacle, Route, Status, Unreached},
+    node::{Event, LimitName},
     stream_id::StreamId,
     time::earlier,
 };
 
 /// How long a call waits for a peer that is shutting down or is expected back. As long as a typed request does.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long calls wait at `max_streams` before that is reported.
+const LONG_WAIT: Duration = Duration::from_secs(10);
 /// How long a call waits for the cause of a dial's end. A scheduler can show the new status before the event.
 const EVENT_DELAY: Duration = Duration::from_millis(10);
 
@@ -51,6 +54,9 @@ pub(super) struct Queue {
     retry_delay: Duration,
     retry_at: Option<Instant>,
     gives_up_at: Option<Instant>,
+    /// Since when the connection has had its maximum of streams.
+    blocked_since: Option<Instant>,
+    has_reported_wait: bool,
     /// The number of calls whose streams await the peer's answer.
     pub(super) negotiating: usize,
 }
@@ -84,12 +90,28 @@ impl Queue {
         if self.waiting.is_empty() { None } else { self.route.connection(io, peer) }
     }
 
-    /// Opens the stream of the oldest waiting call. At `max_streams`, calls wait without a limit of time.
+    /// Opens the stream of the oldest waiting call. At `max_streams`, calls wait without a limit of time, because
+    /// streams can be in use for long.
     pub(super) fn open_next(&mut self, io: &mut Io<'_>, connection: ConnectionId) -> Option<(StreamId, Call)> {
         let (_, call) = self.waiting.first_key_value()?;
-        let stream = io.open((call.peer, connection), slice::from_ref(&call.protocol), Priority::Normal)?;
+        let Some(stream) = io.open((call.peer, connection), slice::from_ref(&call.protocol), Priority::Normal) else {
+            self.report_long_wait(io);
+            return None;
+        };
+
+        self.blocked_since = None;
         self.negotiating = self.negotiating.saturating_add(1);
         Some((stream, self.waiting.pop_first()?.1))
+    }
+
+    /// Tells the application once why its calls hang, since it may have forgotten to end its streams.
+    fn report_long_wait(&mut self, io: &mut Io<'_>) {
+        let waited = io.now.saturating_duration_since(*self.blocked_since.get_or_insert(io.now));
+        if waited >= LONG_WAIT && !mem::replace(&mut self.has_reported_wait, true) {
+            let name = LimitName::Streams;
+            crate::log!(WARN, "limit reached", limit = name);
+            io.transport.report(Event::LimitReached { name });
+        }
     }
 
     /// Returns the calls that wait no longer for a connection, and why.

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-/// A limit of the whole node. Limits of one peer or one network are reported with each refusal.
+/// A limit of this node. The limits that refuse one peer or one network are reported with each refusal instead.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
@@ -25,9 +25,13 @@ pub enum LimitName {
     BookBytes,
     /// [`BanConfig::max_entries`](crate::node::BanConfig::max_entries): bans end early, or further ones are refused.
     Bans,
+    /// [`max_streams`](crate::connection::YamuxConfig::max_streams) of one connection: an `open` has waited 10 s for a
+    /// stream to end, and waits on.
+    Streams,
 }
 
 impl LimitName {
+    /// The limits of the whole node.
     pub(super) const ALL: [Self; 8] = [
         Self::Connections,
         Self::Inbound,
@@ -50,6 +54,7 @@ impl LimitName {
             Self::BookPeers => "book.max_peers",
             Self::BookBytes => "book.max_bytes",
             Self::Bans => "bans.max_entries",
+            Self::Streams => "yamux.max_streams",
         }
     }
 }

@@ -48,6 +48,8 @@ impl Node {
             LimitName::BookPeers => (self.book.len(), config.book.max_peers),
             LimitName::BookBytes => (self.book.bytes(), config.book.max_bytes),
             LimitName::Bans => (self.bans.len(), config.bans.max_entries),
+            // Only a connection knows its streams.
+            LimitName::Streams => (0, 0),
         };
         LimitNear { name, used, limit }
     }
