@@ -8,7 +8,8 @@ use std::{
 
 use anyhow::Context as _;
 use septa::{
-    Bytes, Event, Format, Node, RequestOptions, Result,
+    Bytes, Event, Format, Node, RequestError, RequestOptions, Result,
+    error::Refusal,
     sim::{Context, Test},
 };
 use serde::Deserialize;
@@ -116,6 +117,8 @@ fn both_ends_learn_of_a_mismatched_request_and_the_server_goes_on() {
                 let error = wrong_request.request(server.peer_id(), &"one").await.unwrap_err();
                 assert_eq!(error.code(), "undecodable");
                 assert!(error.to_string().contains(cause), "{error}");
+                // A named request has only a reason, which any handler can give.
+                assert_eq!(error.is_unhandled(), !is_named);
             }
             assert_eq!(reports.await, ["CBOR: expected u32, found text"]);
 
@@ -123,6 +126,23 @@ fn both_ends_learn_of_a_mismatched_request_and_the_server_goes_on() {
             assert_eq!(wrong_response.request(server.peer_id(), &1).await.unwrap_err().code(), "undecodable");
             assert_eq!(echo.request(server.peer_id(), &1).await?, 1);
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_refusal_that_a_handler_passes_on_does_not_count_as_unhandled() {
+    with_server(|cx, server| async move {
+        server.typed_requests::<u32, ()>("/store/1", Format::Cbor)?.serve(|_peer, _| ready(()));
+        let store = cx.node().typed_requests::<&str, ()>("/store/1", Format::Cbor)?;
+        let original = store.request(server.peer_id(), &"one").await.unwrap_err();
+        let RequestError::Refused { why: Refusal::Reason(reason), .. } = original else { panic!("{original}") };
+
+        let incoming = server.requests("proxy", RequestOptions::default())?;
+        cx.spawn(async move { Ok(incoming.next().await.unwrap().refuse(&reason)?) });
+        let proxy = cx.node().requests("proxy", RequestOptions::default())?;
+        let error = proxy.request(server.peer_id(), "one", SECOND).await.unwrap_err();
+        assert_eq!((error.code(), error.is_unhandled()), ("undecodable", false));
         Ok(())
     });
 }

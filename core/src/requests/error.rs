@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, format, string::String};
 use core::{fmt, time::Duration};
 
-use super::fault::{UNDECODABLE_REASON, UNSENDABLE_REASON};
+use super::fault::{UNDECODABLE_EXCHANGE, UNDECODABLE_REASON, UNSENDABLE_REASON};
 use crate::{
     FormatError, PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
@@ -187,8 +187,7 @@ impl RequestError {
             | Self::LimitReached { .. }
             | Self::PeerShuttingDown { .. } => true,
             Self::CannotConnect { is_in_doubt, .. } => !is_in_doubt,
-            // A handler can pass on the reason of another server, after it has acted.
-            Self::Refused { why: Refusal::Reason(_), .. } => false,
+            Self::Refused { why: Refusal::Reason(reason), .. } => **reason == *UNDECODABLE_EXCHANGE,
             Self::Refused { why, .. } => why.is_for(Excess::Rate) || why.is_for(Excess::Load),
             Self::TimedOut { .. }
             | Self::Lost { .. }
@@ -255,12 +254,21 @@ impl Refusal {
     /// Reads the reset of an exchange. The codes of typed requests stand for reasons.
     pub(super) fn from_reset(code: u32) -> Self {
         match code {
-            UNDECODABLE => {
-                Self::Reason(format!("{UNDECODABLE_REASON}: the peer expects another type or format").into())
-            }
+            UNDECODABLE => Self::Reason(UNDECODABLE_EXCHANGE.into()),
             UNSENDABLE => Self::Reason(UNSENDABLE_REASON.into()),
             _ => Self::Reset(code),
         }
+    }
+
+    /// Reads the reason that a handler has given.
+    ///
+    /// It can be that of another server, which the handler has called after acting. So it must differ from the reason
+    /// that proves a request unhandled.
+    pub(super) fn from_reason(reason: Box<str>) -> Self {
+        if *reason == *UNDECODABLE_EXCHANGE {
+            return Self::Reason(format!("{reason} (passed on)").into());
+        }
+        Self::Reason(reason)
     }
 
     fn is_undecodable(&self) -> bool {

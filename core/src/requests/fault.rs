@@ -10,6 +10,8 @@ use crate::{
 
 /// The start of the reason for [`Fault::Undecodable`] on a multiplexed stream.
 pub(super) const UNDECODABLE_REASON: &str = "the request cannot be decoded";
+/// The reason that a client makes of the code for [`Fault::Undecodable`].
+pub(super) const UNDECODABLE_EXCHANGE: &str = "the request cannot be decoded: the peer expects another type or format";
 /// The reason for [`Fault::Unsendable`] on a multiplexed stream.
 pub(super) const UNSENDABLE_REASON: &str = "the response is too long or cannot be encoded";
 

@@ -162,7 +162,9 @@ impl Multiplexed {
             let attempt = match (outcome, self.client.failure()) {
                 (Outcome::Response(body), _) => Attempt::Ended(Ok(body)),
                 _ if is_unhandled => Attempt::TurnedAway(Obstacle::PeerLeaving),
-                (Outcome::Refused(reason), _) => failed(RequestError::Refused { peer, why: Refusal::Reason(reason) }),
+                (Outcome::Refused(reason), _) => {
+                    failed(RequestError::Refused { peer, why: Refusal::from_reason(reason) })
+                }
                 (Outcome::TimedOut, _) => failed(RequestError::TimedOut { peer }),
                 (Outcome::Lost, Some(error)) => {
                     failed(RequestError::Violation { peer, error: Violation::Stream(error) })
