@@ -25,6 +25,44 @@ fn a_handler_outlives_its_caller_and_is_reported_if_a_shutdown_cuts_it_off() {
 }
 
 #[test]
+fn a_handler_that_misses_the_deadline_causes_no_report_for_other_clients() {
+    fn test(transports: &'static [Transport], done_at: Duration) -> Test {
+        let call = |cx: Context, done_at: Duration| async move {
+            let jobs = cx.node().typed_requests::<Duration, ()>("/job/1", Format::Json)?;
+            let _ = jobs.request(cx.node().keep(cx.address("server"))?, &done_at).await;
+            Ok(())
+        };
+        Test::new()
+            .faults([])
+            .setup(|sim| sim.set_link(LinkOptions { latency: Duration::from_millis(5), ..LinkOptions::default() }))
+            .listen_on(transports)
+            .host("slow", move |cx| call(cx, 100 * SECOND))
+            .host("quick", move |cx| call(cx, done_at))
+            .client("server", |cx| async move {
+                let clock = cx.clone();
+                let start = cx.now();
+                cx.node().typed_requests("/job/1", Format::Json)?.serve(move |_peer, done_at: Duration| {
+                    let work = done_at.saturating_sub(clock.now().saturating_duration_since(start));
+                    let clock = clock.clone();
+                    async move { clock.sleep(work).await }
+                });
+                cx.sleep(SECOND).await;
+
+                let error = cx.node().shutdown_checked(2 * SECOND).await.unwrap_err();
+                let reports = Vec::from_iter(error.undelivered.iter().map(|report| (report.peer, report.cause)));
+                assert_eq!(reports, [(Some(cx.peer_id("slow")), UndeliveredCause::Unanswered)]);
+                Ok(())
+            })
+    }
+
+    for transports in [&[Transport::Tcp], &[Transport::Quic]] {
+        for millis in [0, 1500, 2500, 2950] {
+            test(transports, Duration::from_millis(millis)).check(0..1);
+        }
+    }
+}
+
+#[test]
 fn a_long_poll_learns_of_the_shutdown_and_answers() {
     with_server(|cx, server| async move {
         let node = server.clone();
@@ -133,6 +171,57 @@ fn calls_beyond_the_room_of_a_server_with_lower_limits_wait() {
         for call in calls {
             call.await;
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn queued_calls_are_not_sent_in_the_moment_before_their_deadline() {
+    with_server(|cx, server| async move {
+        let _never_taken = server.typed_requests::<(), ()>("/job/1", Format::Json)?;
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+
+        let mut calls = Vec::new();
+        for _ in 0..500 {
+            let call = jobs.request(server.peer_id(), &());
+            let task = cx.clone();
+            calls.push(cx.spawn(async move {
+                let began = task.now();
+                let error = call.await.unwrap_err();
+                assert!(task.now().saturating_duration_since(began) >= 10 * SECOND);
+                task.shared(|in_doubt: &mut usize| *in_doubt += usize::from(!error.is_unhandled()));
+                Ok(())
+            }));
+            cx.sleep(Duration::from_micros(500)).await;
+        }
+        for call in calls {
+            call.await;
+        }
+        assert_eq!(cx.shared(|in_doubt: &mut usize| *in_doubt), 224);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_open_that_waits_long_at_the_stream_limit_is_reported_once_and_goes_on() {
+    with_server(|cx, server| async move {
+        server.serve("/tunnel/1", |_peer, mut stream| async move { Ok(stream.read_all(0).await.map(drop)?) })?;
+        let mut held = Vec::new();
+        while let Ok(stream) = cx.timeout(SECOND, cx.node().open(server.peer_id(), "/tunnel/1")).await {
+            held.push(stream?);
+        }
+
+        let mut events = cx.node().events();
+        let release = async {
+            cx.sleep(45 * SECOND).await;
+            held.clear();
+        };
+        let (opened, ()) = tokio::join!(cx.node().open(server.peer_id(), "/tunnel/1"), release);
+        opened?;
+
+        let reports = from_fn(|| events.try_next()).filter(|event| matches!(event, Event::LimitReached { .. }));
+        let reports = Vec::from_iter(reports.map(|event| event.to_string()));
+        assert!(matches!(&reports[..], [report] if report.contains("max_streams")), "{reports:?}");
         Ok(())
     });
 }

@@ -10,5 +10,6 @@ mod fuzzing;
 mod losses;
 mod readme;
 mod sockets;
+mod stalls;
 mod typed;
 mod yielding;

@@ -25,6 +25,7 @@ mod receive;
 mod records;
 mod reporting;
 mod security;
+mod stall;
 mod stats;
 mod status;
 mod stream;
@@ -429,6 +430,7 @@ impl Connection {
     }
 
     fn advance(&mut self, now: Instant) {
+        self.check_stall(now);
         self.now = self.now.max(now);
     }
 

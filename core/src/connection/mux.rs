@@ -15,6 +15,9 @@ use crate::{
     },
 };
 
+/// The longest time between two keep-alive packets of QUIC.
+const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(5);
+
 /// Both have the calls, errors and events that [`yamux::Session`] documents.
 #[allow(clippy::large_enum_variant, reason = "always boxed as a whole")]
 pub(super) enum Mux {
@@ -141,6 +144,14 @@ impl Mux {
         match self {
             Self::Yamux(session) => session.acks(),
             Self::Quic(session) => session.status.acks_received as u32,
+        }
+    }
+
+    /// The longest time between two keep-alive pings.
+    pub(super) fn ping_interval(&self, keep_alive: yamux::KeepAlive) -> Duration {
+        match self {
+            Self::Yamux(_) => keep_alive.interval,
+            Self::Quic(_) => keep_alive.interval.min(QUIC_KEEP_ALIVE),
         }
     }
 

@@ -8,6 +8,7 @@ use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
     node::{Event, UndeliveredCause},
+    yamux::Outstanding,
 };
 
 const ABANDONED: &str = "the path fell silent, and a new connection has replaced it";
@@ -38,6 +39,8 @@ pub(super) struct Reporting {
     lacks_ids: bool,
     /// Whether the node shuts down, and the handshake goes on only so that the dialer can be told.
     closes_when_secured: bool,
+    /// See [`Connection::stale_until`].
+    pub(super) stale_until: Option<Instant>,
     pub(super) watchdog: Watchdog,
 }
 
@@ -70,6 +73,7 @@ impl Connection {
             ConnectionMessage::IpAdmission { ip, is_admitted } => self.admit_ip(ip, is_admitted),
             ConnectionMessage::Policy(protocols) => self.serve(protocols),
             ConnectionMessage::Query(query) => self.query(query),
+            ConnectionMessage::Confirm => self.confirm_now(),
             ConnectionMessage::Retire { code } => self.retire(now, code),
             ConnectionMessage::Close { code: SHUTDOWN } | ConnectionMessage::CloseBy { .. }
                 if self.role == Role::Listener
@@ -81,6 +85,17 @@ impl Connection {
             ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
             ConnectionMessage::Abandon => self.handle_failure(now, ABANDONED),
             ConnectionMessage::Retired => {}
+        }
+    }
+
+    /// Pings if data of the application is unconfirmed. QUIC acknowledges all data by itself.
+    fn confirm_now(&mut self) {
+        let Phase::Open(streams) = &mut self.phase else { return };
+        let outstanding = streams.outstanding().max(streams.outstanding_responses());
+        if outstanding != Outstanding::Nothing
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.confirm();
         }
     }
 

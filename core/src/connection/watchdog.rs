@@ -17,8 +17,6 @@ use crate::{
 const TICK: Duration = Duration::from_secs(1);
 /// Checks without a sign of life before the peer is pinged. One more makes the connection silent.
 const QUIET_TICKS: u8 = 2;
-/// The longest time between two keep-alive packets of QUIC.
-const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// So many bytes between two checks can mean a full line, on which a pong is late.
 const BUSY_LEN: u32 = 500;
 
@@ -142,8 +140,7 @@ impl Connection {
                     return self.timers.stop(Timer::Watchdog);
                 }
 
-                let interval = self.config.yamux.keep_alive.unwrap_or_default().interval;
-                let interval = if session.yamux().is_some() { interval } else { interval.min(QUIC_KEEP_ALIVE) };
+                let interval = session.ping_interval(self.config.yamux.keep_alive.unwrap_or_default());
                 let overdue = session.last_received().saturating_add(interval).saturating_add(TICK);
                 self.timers.set(Timer::Watchdog, overdue.max(self.now.saturating_add(TICK)));
             }

@@ -121,6 +121,10 @@ impl Transport for Host {
         self.connection_ref(connection).is_some_and(|connection| connection.is_septa())
     }
 
+    fn stale_until(&mut self, now: Instant, connection: ConnectionId) -> Option<Instant> {
+        self.connection_ref(connection)?.stale_until(now)
+    }
+
     fn takes_rejections(&mut self, stream: StreamId) -> bool {
         self.connection_ref(stream.connection).is_some_and(|connection| connection.takes_rejections())
     }

@@ -150,6 +150,8 @@ pub(crate) enum ConnectionMessage {
     /// Protocols that inbound streams can negotiate from now on.
     Policy(ProtocolSet),
     Query(Query),
+    /// Have the peer confirm the application's data, as a close would.
+    Confirm,
     /// Close gracefully with this code, once no stream is left.
     Retire {
         code: u32,
@@ -209,7 +211,8 @@ impl Slotted for ToConnection {
             ConnectionMessage::Policy(_) => 0,
             ConnectionMessage::Admission(_) | ConnectionMessage::IpAdmission { .. } => 1,
             ConnectionMessage::Query(_) => 2,
-            ConnectionMessage::Retire { .. }
+            ConnectionMessage::Confirm
+            | ConnectionMessage::Retire { .. }
             | ConnectionMessage::Close { .. }
             | ConnectionMessage::CloseBy { .. }
             | ConnectionMessage::Abandon

@@ -111,6 +111,12 @@ pub trait Transport {
         false
     }
 
+    /// Calls [`Connection::stale_until`](crate::Connection::stale_until).
+    #[doc(hidden)]
+    fn stale_until(&mut self, _now: Instant, _connection: ConnectionId) -> Option<Instant> {
+        None
+    }
+
     /// Calls [`Connection::takes_rejections`](crate::Connection::takes_rejections).
     #[doc(hidden)]
     fn takes_rejections(&mut self, _stream: StreamId) -> bool {

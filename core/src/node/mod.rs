@@ -175,6 +175,8 @@ pub struct Node {
     stage: Stage,
     /// Until when a shutdown waits for outstanding data.
     drain_deadline: Option<Instant>,
+    /// When connections next have their peers confirm the data, ahead of that deadline.
+    confirm_at: Option<Instant>,
 }
 
 impl Node {
@@ -210,6 +212,7 @@ impl Node {
             served: None,
             stage: Stage::Running,
             drain_deadline: None,
+            confirm_at: None,
             config: Arc::new(config),
         })
     }

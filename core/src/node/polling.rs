@@ -67,6 +67,7 @@ impl Node {
             .chain(self.idle_search.as_ref().map(|search| search.deadline()).filter(|at| *at != Instant::NEVER))
             .chain(self.dialer.next_turn(self.pace()))
             .chain(self.next_punch_deadline())
+            .chain(self.next_confirmation())
             .min()
     }
 
@@ -88,6 +89,7 @@ impl Node {
         }
         self.trim();
         self.expire_idle_search();
+        self.confirm_output();
     }
 
     /// Drops rate-limit buckets that have refilled, if the node has no connections.

@@ -43,7 +43,17 @@ pub(super) struct Call {
     pub(super) is_dial_explicit: bool,
     /// While it is sent: its stream, and its number there if that is multiplexed.
     pub(super) sent: Option<(StreamId, Option<RequestId>)>,
+    /// The limit at which it has waited, once it is too late to send it.
+    pub(super) passed_over_at: Option<&'static str>,
     pub(super) span: Span,
+}
+
+impl Call {
+    /// Whether less than a twentieth of its timeout is left.
+    pub(super) fn is_nearly_due(&self, now: Instant) -> bool {
+        let timeout = self.deadline.saturating_duration_since(self.began);
+        self.deadline.saturating_duration_since(now).saturating_mul(20) < timeout
+    }
 }
 
 impl Calls {

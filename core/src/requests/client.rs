@@ -69,9 +69,17 @@ impl Client {
             return Err(error);
         }
         let body = body.to_bytes();
-        let deadline = now.saturating_add(timeout);
-        let grace = Grace::default();
-        let id = self.calls.begin(Call { peer, began: now, deadline, grace, body, is_dial_explicit, sent: None, span });
+        let id = self.calls.begin(Call {
+            peer,
+            began: now,
+            deadline: now.saturating_add(timeout),
+            grace: Grace::default(),
+            body,
+            is_dial_explicit,
+            sent: None,
+            passed_over_at: None,
+            span,
+        });
 
         let to = self.peers.entry(peer).or_default();
         to.waiting.insert(id);
@@ -216,8 +224,12 @@ impl Client {
         }
     }
 
-    /// Gives each peer and stream that is due one turn, and then handles deadlines.
+    /// Handles deadlines, and gives each peer and stream that is due one turn.
     pub(super) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
+        // First, so that no request is sent after its deadline.
+        while let Some(id) = self.calls.deadlines.pop_due(io.now) {
+            self.expire(io, setup, id);
+        }
         while let Some(peer) = self.attempts.pop_due(io.now) {
             self.due_peers.push(peer);
         }
@@ -226,6 +238,10 @@ impl Client {
         }
         while let Some(peer) = self.due_peers.pop() {
             self.check_current(io, peer);
+            if let Some(until) = self.peers.get(&peer).and_then(|to| to.held_until(io, peer)) {
+                self.attempts.set(peer, until);
+                continue;
+            }
             match setup.mode {
                 Mode::Multiplexed => self.send_multiplexed(io, setup, peer),
                 Mode::Exchange => self.send_exchanges(io, setup, peer),
@@ -236,9 +252,6 @@ impl Client {
             if let Some(stream) = self.due_streams.pop() {
                 self.drive_stream(io, setup, stream);
             }
-        }
-        while let Some(id) = self.calls.deadlines.pop_due(io.now) {
-            self.expire(io, setup, id);
         }
     }
 
@@ -459,13 +472,17 @@ impl Client {
             return self.calls.deadlines.set(id, later);
         }
 
-        let error = match self.peers.get(&call.peer) {
-            Some(peer) if call.sent.is_none() => peer.error_of_waiting(call, io.transport.status(&call.peer)),
+        let error = match (call.passed_over_at, self.peers.get(&call.peer)) {
+            (Some(limit), _) => RequestError::LimitReached { peer: call.peer, limit },
+            (_, Some(peer)) if call.sent.is_none() => peer.error_of_waiting(call, io.transport.status(&call.peer)),
             _ => RequestError::TimedOut { peer: call.peer },
         };
-        if let Some(call) = self.calls.finish(io.now, id, Err(error)) {
-            self.withdraw(id, call, rpc::Client::time_out);
+        let Some(call) = self.calls.finish(io.now, id, Err(error)) else { return };
+
+        if let Some(peer) = self.peers.get_mut(&call.peer).filter(|_| call.sent.is_some()) {
+            peer.pass_over_late(&mut self.calls, io.now);
         }
+        self.withdraw(id, call, rpc::Client::time_out);
     }
 
     fn forget_if_idle(&mut self, id: PeerId) {

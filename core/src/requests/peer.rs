@@ -10,9 +10,9 @@ use super::{
     setup::Setup,
 };
 use crate::{
-    ConnectionId, Instant,
+    ConnectionId, Instant, PeerId,
     collections::OrdSet,
-    machine::{Obstacle, Route, Status},
+    machine::{Io, Obstacle, Route, Status},
     stream_id::StreamId,
 };
 
@@ -38,6 +38,32 @@ pub(super) struct Peer {
 }
 
 impl Peer {
+    /// Returns until when requests wait, because this node has stalled and its connection may not have survived.
+    ///
+    /// A request on a dead connection would fail in doubt. One that has waited can take the next connection.
+    pub(super) fn held_until(&self, io: &mut Io<'_>, id: PeerId) -> Option<Instant> {
+        self.waiting.first()?;
+        let connection = match self.current {
+            Some(stream) => stream.connection,
+            None => io.connection_to(id)?,
+        };
+        io.transport.stale_until(io.now, connection)
+    }
+
+    /// Takes the requests out of the queue whose deadline is near, after a request before them has timed out.
+    ///
+    /// In a burst, each would be sent in place of one that has timed out, and end in doubt a moment later. This way
+    /// they end at their deadline as not handled.
+    pub(super) fn pass_over_late(&mut self, calls: &mut Calls, now: Instant) {
+        let Some(limit) = self.route.obstacle.and_then(limit_of) else { return };
+        while let Some(call) = self.waiting.first().and_then(|id| calls.open.get_mut(id))
+            && call.is_nearly_due(now)
+        {
+            call.passed_over_at = Some(limit);
+            self.waiting.pop_first();
+        }
+    }
+
     pub(super) fn max_exchanges(&self, setup: &Setup) -> usize {
         if self.takes_surplus == Some(true) { setup.max_exchanges() } else { setup.safe_exchanges() }
     }
@@ -92,14 +118,21 @@ impl Peer {
                 None => RequestError::NotConnected { peer },
             };
         }
-        let limit = match self.route.obstacle {
-            Some(Obstacle::Own(limit)) => limit,
-            Some(Obstacle::PeerStreams) => "the peer's max_streams",
-            Some(Obstacle::PeerAnswering) => "the peer's limit of requests at a time",
-            Some(Obstacle::PeerLeaving) => return RequestError::PeerShuttingDown { peer },
-            Some(Obstacle::PeerStarting) => return RequestError::Unsupported { peer },
-            None => return RequestError::TimedOut { peer },
-        };
-        RequestError::LimitReached { peer, limit }
+        match (self.route.obstacle, self.route.obstacle.and_then(limit_of)) {
+            (_, Some(limit)) => RequestError::LimitReached { peer, limit },
+            (Some(Obstacle::PeerLeaving), _) => RequestError::PeerShuttingDown { peer },
+            (Some(Obstacle::PeerStarting), _) => RequestError::Unsupported { peer },
+            _ => RequestError::TimedOut { peer },
+        }
+    }
+}
+
+/// Names the obstacle if it is a limit.
+fn limit_of(obstacle: Obstacle) -> Option<&'static str> {
+    match obstacle {
+        Obstacle::Own(limit) => Some(limit),
+        Obstacle::PeerStreams => Some("the peer's max_streams"),
+        Obstacle::PeerAnswering => Some("the peer's limit of requests at a time"),
+        Obstacle::PeerLeaving | Obstacle::PeerStarting => None,
     }
 }

@@ -196,6 +196,11 @@ impl Transport for NodeTransport {
         watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa()))
     }
 
+    fn stale_until(&mut self, now: Instant, id: ConnectionId) -> Option<Instant> {
+        let watched = self.connections.get(&id)?;
+        watched.connection.handle().shared().with_lock(|inner| inner.core().ok()?.stale_until(now))
+    }
+
     fn takes_rejections(&mut self, id: StreamId) -> bool {
         self.stream(id).is_ok_and(|(stream, _)| stream.takes_rejections())
     }

@@ -97,6 +97,19 @@ fn a_stalled_client_gets_the_response_that_has_arrived() {
 }
 
 #[test]
+fn a_request_is_not_sent_after_its_deadline() {
+    for mut pair in [Pair::typed(), Pair::named()] {
+        let before_stall = pair.net.now;
+        pair.net.stall(CLIENT, STALL);
+        pair.net.hosts[CLIENT][pair.client].request(before_stall, peer(SERVER), "late", SECOND).unwrap();
+
+        pair.net.wait(10 * LATENCY);
+        assert!(pair.net.hosts[SERVER][pair.server].next_request().is_none());
+        assert_eq!(pair.outcome(), Some(Err("timed_out")));
+    }
+}
+
+#[test]
 fn a_stalled_server_completes_a_long_response() {
     // So many short requests make the next one share a stream.
     for earlier in [0, 40] {

@@ -240,6 +240,8 @@ impl Node {
     #[doc(hidden)]
     pub fn set_drain_deadline(&mut self, deadline: Instant) {
         self.drain_deadline = Some(deadline);
+        self.schedule_confirmation(deadline);
+
         let is_draining = |entry: &Entry| {
             let (Phase::Leaving { since: Some(_) }, Some(peer)) = (entry.phase, &entry.peer) else { return false };
             let awaits_circuits = self.stage.is_closing() && self.carries_circuits(peer);

@@ -1,5 +1,6 @@
 //! The connections of a node, from their admission until they have closed.
 
+mod confirming;
 pub(super) mod endpoints;
 pub(super) mod entry;
 mod lifecycle;
