@@ -148,6 +148,8 @@ pub mod quic;
 pub mod requests;
 mod room;
 mod seed;
+#[doc(hidden)]
+pub mod seed_options;
 pub mod services;
 pub mod signed_envelope;
 mod stream_id;

@@ -2,6 +2,8 @@
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
+use septa_core::seed_options;
+
 pub(super) const USAGE: &str = "\
 Plays scenarios in the simulator. Each option with a value can also be set in the environment, as SEPTA_SEEDS and so on.
 
@@ -71,10 +73,10 @@ impl Options {
         let (text, must_be) = (value.trim(), |form: &str| format!("{name} must be {form}, not '{value}'"));
         match option {
             "scenario" => self.scenarios.push(text.to_owned()),
-            "seeds" => self.seeds = Some(seeds(text).ok_or_else(|| must_be("a range such as 0..1000"))?),
-            "seed" => self.seed = Some(text.parse().map_err(|_| must_be("a number"))?),
-            "shard" => self.shard = Some(shard(text).ok_or_else(|| must_be("I/N with I from 0 to N-1, such as 0/4"))?),
-            "minutes" => self.budget = Some(minutes(text).ok_or_else(|| must_be("a number of minutes above 0"))?),
+            "seeds" => self.seeds = Some(seed_options::seeds(text).map_err(must_be)?),
+            "seed" => self.seed = Some(seed_options::seed(text).map_err(must_be)?),
+            "shard" => self.shard = Some(seed_options::shard(text).map_err(must_be)?),
+            "minutes" => self.budget = Some(seed_options::minutes(text).map_err(must_be)?),
             "nodes" => self.nodes = Some(text.parse().ok().filter(|it| *it > 0).ok_or_else(|| must_be("1 or more"))?),
             "threads" => self.threads = Some(text.parse().map_err(|_| must_be("1 or more"))?),
             "plan" => self.plan = Some(value.into()),
@@ -84,24 +86,4 @@ impl Options {
         }
         Ok(())
     }
-}
-
-/// Parses `A..B`, `A..=B`, `A..` and `..B`.
-fn seeds(text: &str) -> Option<Range<u64>> {
-    let (start, end) = text.split_once("..")?;
-    let number = |text: &str, default| if text.is_empty() { Some(default) } else { text.replace('_', "").parse().ok() };
-    let end = match end.strip_prefix('=') {
-        Some(last) => number(last, u64::MAX)?.saturating_add(1),
-        None => number(end, u64::MAX)?,
-    };
-    Some(number(start, 0)?..end).filter(|seeds| !seeds.is_empty())
-}
-
-fn shard(text: &str) -> Option<(u64, u64)> {
-    let (index, count) = text.split_once('/')?;
-    Some((index.parse().ok()?, count.parse().ok()?)).filter(|(index, count)| index < count)
-}
-
-fn minutes(text: &str) -> Option<Duration> {
-    Duration::try_from_secs_f64(text.parse::<f64>().ok()? * 60.0).ok().filter(|time| !time.is_zero())
 }
