@@ -4,7 +4,7 @@ use super::{RequestOptions, Requests, RequestsError, sharing};
 use crate::{PeerId, ProtocolId, machine::AcceptError};
 
 /// Longest response in bytes, as in rust-libp2p. Stops a server from filling the memory of its client.
-const MAX_RESPONSE_LEN: usize = 10 * 1024 * 1024;
+pub(crate) const MAX_RESPONSE_LEN: usize = 10 * 1024 * 1024;
 /// Requests in flight to a peer that is not Septa. rust-libp2p drops streams beyond 100, counting its own requests.
 const MAX_FOREIGN_EXCHANGES: usize = 64;
 

@@ -8,7 +8,7 @@ mod bounded;
 mod breaker;
 mod calls;
 mod client;
-mod compatible;
+pub(crate) mod compatible;
 mod error;
 mod event;
 mod fault;

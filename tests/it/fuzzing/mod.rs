@@ -1,7 +1,9 @@
 //! The fuzzer finds bugs that are planted in typed handlers.
 
+mod limits;
 mod panics;
 mod responses;
+mod seeds;
 mod shapes;
 
 use std::{
@@ -50,17 +52,26 @@ impl TryFrom<String> for Ticket {
     }
 }
 
-/// Runs the current test again in a child process, where this calls `work` and returns `None`.
-fn stderr_of(work: impl FnOnce()) -> Option<String> {
-    if env::var_os("IS_CHILD").is_some() {
-        work();
-        return None;
-    }
+/// Returns the command that runs the current test again in a child process.
+fn child() -> Command {
     let mut test = Command::new(env::current_exe().unwrap());
     test.args(["--exact", thread::current().name().unwrap()]).env("IS_CHILD", "1");
     // An abort can leave a core dump.
     test.current_dir(env!("CARGO_TARGET_TMPDIR"));
-    Some(String::from_utf8(test.output().unwrap().stderr).unwrap())
+    test
+}
+
+fn is_child() -> bool {
+    env::var_os("IS_CHILD").is_some()
+}
+
+/// Runs the current test again in a child process, where this calls `work` and returns `None`.
+fn stderr_of(work: impl FnOnce()) -> Option<String> {
+    if is_child() {
+        work();
+        return None;
+    }
+    Some(String::from_utf8(child().output().unwrap().stderr).unwrap())
 }
 
 /// Expects a failure whose report contains each of `parts`.

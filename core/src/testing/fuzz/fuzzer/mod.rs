@@ -3,29 +3,29 @@
 mod blame;
 mod growth;
 mod handler;
+mod progress;
 mod report;
 mod script;
 mod search;
+mod seeds;
 mod shrink;
 #[cfg(feature = "typed")]
 mod typed;
 mod watchdog;
 
 use alloc::{boxed::Box, format, rc::Rc, string::String, vec, vec::Vec};
-use core::{
-    fmt,
-    ops::Range,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
-    time::Duration,
-};
-use std::{env, eprintln, fs, path::Path};
+use core::{fmt, ops::Range, time::Duration};
+use std::{eprintln, fs, path::Path};
 
 use bytes::Bytes;
 pub use handler::Handler;
 
 use self::{
+    handler::Wire,
+    progress::Progress,
     report::{MIN_JUDGED, report, test_command, warn, warn_of_gaps},
     search::{Search, Settings},
+    seeds::Seeds,
 };
 use super::{
     MAX_INPUT,
@@ -88,24 +88,44 @@ impl<S: 'static> Fuzzer<Handler<S>> {
         state: impl Fn() -> S + 'static,
         mut handle: impl FnMut(&mut S, PeerId, Bytes) -> bool + Clone + 'static,
     ) -> Self {
-        Self::replying(state, move |state, peer, message| handle(state, peer, message).then_some(Reply::Never))
+        Self::replying(Wire::Bytes, state, move |state, peer, message| {
+            handle(state, peer, message).then_some(Reply::Never)
+        })
     }
 
     /// Works like [`handler`](Self::handler), for a function that returns its response to a valid request.
     ///
-    /// Later requests quote parts of the responses, such as ids and tokens.
+    /// Later requests quote parts of the responses, such as ids and tokens. A response can have
+    /// [1 MiB](Self::max_response_len).
     pub fn responder<R: Into<Bytes>>(
         state: impl Fn() -> S + 'static,
         mut handle: impl FnMut(&mut S, PeerId, Bytes) -> Option<R> + Clone + 'static,
     ) -> Self {
-        Self::replying(state, move |state, peer, message| Some(Reply::Now(handle(state, peer, message)?.into())))
+        Self::replying(Wire::Bytes, state, move |state, peer, message| {
+            Some(Reply::Now(handle(state, peer, message)?.into()))
+        })
+    }
+
+    /// Sets the length in bytes above which a response is a failure, because a real caller would get an error.
+    ///
+    /// Default: that of a node, which is 10 MiB for a typed handler as in `typed_requests`, and 1 MiB for a
+    /// [`responder`](Self::responder). A responder's limit must be below [`max_output`](Self::max_output).
+    pub fn max_response_len(mut self, bytes: usize) -> Self {
+        let make = self.make;
+        self.make = Box::new(move || {
+            let mut carrier = make();
+            carrier.machine_mut().max_response_len = bytes;
+            carrier
+        });
+        self
     }
 
     fn replying(
+        wire: Wire,
         state: impl Fn() -> S + 'static,
         handle: impl FnMut(&mut S, PeerId, Bytes) -> Option<Reply> + Clone + 'static,
     ) -> Self {
-        let mut fuzzer = Self::new(move || Handler { state: state(), handle: Box::new(handle.clone()) });
+        let mut fuzzer = Self::new(move || Handler::with_wire(wire, state(), Box::new(handle.clone())));
         fuzzer.settings.has_only_messages = true;
         fuzzer
     }
@@ -257,29 +277,39 @@ impl<M: Protocol + 'static> Fuzzer<M> {
 
     /// Runs a random input for each of these seeds. For a test: it needs neither nightly Rust nor libFuzzer.
     ///
-    /// With `SEPTA_SEED=N` in the environment, only the seed N is run. With `SEPTA_TRACE=1`, each step is printed before
-    /// it is taken. `RUST_BACKTRACE=1` adds the backtrace of a panic to the report.
+    /// A check that takes more than 10 s shows its progress on stderr. The environment chooses seeds as in the simulator:
+    ///
+    /// | variable | effect |
+    /// |---|---|
+    /// | `SEPTA_SEED=N` | runs one seed |
+    /// | `SEPTA_SEEDS=A..B` | runs these seeds instead of the test's |
+    /// | `SEPTA_MINUTES=M` | starts no seed after this time; without `SEPTA_SEEDS`, goes on until then |
+    /// | `SEPTA_SHARD=I/N` | runs one of N equal parts of the seeds, counted from 0 |
+    /// | `SEPTA_TRACE=1` | prints each step before it is taken |
+    /// | `RUST_BACKTRACE=1` | adds the backtrace of a panic to the report |
     ///
     /// On Unix, a child process (`sh`) prints the current run if this process aborts, as after a stack overflow.
     ///
     /// # Panics
     /// A run has failed. The message has the cause, the smallest run that shows it, and the command that replays it.
     ///
-    /// Also if nothing was tested: there are no seeds, or the machine has refused every message.
+    /// Also if nothing was tested: there are no seeds, or the machine has refused every message. And if the value of a
+    /// variable cannot be read.
     #[track_caller]
     pub fn check(&self, seeds: Range<u64>) {
-        let seeds: Vec<u64> = match env::var("SEPTA_SEED") {
-            Ok(seed) => vec![seed.parse().unwrap_or_else(|_| panic!("SEPTA_SEED must be a number, not '{seed}'"))],
-            Err(_) => seeds.collect(),
-        };
+        let seeds = Seeds::choose(seeds);
+        if seeds.is_empty() {
+            return warn("this shard has no seeds, so nothing was run");
+        }
+
         let command = test_command();
-        let name = |index: usize| (format!("seed {}", seeds[index]), format!("SEPTA_SEED={} {command}", seeds[index]));
-        let tally = self.search(seeds.iter().map(|seed| (*seed, random_input(*seed))), name);
+        let name = |index: usize| {
+            let seed = seeds.get(index);
+            (format!("seed {seed}"), format!("SEPTA_SEED={seed} {command}"))
+        };
+        let (count, tally) = self.search(seeds.iter().map(|seed| (seed, random_input(seed))), seeds.count(), name);
         let Tally { accepted, refused, .. } = tally;
-        eprintln!(
-            "{} inputs passed; {accepted} messages of hostile peers were accepted, {refused} refused",
-            seeds.len()
-        );
+        eprintln!("{count} inputs passed; {accepted} messages of hostile peers were accepted, {refused} refused");
         warn_of_gaps(&self.settings, tally);
         assert!(
             accepted > 0 || refused < MIN_JUDGED || self.settings.partner.is_some(),
@@ -296,7 +326,8 @@ impl<M: Protocol + 'static> Fuzzer<M> {
     pub fn run(&self, data: &[u8]) {
         let make = || self.subject();
         let log = Log::new();
-        let outcome = Search::new(&make, &self.settings, &log).input(&data[..data.len().min(MAX_INPUT)]);
+        let progress = Progress::default();
+        let outcome = Search::new(&make, &self.settings, &log, &progress).input(&data[..data.len().min(MAX_INPUT)]);
         if let Err(finding) = outcome {
             panic!("{}", report("this input", &finding, "`Fuzzer::replay` on the file that libFuzzer saves"));
         }
@@ -316,38 +347,41 @@ impl<M: Protocol + 'static> Fuzzer<M> {
             Err(_) => vec![path.into()],
         };
         files.sort();
+        assert!(!files.is_empty(), "there is no input to run");
         let inputs = files.iter().map(|file| {
             let mut data = fs::read(file).unwrap_or_else(|error| panic!("cannot read {}: {error}", file.display()));
             data.truncate(MAX_INPUT);
             (data.iter().copied().map(u64::from).sum(), data)
         });
         let command = test_command();
-        self.search(inputs, |index| (format!("{}", files[index].display()), command.clone()));
+        self.search(inputs, Some(files.len() as u64), |index| (format!("{}", files[index].display()), command.clone()));
     }
 
-    /// `name` returns the name of the input with an index, and the command that replays it.
+    /// Returns the number of inputs that have passed, and the tally of their messages.
+    ///
+    /// `count` is the number of inputs, if it is known. `name` returns the name of the input with an index, and the command that replays it.
     #[track_caller]
     fn search(
         &self,
-        inputs: impl ExactSizeIterator<Item = (u64, Vec<u8>)>,
+        inputs: impl Iterator<Item = (u64, Vec<u8>)>,
+        count: Option<u64>,
         name: impl Fn(usize) -> (String, String) + Sync,
-    ) -> Tally {
-        assert!(inputs.len() > 0, "there is no input to run");
+    ) -> (usize, Tally) {
         let make = || self.subject();
         let log = Log::new();
-        let current = AtomicUsize::new(0);
-        let mut search = Search::new(&make, &self.settings, &log);
+        let progress = Progress::default();
+        let mut search = Search::new(&make, &self.settings, &log, &progress);
         let mut outcome = Ok(None);
         let replay = || {
-            let (input, command) = name(current.load(Relaxed));
+            let (input, command) = name(progress.get().0);
             format!("replay {input} with\n  {command}")
+        };
+        let begin = || {
+            log.set_heading(format!("\nthe process has ended while a fuzzer ran; {}\nthe run so far:\n", replay()));
         };
         log.open_journal();
         watchdog::watch(self.timeout, &log, replay, || {
-            outcome = search.inputs(inputs, |index| {
-                current.store(index, Relaxed);
-                log.set_heading(format!("\nthe process has ended while a fuzzer ran; {}\nthe run so far:\n", replay()));
-            });
+            progress.show_during(|index| name(index).0, count, || outcome = search.inputs(inputs, begin));
         });
         log.close_journal();
 
@@ -361,7 +395,7 @@ impl<M: Protocol + 'static> Fuzzer<M> {
             )),
             Ok(None) => {}
         }
-        search.tally
+        (search.count, search.tally)
     }
 
     fn with_hook(mut self, install: impl Fn(&mut Hooks<'static, M>) + 'static) -> Self {

@@ -14,6 +14,10 @@ use crate::{
 
 /// Enough to overflow a counter of 8 bits.
 const BURST: usize = 300;
+/// Times that a run with limits takes the steps, each time with other limits. There are hundreds to try in each field.
+const LIMIT_ROUNDS: usize = 2;
+/// One message in so many gets no limit, so that it can create what later ones refer to.
+const PLAIN_PERIOD: u64 = 5;
 
 /// Each input has its own mix of steps, because one mix for all rarely gets deep (Groce and others, "Swarm Testing").
 pub(super) struct Script<'a> {
@@ -167,12 +171,7 @@ pub(super) fn with_edits(steps: &[Step], is_typed: bool) -> Vec<Step> {
     let mut steps = steps.to_vec();
     for (index, step) in steps.iter_mut().enumerate() {
         let Step::Send(message) = step else { continue };
-        let mut key = [0; 32];
-        let header = [index, message.counter_at, message.protocol].map(|number| number as u8);
-        for (at, byte) in header.iter().chain(&message.bytes).enumerate() {
-            key[at % 32] ^= byte;
-        }
-        let mut random = Seed::from_bytes(key).public_stream();
+        let mut random = seed_of(index, message).public_stream();
 
         let mut one_of = |counts: [usize; 4]| counts[(random.next_u64() % 4) as usize];
         let counts =
@@ -185,6 +184,35 @@ pub(super) fn with_edits(steps: &[Step], is_typed: bool) -> Vec<Step> {
         }
     }
     steps
+}
+
+/// Returns the steps with a limit that people write in most of their typed messages.
+///
+/// It is a run of its own, so that the earlier runs of a stored seed stay as they are.
+pub(super) fn with_limits(steps: &[Step]) -> Vec<Step> {
+    let mut steps: Vec<_> = steps.iter().cycle().take(LIMIT_ROUNDS * steps.len()).cloned().collect();
+    for (index, step) in steps.iter_mut().enumerate() {
+        let Step::Send(message) = step else { continue };
+        let mut random = seed_of(index, message).child("limits").public_stream();
+        // The earlier runs have had the bursts, which would be slow with long messages.
+        message.times = 1;
+        if !random.next_u64().is_multiple_of(PLAIN_PERIOD) {
+            let mut choices = [0; 16];
+            random.fill(&mut choices);
+            message.edits.push(Edit { kind: EditKind::Limit, choices });
+        }
+    }
+    steps
+}
+
+/// Derives the randomness of a message's edits from the message and its index among the steps.
+fn seed_of(index: usize, message: &Message) -> Seed {
+    let mut key = [0; 32];
+    let header = [index, message.counter_at, message.protocol].map(|number| number as u8);
+    for (at, byte) in header.iter().chain(&message.bytes).enumerate() {
+        key[at % 32] ^= byte;
+    }
+    Seed::from_bytes(key)
 }
 
 /// Makes a message from words and from bytes of the input, which libFuzzer can steer by the comparisons that it sees.

@@ -11,6 +11,7 @@ use alloc::{
 use super::{
     blame::{RecentRun, Trial, wait_for_threads},
     growth::{self, Cycle, HeapCounter, Variation},
+    progress::{Progress, Stage},
     script::{self, Script},
     shrink,
 };
@@ -65,7 +66,10 @@ pub(super) struct Search<'a> {
     settings: &'a Settings,
     rules: Rules,
     log: &'a Log,
+    progress: &'a Progress,
     pub(super) tally: Tally,
+    /// The number of inputs that have begun.
+    pub(super) count: usize,
     /// For each variation, the repetitions that the largest bounded table so far took to fill.
     horizons: [usize; 4],
     /// For each variation, the rounds that it has taken beyond its budget.
@@ -111,7 +115,12 @@ pub(super) struct Finding {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(machine: &'a dyn Fn() -> Box<dyn Subject>, settings: &'a Settings, log: &'a Log) -> Self {
+    pub(super) fn new(
+        machine: &'a dyn Fn() -> Box<dyn Subject>,
+        settings: &'a Settings,
+        log: &'a Log,
+        progress: &'a Progress,
+    ) -> Self {
         if let Some(values) = &settings.rules.format.values {
             values.begin_search(&settings.rules.format);
         }
@@ -120,7 +129,9 @@ impl<'a> Search<'a> {
             settings,
             rules: settings.rules.clone(),
             log,
+            progress,
             tally: Tally::default(),
+            count: 0,
             horizons: [FIRST_HORIZON; 4],
             debts: [0; 4],
             listener: Listener::new(&settings.allowed_panics),
@@ -131,34 +142,47 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Runs inputs at length, and tells `begin` the index of each. Returns what [`finish`](Self::finish) does.
+    /// Runs inputs at length, and calls `begin` whenever the progress names another. Returns what [`finish`](Self::finish) does.
     pub(super) fn inputs(
         &mut self,
         inputs: impl Iterator<Item = (u64, Vec<u8>)>,
-        begin: impl Fn(usize),
+        begin: impl Fn(),
     ) -> Result<Option<Panic>, Finding> {
+        let enter = |search: &mut Self, index, stage| {
+            search.index = index;
+            search.progress.set(index, stage);
+            begin();
+        };
         let mut inputs = inputs.enumerate().peekable();
         while inputs.peek().is_some() {
             let mut batch = Vec::new();
             for (index, (number, data)) in inputs.by_ref().take(BATCH) {
-                begin(index);
-                self.index = index;
+                enter(self, index, Stage::FirstRun);
+                self.count += 1;
                 batch.extend(self.first_pass(&data, number)?.map(|passed| (index, passed)));
             }
-            for (index, passed) in batch {
-                begin(index);
-                self.index = index;
+            for (index, passed) in &mut batch {
+                enter(self, *index, Stage::SecondRun);
                 self.second_pass(passed)?;
+            }
+            if self.is_typed() {
+                for (index, passed) in &batch {
+                    enter(self, *index, Stage::ThirdRun);
+                    self.explore_limits(&passed.steps)?;
+                }
             }
         }
         self.finish()
     }
 
-    /// Runs one input, and then again with edits.
+    /// Runs one input, and then again with edits and with limits.
     pub(super) fn input(&mut self, data: &[u8]) -> Result<(), Finding> {
         let (steps, needs_edits) = self.explore_script(data)?;
         if needs_edits {
-            self.explore_edits(&steps)?;
+            let edited = self.explore_edits(&steps)?;
+            if self.is_typed() {
+                self.explore_limits(&edited)?;
+            }
         }
         Ok(())
     }
@@ -177,9 +201,9 @@ impl<'a> Search<'a> {
     }
 
     /// Runs an input again with edits.
-    fn second_pass(&mut self, mut passed: Passed) -> Result<(), Finding> {
+    fn second_pass(&mut self, passed: &mut Passed) -> Result<(), Finding> {
         passed.steps = self.explore_edits(&passed.steps)?;
-        if self.is_typed() { self.repeat(&mut passed) } else { Ok(()) }
+        if self.is_typed() { self.repeat(passed) } else { Ok(()) }
     }
 
     fn is_typed(&self) -> bool {
@@ -200,6 +224,11 @@ impl<'a> Search<'a> {
 
     fn explore_edits(&mut self, steps: &[Step]) -> Result<Vec<Step>, Finding> {
         let mut edited = script::with_edits(steps, self.is_typed()).into_iter();
+        self.explore(|_| edited.next())
+    }
+
+    fn explore_limits(&mut self, steps: &[Step]) -> Result<Vec<Step>, Finding> {
+        let mut edited = script::with_limits(steps).into_iter();
         self.explore(|_| edited.next())
     }
 
@@ -379,6 +408,7 @@ impl<'a> Search<'a> {
     }
 
     fn report(&mut self, run: Run, cause: Cause) -> Finding {
+        self.progress.set(self.index, Stage::Shrinking);
         // Shrinking repeats the panics of this run's threads, which the other fuzzers would investigate.
         if !self.listener.take().is_empty() {
             self.listener.pause_others(|| self.log.heartbeat());

@@ -19,6 +19,8 @@ pub(crate) enum EditKind {
     Vary,
     /// Inserts a part of an earlier response.
     Quote,
+    /// Sets one number or length of a typed request to a limit that people write, or next to it.
+    Limit,
 }
 
 /// Copies a word or a field from any place in `response` to any place in `message`.

@@ -54,7 +54,7 @@ pub(crate) trait Values {
     /// Makes the next request count as tested, and its response available to edits.
     fn record_next(&self);
 
-    /// Returns the debug form of a message.
+    /// Returns the debug form of the message that was made last.
     fn show(&self, message: &[u8]) -> Option<String>;
 
     /// Names the variants and fields that no request of the search has had.

@@ -5,6 +5,7 @@ use alloc::{vec, vec::Vec};
 use super::{
     choices::Choices,
     codec::Codec,
+    limits::Limit,
     responses::{Responses, Returned},
     solver::Solver,
     templates::Templates,
@@ -15,12 +16,16 @@ use crate::testing::fuzz::world::EditKind;
 
 /// Values from responses or templates that are tried for one part.
 const MAX_TRIES: usize = 16;
+/// Parts that are tried for one limit. A tag, a tuple or a small integer refuses it.
+const MAX_LIMIT_TRIES: usize = 4;
 
 pub(super) struct Editor<'a> {
     pub(super) codec: Codec,
     pub(super) templates: &'a Templates,
     pub(super) responses: &'a Responses,
     pub(super) choices: Choices<'a>,
+    /// The length that an edit has given to a text or a collection.
+    pub(super) length: Option<u64>,
 }
 
 impl Editor<'_> {
@@ -31,6 +36,7 @@ impl Editor<'_> {
             EditKind::Template => self.finish_draft().or_else(|| self.template()),
             EditKind::Vary => self.vary(request?),
             EditKind::Quote => self.quote(request?),
+            EditKind::Limit => self.limit(request?),
         }
     }
 
@@ -136,6 +142,20 @@ impl Editor<'_> {
         let age = if self.choices.input.bool() { self.index(sources.len()) } else { 0 };
         let values = rotated(&sources, age).take(MAX_TRIES).map(|returned| returned.value.clone());
         self.replace(request, part, values.flat_map(|value| [value.clone(), Tree::List(vec![value])]))
+    }
+
+    fn limit(&mut self, request: &Tree) -> Option<Tree> {
+        let mut parts = request.parts();
+        parts.retain(|part| Limit::fits(part.node));
+        let first = self.index(parts.len());
+        let limit = Limit::choose(&mut self.choices);
+
+        let mut tried = rotated(&parts, first).take(MAX_LIMIT_TRIES);
+        let (part, edited) =
+            tried.find_map(|part| Some((part, self.replace(request, part, limit.values(part.node))?)))?;
+        let is_number = matches!(part.node, Tree::Unsigned(_) | Tree::Negative(_) | Tree::Float(_));
+        self.length = (!is_number).then_some(limit.number);
+        Some(edited)
     }
 
     /// Replaces a part with the first of `values` that the type accepts.

@@ -4,13 +4,15 @@
 //! Shrinking them then gives simpler values, which are all well-formed (MacIver and Donaldson, ECOOP 2020).
 //!
 //! The `generator` makes a value from those choices. Saved inputs depend on it, so it must not change. The `editor` then
-//! adds what a type cannot ask for: `templates` with tags and parsed text, and values from earlier `responses`.
+//! adds what a type cannot ask for: `templates` with tags and parsed text, and values from earlier `responses`. Last,
+//! it puts numbers and lengths at the `limits` that people write.
 
 mod choices;
 mod codec;
 mod coverage;
 mod editor;
 mod generator;
+mod limits;
 mod requests;
 mod responses;
 mod solver;
@@ -24,17 +26,18 @@ use core::fmt::Debug;
 use serde::{Serialize, de::DeserializeOwned};
 
 use self::requests::Requests;
-use super::{Fuzzer, Handler};
-use crate::{Format, PeerId, testing::fuzz::world::Cause};
+use super::{Fuzzer, Handler, handler::Wire};
+use crate::{Format, PeerId, machine::Reply, testing::fuzz::world::Cause};
 
 impl Fuzzer<Handler<()>> {
     /// Fuzzes a function that handles one typed request or message, and returns its response or `()`.
     ///
     /// The values are made from the type: every variant, numbers at their limits, empty and long lists, and odd text.
     /// That includes tagged enums, dates, UUIDs, addresses and URLs. Later requests reuse parts of earlier responses.
+    /// Numbers and lengths also take round values, such as 500 or 4096, and their neighbours.
     ///
     /// Each request passes through `format`, so a real peer could send it. The handler must not panic, and `format` must
-    /// be able to encode its response. Some types need [`examples`](Self::examples).
+    /// be able to encode its response in [10 MiB](Self::max_response_len). Some types need [`examples`](Self::examples).
     ///
     /// For an `async fn`, call the `block_on` of your runtime in the closure. Only a build with overflow checks, such as
     /// that of `cargo test`, finds overflows.
@@ -61,14 +64,13 @@ impl<S: 'static> Fuzzer<Handler<S>> {
     {
         let requests = Rc::new(Requests::<Q>::new(format));
         let values = requests.clone();
-        let mut fuzzer = Self::handler(state, move |state, peer, message| {
-            let Ok(request) = format.decode(&message) else { return false };
+        let mut fuzzer = Self::replying(Wire::Typed, state, move |state, peer, message| {
+            let request = format.decode(&message).ok()?;
             let response = handle(state, peer, request);
-            if let Err(error) = format.encode(&response) {
-                Cause::broken("the response cannot be encoded", error);
-            }
+            let encoded =
+                format.encode(&response).unwrap_or_else(|error| Cause::broken("the response cannot be encoded", error));
             requests.record(&message, &response);
-            true
+            Some(Reply::Now(encoded.into()))
         });
         fuzzer.settings.rules.format.values = Some(values);
         fuzzer

@@ -19,6 +19,11 @@ use crate::{
     testing::fuzz::world::{self, Cause, Edit, Values, catch},
 };
 
+/// Characters that a report shows from each end of a longer request.
+const MAX_SHOWN: usize = 1000;
+/// A shorter length can be counted in a report.
+const MIN_NAMED_LENGTH: u64 = 10;
+
 /// Everything that templates depend on: the type, the format, the examples and the dictionary.
 type Source = (TypeId, Format, Vec<Vec<u8>>, Vec<Vec<u8>>);
 
@@ -35,6 +40,8 @@ pub(super) struct Requests<Q> {
     responses: RefCell<Responses>,
     /// False during repetitions, where recording would be slow and would disturb a count of the heap.
     is_new: Cell<bool>,
+    /// The length that an edit has put into the latest request.
+    length: Cell<Option<u64>>,
     request: PhantomData<Q>,
 }
 
@@ -47,6 +54,7 @@ impl<Q: Serialize + DeserializeOwned> Requests<Q> {
             untested: RefCell::default(),
             responses: RefCell::default(),
             is_new: Cell::new(false),
+            length: Cell::new(None),
             request: PhantomData,
         }
     }
@@ -72,12 +80,16 @@ impl<Q: Serialize + DeserializeOwned> Requests<Q> {
         let templates = &self.templates.borrow();
         let responses = &self.responses.borrow();
         let mut request = message.and_then(|message| self.codec.decode(message));
+        let mut length = None;
         for edit in edits {
             let choices = Choices::new(&edit.choices, dictionary);
-            let mut editor = Editor { codec: self.codec, templates, responses, choices };
+            let mut editor = Editor { codec: self.codec, templates, responses, choices, length: None };
             request = editor.apply(edit.kind, request.as_ref()).or(request);
+            length = editor.length;
         }
-        self.codec.encode(&request?)
+        let message = self.codec.encode(&request?)?;
+        self.length.set(length);
+        Some(message)
     }
 }
 
@@ -102,6 +114,7 @@ impl<Q: Serialize + DeserializeOwned + Debug + 'static> Values for Requests<Q> {
     }
 
     fn make(&self, choices: &[u8], edits: &[Edit], known: &world::Format) -> Option<Vec<u8>> {
+        self.length.set(None);
         let mut choices = Choices::new(choices, &known.dictionary);
         let value = match choices.example(&known.samples) {
             Some(example) => Some(vary(example, &mut choices)),
@@ -120,7 +133,11 @@ impl<Q: Serialize + DeserializeOwned + Debug + 'static> Values for Requests<Q> {
 
     fn show(&self, message: &[u8]) -> Option<String> {
         let value: Q = self.format.decode(message).ok()?;
-        Some(format!("{value:?}"))
+        let shown = abridge(format!("{value:?}"));
+        Some(match self.length.get() {
+            Some(length @ MIN_NAMED_LENGTH..) => format!("{shown} (with a length of {length})"),
+            _ => shown,
+        })
     }
 
     fn untested(&self) -> Vec<String> {
@@ -129,6 +146,16 @@ impl<Q: Serialize + DeserializeOwned + Debug + 'static> Values for Requests<Q> {
 
     fn has_gaps(&self) -> bool {
         self.templates.borrow().has_gaps
+    }
+}
+
+/// Leaves out the middle of a long text.
+fn abridge(text: String) -> String {
+    let head = text.char_indices().nth(MAX_SHOWN);
+    let tail = text.char_indices().nth_back(MAX_SHOWN - 1);
+    match head.zip(tail) {
+        Some(((end, _), (start, _))) if end < start => format!("{} ... {}", &text[..end], &text[start..]),
+        _ => text,
     }
 }
 
