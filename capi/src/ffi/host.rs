@@ -10,6 +10,7 @@ use super::{
     arguments::{bytes, place, saturated, text, write_bytes, write_text},
     constants::{SEPTA_OK, SEPTA_SEED_SIZE, SEPTA_VERSION},
     entry::{State, enter, number, septa_host, status, with_state},
+    warning::warn_of_losses,
 };
 use crate::{ErrorKind, Guard, Host, guard::catch};
 
@@ -49,14 +50,17 @@ pub unsafe extern "C" fn septa_new(
     }))
 }
 
-/// Frees a host. No other call on it may run at the same time or later.
+/// Frees a host, and warns of data that is lost with it. No other call on it may run at the same time or later.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_free(host: *mut septa_host) {
     if !host.is_null() {
         // SAFETY: it is a box of `septa_new`, and the caller promises that this is its last and only use.
         let host = unsafe { Box::from_raw(host) };
+        // This fails for a broken host, whose calls have reported that, and in a child, whose parent still has the data.
+        let losses = host.0.with(|state| state.host.abandon()).unwrap_or_default();
         let _ = catch(|| {
             drop(host);
+            warn_of_losses(&losses);
             Ok(())
         });
     }

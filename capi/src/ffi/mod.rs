@@ -1,4 +1,4 @@
-//! The functions of `septa.h`, which documents them. They only convert arguments and results.
+//! The functions of `septa.h`, which documents them. They convert arguments and results.
 //!
 //! # Safety
 //!
@@ -30,6 +30,7 @@ mod peers;
 mod pump;
 mod sockets;
 mod streams;
+mod warning;
 
 pub use constants::*;
 pub use dht::*;

@@ -1,5 +1,7 @@
 //! A host in the types that every language has, and its life from creation to shutdown.
 
+#[cfg(feature = "capi")]
+mod abandoning;
 mod channels;
 mod delivery;
 #[cfg(not(target_os = "unknown"))]

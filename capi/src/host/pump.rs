@@ -24,6 +24,10 @@ impl OwnSockets {
         self.0.is_some()
     }
 
+    pub(super) fn close(&mut self) {
+        self.0 = None;
+    }
+
     /// Refuses a call that is for programs with sockets of their own.
     #[inline]
     pub(super) fn check_unused(&self) -> Result<()> {

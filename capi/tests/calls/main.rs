@@ -18,6 +18,8 @@ mod dht;
 mod failover;
 #[cfg(feature = "capi")]
 mod ffi;
+#[cfg(all(unix, feature = "capi"))]
+mod freeing;
 mod messages;
 mod network;
 mod pair;

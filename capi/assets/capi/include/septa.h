@@ -218,7 +218,8 @@ const char *septa_strerror(int error);
 int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_host **host);
 
 /* Frees a host without telling its peers. Close its sockets yourself. No other call on the host may run at the same
- * time or later. Does nothing for NULL. Queued data is lost without a report, so finish septa_shutdown first. */
+ * time or later. Does nothing for NULL. Queued data is lost, so finish septa_shutdown first. If data may be lost
+ * that no event has reported, this prints one line to stderr. */
 void septa_free(septa_host *host);
 
 /* Writes the cause of the host's latest error as text. SEPTA_BLOCKED does not count. If the host cannot be used
