@@ -38,10 +38,10 @@ async def stream_pair() -> AsyncIterator[tuple[septa.Node, septa.Stream, septa.S
     async def hold(stream: septa.Stream) -> None:
         await stream.write(b"!")
         accepted.put_nowait(stream)
-        await asyncio.Event().wait()
+        await server.shutting_down()
 
-    async with served(hold) as (client, address):
-        near = await client.open(address, PROTOCOL)
+    async with septa.Node(serve={PROTOCOL: hold}) as server, septa.Node(listen=None) as client:
+        near = await client.open(server.addresses[0], PROTOCOL)
         await near.readexactly(1)
         yield client, near, await accepted.get()
 

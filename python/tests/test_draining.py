@@ -1,10 +1,11 @@
 """Handlers while their node closes, and the errors of calls that do not get through."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 
 import pytest
 import septa
-from nodes import PROTOCOL, settle, until
+from nodes import PROTOCOL, QUOTA, WINDOW, settle, until
 from septa.testing import Context, Test
 
 
@@ -179,3 +180,75 @@ async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -
         await settle(node, server.peer_id)
         may_close.set()
         await asyncio.wait_for(server.serve_forever(), 20)
+
+
+async def _work(stream: septa.Stream, _: septa.Node) -> None:
+    await stream.readline()
+    await asyncio.sleep(3600)
+
+
+async def _work_after_the_close(stream: septa.Stream, _: septa.Node) -> None:
+    await stream.readline()
+    stream.close()
+    await asyncio.sleep(3600)
+
+
+async def _download(stream: septa.Stream, _: septa.Node) -> None:
+    await stream.readline()
+    await stream.write(bytes(2 * (QUOTA + WINDOW)))
+
+
+async def _upload(stream: septa.Stream, _: septa.Node) -> None:
+    await stream.read_all()
+
+
+async def _read_lines(stream: septa.Stream, _: septa.Node) -> None:
+    while await stream.readline():
+        pass
+
+
+async def _wait_for_the_end(stream: septa.Stream, node: septa.Node) -> None:
+    await stream.readline()
+    await node.shutting_down()
+
+
+@pytest.mark.parametrize(
+    ("handler", "is_idle"),
+    [
+        (_work, False),
+        (_work_after_the_close, False),
+        (_download, False),
+        (_upload, False),
+        (_read_lines, True),
+        (_wait_for_the_end, True),
+    ],
+)
+async def test_a_close_without_a_grace_reports_a_stream_handler_unless_it_is_idle(
+    handler: Callable[[septa.Stream, septa.Node], Awaitable[None]], is_idle: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    events: list[septa.events.PeerEvent] = []
+    async with septa.Node(on_event=events.append) as server, septa.Node() as node:
+        server.serve(PROTOCOL, lambda stream: handler(stream, server))
+        stream = await node.open(server.addresses[0], PROTOCOL)
+        await stream.write(b"job\n")
+        await settle(node, server.peer_id)
+        await server.aclose(timeout=0.5)
+
+        reasons = [event.reason for event in events if isinstance(event, septa.events.Dropped)]
+        if is_idle:
+            assert (reasons, caplog.text) == ([], "")
+        else:
+            assert "cancelled running handlers" in reasons[0]
+            assert caplog.text.count("cancelled running handlers") == 1
+
+
+async def test_a_handler_that_closes_its_node_is_not_cut_off(caplog: pytest.LogCaptureFixture) -> None:
+    async def leave(stream: septa.Stream) -> None:
+        await stream.read()
+        await server.aclose()
+
+    async with septa.Node(serve={PROTOCOL: leave}) as server, septa.Node() as node:
+        stream = await node.open(server.addresses[0], PROTOCOL)
+        stream.finish()
+        await server.serve_forever()
+    assert "cancelled" not in caplog.text

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from contextvars import Context
+from contextvars import Context, ContextVar
 
 from ._stream import Stream
 from .errors import ConnectionLostError, StreamResetError
@@ -16,6 +16,9 @@ MAX_HANDLERS = 16384
 RESOURCE_LIMIT = 0x1002
 
 log = logging.getLogger("septa")
+
+# The stream of the handler that runs the current task, or that has created it.
+served_stream: ContextVar[Stream | None] = ContextVar("septa.served_stream", default=None)
 
 
 class Handlers:
@@ -47,6 +50,7 @@ class Handlers:
         task.add_done_callback(self._end)
 
     async def _run(self, stream: Stream) -> None:
+        served_stream.set(stream)
         try:
             async with stream:
                 await self._call_handler(stream)

@@ -15,7 +15,7 @@ from ._channel import Channel
 from ._congestion import Congestion
 from ._dht import Dht
 from ._driver import Driver
-from ._handlers import MAX_HANDLERS, Handler, Handlers, log
+from ._handlers import MAX_HANDLERS, Handler, Handlers, log, served_stream
 from ._interfaces import InterfaceWatch
 from ._listener import Listener
 from ._mailboxes import Mailboxes
@@ -129,6 +129,8 @@ class Node:
         self._unclosed_warning: UnclosedWarning | None = None
         # The tasks that are waiting in the grace of `aclose`.
         self._draining_tasks: set[asyncio.Task[object] | None] = set()
+        # The tasks that are waiting in `shutting_down`.
+        self._tasks_awaiting_shutdown: set[asyncio.Task[object] | None] = set()
         self._closing = False
         self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -289,7 +291,12 @@ class Node:
 
     async def shutting_down(self) -> None:
         """Wait until `aclose` has begun. A handler that would run for ever, such as a long poll, should end then."""
-        await self._shutting_down.wait()
+        task = asyncio.current_task()
+        self._tasks_awaiting_shutdown.add(task)
+        try:
+            await self._shutting_down.wait()
+        finally:
+            self._tasks_awaiting_shutdown.discard(task)
 
     async def start(self) -> None:
         """Start the node, as `async with` does. Raise OSError if it cannot listen.
@@ -344,7 +351,8 @@ class Node:
 
         Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
         have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
-        cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`.
+        cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`. So are
+        cancelled handlers, except those of streams that only wait for new input or for `shutting_down`.
 
         If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
         2 seconds and `drain_timeout_ms`.
@@ -463,12 +471,22 @@ class Node:
         yield from (task for task, stream in self._handlers.tasks.items() if stream._is_handler_busy())
 
     def _report_cut_off(self, *, had_grace: bool) -> None:
-        """Report the handlers that a close cancels. Without a grace, that is the ordinary end of a stream's handler."""
+        """Report the handlers that a close cancels, except the idle ones of streams."""
         others = (task for task in self._named.tasks() if task is not asyncio.current_task())
         requests = sum(not task.done() and not task.cancelling() for task in others)
-        if requests or (had_grace and self._has_work()):
+        if requests or self._has_working_stream_handler() or (had_grace and self._has_work()):
             reason = "closing the node has cancelled running handlers; give `aclose` a longer `grace`"
             self._handle(events.Dropped(0, None, reason, requests))
+
+    def _has_working_stream_handler(self) -> bool:
+        """Return whether a stream's handler waits for something other than new input or the end of the node."""
+        awaiting_end = self._draining_tasks | self._tasks_awaiting_shutdown
+        for task, stream in self._handlers.tasks.items():
+            # A handler can also close the node from a task of its own, as in a TaskGroup.
+            is_ending = task in awaiting_end or stream is served_stream.get() or task.done() or task.cancelling()
+            if not is_ending and not stream._is_idle():
+                return True
+        return False
 
     def _is_cancelled(self) -> bool:
         """Return whether the caller is handling a cancellation or Ctrl-C that came after the start of the node."""

@@ -310,8 +310,14 @@ class Stream:
 
     def _is_handler_busy(self) -> bool:
         """Return whether the grace of a close should wait for the running handler of this stream."""
-        awaits_input = self._handle in self._driver.readers and not self._waiting_writes
-        return self._host._is_handler_busy(self._handle, awaits_input)
+        return self._host._is_handler_busy(self._handle, self._awaits_input())
+
+    def _is_idle(self) -> bool:
+        """Return whether a read is waiting for its first byte, and no write is waiting."""
+        return self._awaits_input() and not self._buffer
+
+    def _awaits_input(self) -> bool:
+        return self._handle in self._driver.readers and not self._waiting_writes
 
     def _drop_buffer(self) -> None:
         # A failed read has told the program that the input is incomplete.
