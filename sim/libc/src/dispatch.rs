@@ -51,5 +51,6 @@ unsafe fn decode(kernel: &dyn Kernel, call: &Syscall) -> Answer {
             .or_else(|| trap_signals::decode(machine, call))
             .or_else(|| harmless::decode(call))
             .unwrap_or_else(|| Err(refusals::refuse(machine, call.number)))
+            .inspect(|result| descriptors::claim_result(machine, call, *result))
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn refuse(machine: &dyn Machine, number: c_long) -> Errno {
 /// Fails a run in which a descriptor does not fit into an `fd_set`.
 pub(crate) fn refuse_large_set(machine: &dyn Machine) -> Errno {
     machine.refuse(
-        "used `select` with descriptors that do not fit into an `fd_set`. All hosts and their earlier starts share \
-         the numbers below 1,024, so use `poll` or epoll",
+        "used `select` with descriptors that do not fit into an `fd_set`. At most 768 of a host do, so open fewer, \
+         or use `poll` or epoll",
     )
 }

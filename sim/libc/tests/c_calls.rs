@@ -6,11 +6,15 @@
 
 use std::{
     ffi::{CStr, c_int},
-    io::{self, Write},
+    fs::File,
+    io::{self, Read, Write},
     mem::{self, MaybeUninit},
-    os::fd::{AsRawFd, RawFd},
+    os::fd::{AsRawFd, FromRawFd, IntoRawFd, RawFd},
     ptr::{null, null_mut},
-    sync::Mutex,
+    sync::{
+        Mutex,
+        atomic::{AtomicI32, Ordering},
+    },
     thread,
     time::{Duration, Instant, UNIX_EPOCH},
 };
@@ -18,6 +22,8 @@ use std::{
 use septa_sim_engine::{plan::Plan, play_recorded};
 use septa_sim_libc::{Clock, Escape, Kernel, set_kernel};
 use septa_sim_tokio::Test;
+
+const SECOND: Duration = Duration::from_secs(1);
 
 unsafe extern "C" {
     /// The check in the `FD_SET` of fortified C.
@@ -38,11 +44,16 @@ fn run(program: fn()) -> Result<Vec<String>, String> {
 /// Runs a program on a thread that can block.
 #[track_caller]
 fn passes_as_process(program: fn()) {
-    let test = Test::new().faults([]).process("app", move |_| {
+    ends(Test::new().process("app", move |_| {
         program();
         println!("ended");
-    });
-    let test = test.client("timer", |cx| async move {
+    }));
+}
+
+/// Checks that a test passes without faults, and that one of its hosts prints "ended".
+#[track_caller]
+fn ends(test: Test) {
+    let test = test.faults([]).client("timer", |cx| async move {
         cx.sleep(Duration::from_secs(60)).await;
         Ok(())
     });
@@ -340,4 +351,139 @@ fn a_kernel_without_a_machine_gets_its_calls() {
 
     let expected = ["wait Some(7s)", "eventfd", "write [65]", "events Some(5ms)", "Socket", "File(\"a\")"];
     assert_eq!(*KERNEL.0.lock().unwrap(), expected);
+}
+
+/// Lets a host close a descriptor twice, while another one opens its own in between.
+fn close_twice(open: fn() -> RawFd, closer_is_process: bool, other_is_process: bool) {
+    fn add(test: Test, name: &str, is_process: bool, program: impl Fn() + Copy + Send + Sync + 'static) -> Test {
+        if is_process {
+            return test.process(name, move |_| program());
+        }
+        test.host(name, move |_| async move {
+            thread::spawn(program);
+            Ok(())
+        })
+    }
+
+    // SAFETY: the calls take no pointers, and no Rust value owns the descriptors.
+    let closer = move || unsafe {
+        thread::sleep(SECOND);
+        let fd = open();
+        assert_eq!(libc::close(fd), 0);
+        thread::sleep(2 * SECOND);
+        assert_eq!(error_of(libc::close(fd).into()), Some(libc::EBADF));
+    };
+    // SAFETY: the same.
+    let other = move || unsafe {
+        thread::sleep(2 * SECOND);
+        let fd = open();
+        thread::sleep(2 * SECOND);
+        assert_eq!(libc::close(fd), 0);
+        println!("ended");
+    };
+    let test = add(Test::new(), "closer", closer_is_process, closer);
+    ends(add(test, "other", other_is_process, other));
+}
+
+#[test]
+fn a_double_close_does_not_reach_another_host() {
+    // SAFETY: the calls take no pointers.
+    let opens: [fn() -> RawFd; 2] = unsafe { [|| libc::epoll_create1(0), || libc::eventfd(0, 0)] };
+    for open in opens {
+        for (closer_is_process, other_is_process) in [(true, true), (true, false), (false, true), (false, false)] {
+            close_twice(open, closer_is_process, other_is_process);
+        }
+    }
+}
+
+#[test]
+fn a_double_close_of_a_real_file_does_not_cross_the_boundary_of_a_process() {
+    let open = || File::open("/etc/hosts").unwrap().into_raw_fd();
+    for (closer_is_process, other_is_process) in [(true, true), (true, false), (false, true)] {
+        close_twice(open, closer_is_process, other_is_process);
+    }
+}
+
+/// Returns an eventfd and pipes with `count` descriptors in all, after a `select` on each pipe.
+fn open_and_select(count: usize) -> (RawFd, Vec<(io::PipeReader, io::PipeWriter)>) {
+    // SAFETY: it takes no pointers.
+    let counter = unsafe { libc::eventfd(0, 0) };
+    assert!(counter < libc::FD_SETSIZE as RawFd, "the eventfd has the number {counter}");
+
+    let pipes = Vec::from_iter((0..count / 2).map(|_| io::pipe().unwrap()));
+    for (_, writer) in &pipes {
+        let fd = writer.as_raw_fd();
+        let sets = select(&[fd], [false, true, false], &mut libc::timeval { tv_sec: 0, tv_usec: 0 });
+        assert_eq!(sets, Ok([vec![], vec![fd], vec![]]));
+    }
+    (counter, pipes)
+}
+
+#[test]
+fn descriptors_fit_into_a_set_after_many_restarts() {
+    let test = Test::new().process("app", |_| {
+        let _open = open_and_select(101);
+        thread::sleep(3600 * SECOND);
+    });
+    ends(test.client("restarter", |cx| async move {
+        for _ in 0..20 {
+            cx.restart("app").await;
+        }
+        open_and_select(101);
+        println!("ended");
+        Ok(())
+    }));
+}
+
+#[test]
+fn processes_that_hold_many_descriptors_together_keep_them_apart() {
+    let mut test = Test::new();
+    for name in ["a", "b", "c"] {
+        test = test.process(name, move |_| {
+            // SAFETY: it takes no pointers, and nothing else owns the descriptor.
+            let mut counter = unsafe { File::from_raw_fd(libc::eventfd(0, 0)) };
+            thread::sleep(SECOND);
+            let mut pipes = Vec::from_iter((0..300).map(|_| io::pipe().unwrap()));
+            for (_, writer) in &mut pipes {
+                assert!(writer.as_raw_fd() < libc::FD_SETSIZE as RawFd);
+                writer.write_all(name.as_bytes()).unwrap();
+            }
+
+            thread::sleep(SECOND);
+            counter.write_all(&1_u64.to_ne_bytes()).unwrap();
+            for (reader, writer) in pipes {
+                drop(writer);
+                assert_eq!(io::read_to_string(reader).unwrap(), name);
+            }
+            println!("ended");
+        });
+    }
+    ends(test);
+}
+
+#[test]
+fn a_waker_reaches_its_eventfd_when_numbers_are_scarce() {
+    static WAKER: AtomicI32 = AtomicI32::new(-1);
+
+    let test = Test::new().process("sleeper", |_| {
+        // SAFETY: it takes no pointers, and nothing else owns the descriptor.
+        let mut counter = unsafe { File::from_raw_fd(libc::eventfd(0, 0)) };
+        WAKER.store(counter.as_raw_fd(), Ordering::Relaxed);
+        counter.read_exact(&mut [0; 8]).unwrap();
+        println!("ended");
+    });
+    let test = test.process("crowd", |_| {
+        thread::sleep(SECOND);
+        let pipes = Vec::from_iter((0..500).map(|_| io::pipe().unwrap()));
+        let waker = WAKER.load(Ordering::Relaxed);
+        assert!(pipes.iter().all(|(reader, writer)| reader.as_raw_fd() != waker && writer.as_raw_fd() != waker));
+        thread::sleep(3600 * SECOND);
+    });
+    ends(test.client("waker", |cx| async move {
+        cx.sleep(2 * SECOND).await;
+        let count = 1_u64.to_ne_bytes();
+        // SAFETY: the length is that of the buffer.
+        assert_eq!(unsafe { libc::write(WAKER.load(Ordering::Relaxed), count.as_ptr().cast(), count.len()) }, 8);
+        Ok(())
+    }));
 }

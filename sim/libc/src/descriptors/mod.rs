@@ -8,6 +8,7 @@ mod poll;
 mod real;
 
 pub(crate) use poll::select;
+pub(crate) use real::claim_result;
 
 use crate::{
     abi::{Answer, Syscall, is_virtual},

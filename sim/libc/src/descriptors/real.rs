@@ -48,12 +48,27 @@ pub(super) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &S
             }
             // The other hosts still need the standard streams.
             libc::SYS_close if is_standard(call.int(0)) => Ok(0),
+            libc::SYS_close if !machine.release_real(call.int(0)) => Err(Errno(libc::EBADF)),
             libc::SYS_dup3 if is_replaceable(machine, call.int(1)) => call.real(),
             #[cfg(target_arch = "x86_64")]
             libc::SYS_dup2 if is_replaceable(machine, call.int(1)) => call.real(),
             _ => return None,
         }
     })
+}
+
+/// Tells the machine if the result of a call is a new real descriptor.
+pub(crate) fn claim_result(machine: &dyn Machine, call: &Syscall, result: usize) {
+    let opens = match call.number {
+        libc::SYS_openat | libc::SYS_openat2 | libc::SYS_memfd_create | libc::SYS_dup | libc::SYS_dup3 => true,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_open | libc::SYS_creat | libc::SYS_dup2 => true,
+        libc::SYS_fcntl => matches!(call.int(1), libc::F_DUPFD | libc::F_DUPFD_CLOEXEC),
+        _ => false,
+    };
+    if opens && !is_virtual(result as RawFd) {
+        machine.claim_real(result as RawFd);
+    }
 }
 
 fn is_standard(fd: RawFd) -> bool {

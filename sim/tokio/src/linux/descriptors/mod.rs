@@ -14,6 +14,7 @@ mod object;
 mod pipe;
 mod poll;
 mod random;
+mod real;
 mod table;
 mod timerfd;
 mod wait_queue;
@@ -24,6 +25,7 @@ pub(super) use description::Description;
 pub(super) use object::Object;
 pub(super) use pipe::Pipe;
 pub(super) use random::Random;
+pub(super) use real::{claim_real, release_real};
 #[cfg(test)]
 pub(super) use table::MAX_OPEN;
 pub(super) use table::{close_all, get, open, reserve_numbers};

@@ -1,10 +1,15 @@
 //! The virtual descriptors of a run.
 //!
-//! All hosts share one table, and only `close` frees a number. So a descriptor that has reached another host or a later
-//! life through a static is recognised, and is not taken for one of that host's own.
+//! A number stays with the life of a host that has used it first, even after a `close`. So a second `close` cannot reach
+//! another host. And a descriptor that has reached another host or a later life through a static is recognised, and is
+//! not taken for one of that host's own.
+//!
+//! Only when the numbers that fit into an `fd_set` run out do several lives get the same one. C's `FD_SET` would write
+//! out of bounds with a higher number.
 
 use std::{
-    collections::BTreeMap,
+    any::Any,
+    collections::{BTreeMap, BTreeSet},
     ffi::c_int,
     io,
     os::fd::RawFd,
@@ -12,9 +17,9 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use septa_sim_libc::{Answer, Errno, Target, c};
+use septa_sim_libc::{Answer, Errno, Target, c, is_virtual};
 
-use super::{description::Description, numbers::FreeNumbers, object::Object};
+use super::{description::Description, eventfd::EventFd, numbers::UnusedNumbers, object::Object, random::Random};
 use crate::{
     host::Host,
     platform::{
@@ -26,29 +31,49 @@ use crate::{
 /// Maximum number of open descriptors of one host. Beyond it, a call fails with `EMFILE`, so a leak shows.
 pub(crate) const MAX_OPEN: usize = 16_384;
 
+/// The numbers below this one fit into an `fd_set`.
+const SET_SIZE: RawFd = c::FD_SETSIZE as RawFd;
+
 const BAD_DESCRIPTOR: Errno = Errno(c::EBADF);
 
 /// Objects are dropped only after this lock is released, since that can wake a task, which writes to an eventfd.
 static TABLE: Mutex<Table> =
-    Mutex::new(Table { entries: BTreeMap::new(), owners: Vec::new(), free: FreeNumbers::new() });
+    Mutex::new(Table { entries: BTreeMap::new(), owners: Vec::new(), unused: UnusedNumbers::new() });
 
 struct Table {
-    entries: BTreeMap<RawFd, Entry>,
-    owners: Vec<Weak<Owner>>,
-    free: FreeNumbers,
+    /// The descriptors with each number, oldest first. An owner has at most one of them.
+    entries: BTreeMap<RawFd, Vec<Entry>>,
+    owners: Vec<Owner>,
+    unused: UnusedNumbers,
 }
 
 struct Entry {
     /// `None` after the owner's life has ended. The entry stays, as std aborts if it drops an invalid descriptor.
     description: Option<Arc<Description>>,
-    owner: Arc<Owner>,
+    /// An index into [`Table::owners`].
+    owner: usize,
     closes_on_exec: bool,
 }
 
-/// One life of a host, or the scenario. Each of its descriptors holds one reference, which counts them.
+impl Entry {
+    fn object(&self) -> Option<&dyn Any> {
+        self.description.as_ref().map(|description| &*description.object as &dyn Any)
+    }
+
+    fn is_shared(&self) -> bool {
+        self.description.as_ref().is_some_and(|description| description.object.is_shared())
+    }
+}
+
+/// One life of a host, or the scenario.
 struct Owner {
     host: Option<Weak<Host>>,
     name: String,
+    is_process: bool,
+    has_ended: bool,
+    open_count: usize,
+    /// The numbers that it has closed, and has not used again.
+    closed: BTreeSet<RawFd>,
 }
 
 impl Owner {
@@ -58,43 +83,128 @@ impl Owner {
 }
 
 impl Table {
-    fn current_owner(&mut self) -> Arc<Owner> {
+    fn current_owner(&mut self) -> usize {
         let host = Host::current();
-        if let Some(owner) = self.owners.iter().rev().filter_map(Weak::upgrade).find(|owner| owner.is(host.as_deref()))
-        {
-            return owner;
+        if let Some(index) = self.owners.iter().rposition(|owner| owner.is(host.as_deref())) {
+            return index;
         }
-        let owner = Arc::new(Owner { host: host.as_ref().map(Arc::downgrade), name: culprit() });
-        self.owners.retain(|owner| owner.strong_count() > 0);
-        self.owners.push(Arc::downgrade(&owner));
-        owner
+        self.owners.push(Owner {
+            host: host.as_ref().map(Arc::downgrade),
+            name: culprit(),
+            is_process: host.is_some_and(|host| host.is_process),
+            has_ended: false,
+            open_count: 0,
+            closed: BTreeSet::new(),
+        });
+        self.owners.len() - 1
     }
 
     fn insert(&mut self, description: &Arc<Description>, minimum: RawFd, closes_on_exec: bool) -> Answer<RawFd> {
-        let owner = self.current_owner();
-        if Arc::strong_count(&owner) > MAX_OPEN {
-            return Err(Errno(c::EMFILE));
-        }
-        let fd = self.free.take(minimum).ok_or(Errno(c::EMFILE))?;
-        self.entries.insert(fd, Entry { description: Some(description.clone()), owner, closes_on_exec });
+        let entry = Entry { description: Some(description.clone()), owner: self.current_owner(), closes_on_exec };
+        let fd = self.number_for(&entry, minimum).ok_or(Errno(c::EMFILE))?;
+
+        let owner = &mut self.owners[entry.owner];
+        owner.open_count += 1;
+        owner.closed.remove(&fd);
+        self.unused.remove(fd);
+        self.entries.entry(fd).or_default().push(entry);
         Ok(fd)
     }
 
-    fn remove(&mut self, fd: RawFd) -> Option<Entry> {
-        let entry = self.entries.remove(&fd)?;
-        self.free.add(fd..fd + 1);
-        Some(entry)
+    /// Chooses the lowest number that no other life has used. If that is too high for `select`, it shares a low one.
+    fn number_for(&self, new: &Entry, minimum: RawFd) -> Option<RawFd> {
+        let owner = &self.owners[new.owner];
+        if owner.open_count == MAX_OPEN {
+            return None;
+        }
+        let fits = |fd: &RawFd| self.entries_at(*fd).iter().all(|held| self.can_share_number(held, new));
+
+        let closed = owner.closed.range(minimum..).copied().find(fits);
+        let own = closed.into_iter().chain(self.unused.lowest(minimum)).min();
+        // With that many descriptors, a program gets high numbers on Linux too.
+        if own.is_some_and(|fd| fd < SET_SIZE) || owner.open_count >= c::FD_SETSIZE {
+            return own;
+        }
+        (minimum..SET_SIZE).filter(|fd| is_virtual(*fd)).find(fits).or(own)
     }
 
-    fn entry(&mut self, fd: RawFd) -> Answer<&mut Entry> {
-        self.entries.get_mut(&fd).ok_or(BAD_DESCRIPTOR)
+    fn can_share_number(&self, held: &Entry, new: &Entry) -> bool {
+        let holder = &self.owners[held.owner];
+        if self.is_used_by_others(held) {
+            // A waker can outlive its process. Its write must not land in a socket or a file.
+            let is_same_type = held.object().map(<dyn Any>::type_id) == new.object().map(<dyn Any>::type_id);
+            return holder.has_ended && holder.is_process && is_same_type;
+        }
+        if held.owner == new.owner {
+            return false;
+        }
+        // Hosts other than processes can hand descriptors to each other, so they must be able to tell them apart.
+        holder.has_ended || (self.owners[new.owner].is_process && !self.is_used_by_others(new))
+    }
+
+    /// Whether other hosts use a descriptor in a correct program, so that they must have none with its number.
+    fn is_used_by_others(&self, entry: &Entry) -> bool {
+        if self.owners[entry.owner].is_process {
+            entry.object().is_some_and(|object| object.is::<EventFd>() || object.is::<Random>())
+        } else {
+            entry.is_shared()
+        }
+    }
+
+    fn entries_at(&self, fd: RawFd) -> &[Entry] {
+        self.entries.get(&fd).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the position of the descriptor that the current host means by a number.
+    fn position(&self, fd: RawFd) -> Answer<usize> {
+        let host = Host::current();
+        let entries = self.entries_at(fd);
+        let own = entries.iter().rposition(|entry| self.owners[entry.owner].is(host.as_deref()));
+        // Only processes join a running holder, so a descriptor that was handed over comes first.
+        own.or_else(|| entries.iter().position(|entry| !self.owners[entry.owner].has_ended))
+            .or(entries.len().checked_sub(1))
+            .ok_or(BAD_DESCRIPTOR)
+    }
+
+    fn entry(&self, fd: RawFd) -> Answer<&Entry> {
+        Ok(&self.entries_at(fd)[self.position(fd)?])
+    }
+
+    fn entry_mut(&mut self, fd: RawFd) -> Answer<&mut Entry> {
+        let position = self.position(fd)?;
+        Ok(&mut self.entries.entry(fd).or_default()[position])
+    }
+
+    fn remove(&mut self, fd: RawFd) -> Answer<Entry> {
+        let caller = self.current_owner();
+        let position = self.position(fd)?;
+        let entry = &self.entries_at(fd)[position];
+        if entry.owner == caller {
+            self.owners[caller].closed.insert(fd);
+        } else if !self.can_close_for_other(&self.owners[caller], fd, entry) {
+            return Err(BAD_DESCRIPTOR);
+        }
+
+        let entry = self.entries.entry(fd).or_default().remove(position);
+        self.owners[entry.owner].open_count -= 1;
+        Ok(entry)
+    }
+
+    /// A host can drop a socket that it finds in shared state. But on Linux, a `close` never reaches another process.
+    fn can_close_for_other(&self, caller: &Owner, fd: RawFd, entry: &Entry) -> bool {
+        if caller.closed.contains(&fd) {
+            return false;
+        }
+        let involves_process = caller.is_process || self.owners[entry.owner].is_process;
+        let is_handed_over = entry.is_shared() && self.entries_at(fd).len() == 1;
+        !involves_process || is_handed_over || entry.description.is_none()
     }
 }
 
 /// Takes the numbers for the table from Linux, when the process of a run starts.
 pub(crate) fn reserve_numbers() -> io::Result<()> {
     for range in septa_sim_libc::reserve_descriptors()? {
-        lock(&TABLE).free.add(range);
+        lock(&TABLE).unused.add(range);
     }
     Ok(())
 }
@@ -107,13 +217,14 @@ pub(crate) fn open(object: Arc<dyn Object>, flags: c_int) -> Answer<RawFd> {
 
 /// Looks up a descriptor. One of another host or of an earlier life fails the run.
 pub(crate) fn get(fd: RawFd) -> Answer<Arc<Description>> {
-    let mut table = lock(&TABLE);
+    let table = lock(&TABLE);
     let entry = table.entry(fd)?;
     let description = entry.description.clone();
-    if entry.owner.is(Host::current().as_deref()) || description.as_ref().is_some_and(|it| it.object.is_shared()) {
+    let owner = &table.owners[entry.owner];
+    if owner.is(Host::current().as_deref()) || entry.is_shared() {
         return description.ok_or(BAD_DESCRIPTOR);
     }
-    let owner = entry.owner.name.clone();
+    let owner = owner.name.clone();
     drop(table);
 
     let object = match description {
@@ -131,7 +242,7 @@ pub(super) fn get_of_any_host(fd: RawFd) -> Answer<Arc<Description>> {
 
 pub(super) fn close(fd: RawFd) -> Answer<()> {
     let entry = lock(&TABLE).remove(fd);
-    entry.map(drop).ok_or(BAD_DESCRIPTOR)
+    entry.map(drop)
 }
 
 pub(super) fn duplicate(fd: RawFd, target: Target, closes_on_exec: bool) -> Answer<RawFd> {
@@ -147,7 +258,7 @@ pub(super) fn duplicate(fd: RawFd, target: Target, closes_on_exec: bool) -> Answ
 
     if target != fd {
         let mut table = lock(&TABLE);
-        let entry = table.entry(target)?;
+        let entry = table.entry_mut(target)?;
         entry.description = Some(description);
         entry.closes_on_exec = closes_on_exec;
     }
@@ -159,24 +270,28 @@ pub(super) fn closes_on_exec(fd: RawFd) -> Answer<bool> {
 }
 
 pub(super) fn set_close_on_exec(fd: RawFd, closes_on_exec: bool) -> Answer<()> {
-    lock(&TABLE).entry(fd)?.closes_on_exec = closes_on_exec;
+    lock(&TABLE).entry_mut(fd)?.closes_on_exec = closes_on_exec;
     Ok(())
 }
 
 pub(super) fn all_of(host: &Host) -> Vec<Arc<Description>> {
     let table = lock(&TABLE);
-    let entries = table.entries.values().filter(|entry| entry.owner.is(Some(host)));
+    let entries = table.entries.values().flatten().filter(|entry| table.owners[entry.owner].is(Some(host)));
     entries.filter_map(|entry| entry.description.clone()).collect()
 }
 
 /// Closes the descriptors of a host whose life has ended. Its later calls on them fail, except for `close`.
 pub(crate) fn close_all(host: &Host) {
+    let mut table = lock(&TABLE);
+    let Some(owner) = table.owners.iter().rposition(|owner| owner.is(Some(host))) else { return };
+    table.owners[owner].has_ended = true;
+
     let mut closed = Vec::new();
-    for entry in lock(&TABLE).entries.values_mut() {
-        if entry.owner.is(Some(host)) {
-            closed.extend(entry.description.take_if(|description| !description.object.is_shared()));
-        }
+    for entry in table.entries.values_mut().flatten().filter(|entry| entry.owner == owner) {
+        closed.extend(entry.description.take_if(|description| !description.object.is_shared()));
     }
+    drop(table);
+
     for description in closed {
         description.object.abandon();
     }
