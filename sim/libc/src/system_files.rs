@@ -1,15 +1,16 @@
-//! Decodes the opening of devices, and of the files that describe the machine.
+//! Decodes the opening of devices, and the calls on the files that describe the machine.
 
 use std::{ffi::c_int, path::Path};
 
 use crate::{
     abi::{Answer, Clock, Errno, Syscall, is_virtual, memory_file},
+    files::{self, calls::Location},
     kernel::{Kernel, Machine},
     real_files,
+    topology::{self, Topology},
 };
 
 // These texts agree with the cores and the memory in `machine.rs`. They are constants because allocators read them.
-const CORE_RANGE: &str = "0-1\n";
 const CPU_INFO: &str = "processor\t: 0\nphysical id\t: 0\ncore id\t\t: 0\ncpu cores\t: 2\n\n\
                         processor\t: 1\nphysical id\t: 0\ncore id\t\t: 1\ncpu cores\t: 2\n\n";
 const CPU_TIMES: &str = "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\ncpu1 0 0 0 0 0 0 0 0 0 0\n\
@@ -17,8 +18,6 @@ const CPU_TIMES: &str = "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\ncpu
 const MEMORY_INFO: &str = "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nBuffers: 0 kB\n\
                            Cached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n";
 
-/// Folders whose other files are missing, since they hold the limits and the layout of the real cores.
-const HIDDEN: [&str; 3] = ["/sys/fs/cgroup/", "/sys/devices/system/cpu/", "/sys/devices/system/node/"];
 /// The starts of paths that are real without a warning. Allocators and backtraces read them.
 const HARMLESS: [&str; 5] =
     ["/proc/self/maps", "/proc/self/exe", "/proc/self/auxv", "/proc/sys/vm/", "/sys/kernel/mm/"];
@@ -26,11 +25,12 @@ const HARMLESS: [&str; 5] =
 /// # Safety
 /// The call must be valid.
 pub(crate) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &Syscall) -> Option<Answer> {
-    let index = match call.number {
-        libc::SYS_openat => 1,
+    let (folder, index) = match call.number {
+        libc::SYS_openat => (call.int(0), 1),
         #[cfg(target_arch = "x86_64")]
-        libc::SYS_open => 0,
-        _ => return None,
+        libc::SYS_open => (libc::AT_FDCWD, 0),
+        // SAFETY: the call is valid.
+        _ => return unsafe { files::decode_on_node(&Topology, call) },
     };
     // SAFETY: this argument is the path.
     let path = unsafe { call.path(index) }.ok()?.to_str()?;
@@ -47,6 +47,9 @@ pub(crate) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &S
     }
     if !is_read(flags) || starts_at_virtual_descriptor(path) {
         return None;
+    }
+    if let Some(text) = topology::read(Location { fd: folder, path: Some(Path::new(path)), follows: true }) {
+        return Some(text.and_then(|text| memory_file(text.as_bytes())));
     }
     if let Some(answer) = open_text(kernel, machine, path) {
         return Some(answer);
@@ -82,9 +85,6 @@ fn open_device(machine: &dyn Machine, path: &str, flags: c_int) -> Option<Answer
 
 fn open_text(kernel: &dyn Kernel, machine: &dyn Machine, path: &str) -> Option<Answer> {
     let text = match path {
-        "/sys/devices/system/cpu/online" | "/sys/devices/system/cpu/possible" | "/sys/devices/system/cpu/present" => {
-            CORE_RANGE
-        }
         "/proc/cpuinfo" => CPU_INFO,
         "/proc/stat" => CPU_TIMES,
         "/proc/meminfo" => MEMORY_INFO,
@@ -94,7 +94,6 @@ fn open_text(kernel: &dyn Kernel, machine: &dyn Machine, path: &str) -> Option<A
         "/proc/uptime" => &format!("{:.2} 0.00\n", kernel.now(Clock::Monotonic).as_secs_f64()),
         "/proc/sys/kernel/hostname" | "/etc/hostname" => &(machine.host_name() + "\n"),
         "/proc/sys/kernel/random/uuid" => &random_uuid(kernel),
-        _ if HIDDEN.iter().any(|folder| Path::new(path).starts_with(folder)) => return Some(Err(Errno(libc::ENOENT))),
         _ => return Some(memory_file(&machine.system_file(Path::new(path))?)),
     };
     Some(memory_file(text.as_bytes()))

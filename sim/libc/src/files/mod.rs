@@ -23,9 +23,18 @@ pub(crate) unsafe fn decode(files: &dyn FileCalls, call: &Syscall) -> Option<Ans
     unsafe {
         open_files::decode(files, call)
             .transpose()
-            .or_else(|| nodes::decode(files, call).transpose())
+            .or_else(|| decode_on_node(files, call))
             .or_else(|| decode_for_process(files, call).transpose())
     }
+}
+
+/// Decodes only the calls that take a path, and their forms that take a descriptor in its place.
+///
+/// # Safety
+/// The call must be valid.
+pub(crate) unsafe fn decode_on_node(files: &dyn FileCalls, call: &Syscall) -> Option<Answer> {
+    // SAFETY: see above.
+    unsafe { nodes::decode(files, call) }.transpose()
 }
 
 /// # Safety

@@ -14,6 +14,7 @@ use crate::{
     abi::{Errno, fail},
     files::calls::{Location, NodeCall},
     kernel::Kernel,
+    topology,
     trap::selector::is_trapping,
 };
 
@@ -76,7 +77,11 @@ unsafe fn check_untrapped_open(kernel: &dyn Kernel, path: *const c_char, mode: *
     let location = Location { fd: AT_FDCWD, path: Some(Path::new(OsStr::from_bytes(path))), follows: true };
     let flags = if mode.starts_with(b"r") && !mode.contains(&b'+') { O_RDONLY } else { O_WRONLY };
 
-    let Errno(errno) = kernel.files()?.on_node(location, NodeCall::Open { flags, mode: 0 })?.err()?;
+    let files = kernel.files()?;
+    let Errno(errno) = match topology::read(location) {
+        Some(text) => text.err()?,
+        None => files.on_node(location, NodeCall::Open { flags, mode: 0 })?.err()?,
+    };
     fail(errno);
     Some(ptr::null_mut())
 }

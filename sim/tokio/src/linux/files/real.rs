@@ -3,8 +3,10 @@
 use std::{
     env, fs,
     os::fd::RawFd,
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
 };
+
+use septa_sim_libc::without_dots;
 
 use crate::{hints, host::Host, platform::refusal::refuse};
 
@@ -62,18 +64,6 @@ fn is_code(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_library = name.ends_with(".so") || name.contains(".so.");
     is_library || env::current_exe().is_ok_and(|program| program == path)
-}
-
-fn without_dots(path: &Path) -> PathBuf {
-    let mut result = PathBuf::new();
-    for component in path.components() {
-        if component == Component::ParentDir {
-            result.pop();
-        } else {
-            result.push(component);
-        }
-    }
-    result
 }
 
 /// Returns the path of a real descriptor.

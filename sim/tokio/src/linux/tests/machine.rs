@@ -6,11 +6,16 @@ use std::{
     fs::{self, File},
     io::{self, IoSlice, Read, Write},
     os::fd::AsFd,
+    path::Path,
     process, thread,
     time::Instant,
 };
 
-use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+use rustix::{
+    fs::{Access, AtFlags, Mode, OFlags, access, openat, statat},
+    io::Errno,
+    thread::{CpuSet, sched_getcpu, sched_setaffinity},
+};
 
 use super::*;
 
@@ -42,6 +47,32 @@ fn a_seed_replays_with_another_affinity() {
     sched_setaffinity(None, &one_core).unwrap();
     let Some(output) = output_of_second_program() else { return println!("{facts}") };
     assert_contains(&output, &facts);
+}
+
+#[test]
+fn no_call_finds_the_real_cores() {
+    fn program() -> io::Result<()> {
+        let cpu = Path::new("/sys/devices/system/cpu");
+        assert!(cpu.is_dir() && cpu.join("cpu1").is_dir() && cpu.join("online").is_file());
+        assert_eq!(fs::read_to_string("/sys/devices/system/cpu/../cpu//online")?, "0-1\n");
+
+        // Linux has these with any number of cores.
+        let system = File::open("/sys/devices/system")?;
+        for path in ["cpu/kernel_max", "cpu/cpu0/topology", "../../bus/cpu/devices", "../../fs/cgroup"] {
+            assert_eq!(statat(&system, path, AtFlags::empty()).err(), Some(Errno::NOENT), "{path}");
+            assert_eq!(openat(&system, path, OFlags::RDONLY, Mode::empty()).err(), Some(Errno::NOENT), "{path}");
+
+            let path = Path::new("/sys/devices/system").join(path);
+            assert_eq!(access(&path, Access::EXISTS), Err(Errno::NOENT), "{path:?}");
+            assert!(!path.exists() && fs::read_dir(&path).is_err(), "{path:?}");
+        }
+        assert!(fs::read_link(cpu.join("cpu0/subsystem")).is_err());
+        Ok(())
+    }
+    if has_trap() {
+        lines(&with_process(|_| program()), &plan(""));
+        lines(&hosting(|_| async { Ok(program()?) }), &plan(""));
+    }
 }
 
 #[test]
@@ -148,6 +179,7 @@ fn without_the_trap_tests_run_and_say_so_once() {
     }
     let test = Test::new().faults([]).client("app", |_| async {
         assert!(!septa_sim_libc::is_trapping());
+        assert!(fs::read_dir("/sys/devices/system/cpu").is_err());
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let began = Instant::now();
