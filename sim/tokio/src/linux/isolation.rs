@@ -149,7 +149,9 @@ impl Isolation {
         match cause {
             Cause::Timeout { .. } => {
                 let advice = "The clocks stand still meanwhile, so a loop that watches them, as the crate quanta has, \
-                              never ends. If it is only slow, raise `step_timeout`";
+                              never ends. A loop of tokio's `yield_now` in the `block_on` of a runtime with several \
+                              threads, as in `#[tokio::main]`, lets no other thread run; use `tokio::time::sleep` \
+                              there. If it is only slow, raise `step_timeout`";
                 (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}", self.step_timeout))
             }
             Cause::Deadlock => {

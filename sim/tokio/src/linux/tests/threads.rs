@@ -196,6 +196,36 @@ fn the_rarer_operations_of_futexes_work() {
 }
 
 #[test]
+fn a_loop_of_yields_in_block_on_is_named_with_remedies_that_work() {
+    async fn until_timer(pause: impl AsyncFn()) {
+        let timer = tokio::spawn(tokio::time::sleep(SECOND));
+        while !timer.is_finished() {
+            pause().await;
+        }
+    }
+    #[tokio::main]
+    async fn yielding() {
+        until_timer(tokio::task::yield_now).await;
+    }
+    #[tokio::main]
+    async fn sleeping() {
+        until_timer(async || tokio::time::sleep(Duration::from_millis(1)).await).await;
+        println!("done");
+    }
+    #[tokio::main(flavor = "current_thread")]
+    async fn on_one_thread() {
+        until_timer(tokio::task::yield_now).await;
+        println!("done");
+    }
+
+    assert_eq!(lines(&with_process(|_| sleeping()), &plan(""))[0], "done");
+    assert_eq!(lines(&with_process(|_| on_one_thread()), &plan(""))[0], "done");
+    let hang = failure(&with_process(|_| yielding()).step_timeout(SECOND / 2));
+    assert_contains(&hang, "`yield_now` in the `block_on`");
+    assert_contains(&hang, "`tokio::time::sleep`");
+}
+
+#[test]
 fn a_runtime_with_several_threads_replays() {
     #[tokio::main(worker_threads = 3)]
     async fn program(cx: Context) {
