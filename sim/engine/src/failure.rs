@@ -49,12 +49,21 @@ impl Failure {
     /// The search ends after 300 runs, or 20 if the run took too many steps. The plan is replayed before the search,
     /// and the smallest one after it. If a replay differs, the failure is [`Failed::NotDeterministic`].
     pub fn shrink(scenario: &dyn Scenario, outcome: Outcome) -> Self {
-        let is_endless = outcome.result.as_ref().is_err_and(Failed::is_endless);
-        Self::shrink_within(if is_endless { MAX_ENDLESS_PLAYS } else { MAX_PLAYS }, scenario, outcome)
+        Self::shrink_while(&|| true, scenario, outcome)
     }
 
     /// Works like [`shrink`](Self::shrink), but ends after `max_plays` runs. Replays are not counted.
     pub fn shrink_within(max_plays: u32, scenario: &dyn Scenario, outcome: Outcome) -> Self {
+        Self::search(max_plays, &|| true, scenario, outcome)
+    }
+
+    /// Works like [`shrink`](Self::shrink), but begins no run of the search once `has_time` returns false.
+    pub(crate) fn shrink_while(has_time: &dyn Fn() -> bool, scenario: &dyn Scenario, outcome: Outcome) -> Self {
+        let is_endless = outcome.result.as_ref().is_err_and(Failed::is_endless);
+        Self::search(if is_endless { MAX_ENDLESS_PLAYS } else { MAX_PLAYS }, has_time, scenario, outcome)
+    }
+
+    fn search(max_plays: u32, has_time: &dyn Fn() -> bool, scenario: &dyn Scenario, outcome: Outcome) -> Self {
         let found = outcome.plan.clone();
         let Some(cause) = outcome.result.as_ref().err().map(Failed::cause) else {
             return Self { found, smallest: outcome, plays: 0, is_minimal: false };
@@ -68,7 +77,7 @@ impl Failure {
             let outcome = quietly(|| play(scenario, plan));
             outcome.result.as_ref().is_err_and(|failed| failed.cause() == cause).then_some(outcome)
         };
-        let mut search = Search::new(&draw, &fails, outcome, max_plays);
+        let mut search = Search::new(&draw, &fails, outcome, max_plays).only_while(has_time);
         search.run();
         let is_minimal = search.is_minimal();
         let Search { smallest, plays, .. } = search;

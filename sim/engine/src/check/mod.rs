@@ -52,6 +52,7 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 /// | `SEPTA_MINUTES=M` | starts no seed after this time; without `SEPTA_SEEDS`, goes on until then |
 /// | `SEPTA_SHARD=I/N` | plays one of N equal parts of the seeds, counted from 0 |
 /// | `SEPTA_NODES=N`, `SEPTA_THREADS=N` | the number of hosts, and of simultaneous runs |
+/// | `SEPTA_SHRINK_MINUTES=M` | stops shrinking a failure after this real time, instead of 2 minutes |
 /// | `SEPTA_SAVE_PLAN=FILE` | where the smallest plan goes |
 /// | `SEPTA_REPORT=FILE`, `SEPTA_EXPORT=FILE` | the timeline, and every event as text: of the failure, or else of the first seed |
 ///

@@ -12,6 +12,8 @@ Plays scenarios in the simulator. Each option with a value can also be set in th
   --plan FILE       play this plan instead of seeds
   --shard I/N       play the I-th of N equal parts of the seeds, counted from 0
   --minutes M       start no seed after this time, which the scenarios share
+  --shrink-minutes M
+                    stop shrinking a failure after this time [default: 2]
   --nodes N         the number of hosts [default: set by the scenario]
   --threads N       the number of simultaneous runs [default: one per core]
   --save-plan FILE  where the smallest plan of a failure goes [default: septa-sim in the target folder]
@@ -19,8 +21,19 @@ Plays scenarios in the simulator. Each option with a value can also be set in th
   --export FILE     write every event of that run";
 
 /// The options that the environment can set. A scenario is chosen by the name of its test.
-const IN_ENVIRONMENT: [&str; 10] =
-    ["seeds", "seed", "plan", "shard", "minutes", "nodes", "threads", "save-plan", "report", "export"];
+const IN_ENVIRONMENT: [&str; 11] = [
+    "seeds",
+    "seed",
+    "plan",
+    "shard",
+    "minutes",
+    "shrink-minutes",
+    "nodes",
+    "threads",
+    "save-plan",
+    "report",
+    "export",
+];
 
 #[derive(Clone, Default, Debug)]
 pub(super) struct Options {
@@ -30,6 +43,7 @@ pub(super) struct Options {
     pub(super) plan: Option<PathBuf>,
     pub(super) shard: Option<(u64, u64)>,
     pub(super) budget: Option<Duration>,
+    pub(super) shrink_time: Option<Duration>,
     pub(super) nodes: Option<u32>,
     pub(super) threads: Option<NonZeroUsize>,
     pub(super) save_plan: Option<PathBuf>,
@@ -75,6 +89,9 @@ impl Options {
             "seed" => self.seed = Some(text.parse().map_err(|_| must_be("a number"))?),
             "shard" => self.shard = Some(shard(text).ok_or_else(|| must_be("I/N with I from 0 to N-1, such as 0/4"))?),
             "minutes" => self.budget = Some(minutes(text).ok_or_else(|| must_be("a number of minutes above 0"))?),
+            "shrink-minutes" => {
+                self.shrink_time = Some(minutes(text).ok_or_else(|| must_be("a number of minutes above 0"))?)
+            }
             "nodes" => self.nodes = Some(text.parse().ok().filter(|it| *it > 0).ok_or_else(|| must_be("1 or more"))?),
             "threads" => self.threads = Some(text.parse().map_err(|_| must_be("1 or more"))?),
             "plan" => self.plan = Some(value.into()),

@@ -1,12 +1,13 @@
 //! Plays the seeds or the plan of one scenario, and explains the result.
-#![allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that ends a campaign")]
+#![allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that ends a campaign or a search")]
 
 use std::{
+    cell::Cell,
     collections::BTreeMap,
     io::{self, Write},
     ops::Range,
     path::Path,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use super::{
@@ -27,6 +28,8 @@ use crate::{
 /// One of this many passing seeds is played again, to prove that the application is deterministic.
 const REPLAY_ONE_IN: u64 = 5;
 const MAX_REPLAYS: usize = 20;
+/// The default for the real time of shrinking. At 10 s a run, all its plays would take almost an hour.
+const SHRINK_TIME: Duration = Duration::from_secs(120);
 
 /// How the user has started the check, and so how a run is replayed.
 pub(super) enum Caller {
@@ -150,14 +153,24 @@ impl Session<'_> {
             }
         });
 
+        let began = Instant::now();
+        let has_timed_out = Cell::new(false);
+        let has_time = || {
+            has_timed_out.set(began.elapsed() >= self.shrink_time());
+            !has_timed_out.get()
+        };
         let failure = match outcome.result {
             Ok(()) => Failure::of_replay(self.scenario, &outcome),
-            Err(_) => Some(Failure::shrink(self.scenario, outcome)),
+            Err(_) => Some(Failure::shrink_while(&has_time, self.scenario, outcome)),
         };
-        failure.map_or(Ok(()), |failure| Err(self.explain(&failure)))
+        failure.map_or(Ok(()), |failure| Err(self.explain(&failure, has_timed_out.get())))
     }
 
-    fn explain(&self, failure: &Failure) -> String {
+    fn shrink_time(&self) -> Duration {
+        self.options.shrink_time.unwrap_or(SHRINK_TIME)
+    }
+
+    fn explain(&self, failure: &Failure, has_timed_out: bool) -> String {
         let plan = &failure.smallest.plan;
         let again = self.replay(&failure.found);
         let details = match failure.smallest.result {
@@ -167,11 +180,23 @@ impl Session<'_> {
                 let nodes = plan.nodes.unwrap_or_else(|| self.scenario.nodes());
                 format!("the scenario declares {nodes} hosts; create them all before `run.chaos()`\n")
             }
-            _ => self.save(&failure.smallest).unwrap_or_else(|error| error + "\n"),
+            _ => {
+                let saved = self.save(&failure.smallest).unwrap_or_else(|error| error + "\n");
+                if has_timed_out { self.describe_timeout() + &saved } else { saved }
+            }
         };
         let advice = failure.smallest.result.as_ref().err().map_or("", advice::of);
         let failure = WithNames { failure, names: &self.scenario.host_names() };
         format!("{failure}{advice}{details}replay it with\n  {again}")
+    }
+
+    fn describe_timeout(&self) -> String {
+        let option = match self.caller {
+            Caller::Test(_) => variable("shrink-minutes"),
+            Caller::Program(_) => "--shrink-minutes".to_owned(),
+        };
+        let limit = self.shrink_time();
+        format!("shrinking stopped at its time limit of {limit:?}. To go on, play the saved plan, or raise {option}\n")
     }
 
     /// Saves the smallest plan of a failure with its timeline.

@@ -40,6 +40,8 @@ pub(crate) struct Search<'s> {
     /// Returns the plan of a seed.
     draw: &'s dyn Fn(u64) -> Plan,
     fails: Fails<'s>,
+    /// Whether another play can begin. Once it is false, it stays so.
+    has_time: &'s dyn Fn() -> bool,
     pub(crate) smallest: Outcome,
     pub(crate) plays: u32,
     /// The number of plays at which the current part of the search ends.
@@ -50,7 +52,12 @@ pub(crate) struct Search<'s> {
 
 impl<'s> Search<'s> {
     pub(crate) fn new(draw: &'s dyn Fn(u64) -> Plan, fails: Fails<'s>, outcome: Outcome, max_plays: u32) -> Self {
-        Self { draw, fails, smallest: outcome, plays: 0, limit: max_plays, rejected: Vec::new() }
+        Self { draw, fails, has_time: &|| true, smallest: outcome, plays: 0, limit: max_plays, rejected: Vec::new() }
+    }
+
+    /// Ends the search as soon as `has_time` returns false.
+    pub(crate) fn only_while(self, has_time: &'s dyn Fn() -> bool) -> Self {
+        Self { has_time, ..self }
     }
 
     pub(crate) fn run(&mut self) {
@@ -234,7 +241,7 @@ impl<'s> Search<'s> {
     }
 
     fn has_plays(&self) -> bool {
-        self.plays < self.limit
+        self.plays < self.limit && (self.has_time)()
     }
 
     fn faults(&self) -> &[Timed] {

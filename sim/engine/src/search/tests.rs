@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 use crate::{
     Failed, Failure, Run, Scenario,
@@ -69,4 +69,18 @@ fn the_search_ends_at_its_limit() {
     let failure = shrunk(&scenario, &chain(170));
     assert_eq!(failure.plays, 300);
     assert!(!failure.is_minimal);
+}
+
+#[test]
+fn a_search_whose_time_ends_at_any_point_keeps_a_plan_that_fails() {
+    let scenario = FailsIf(|faults| faults.iter().any(|timed| timed.at == 7 * SECOND));
+    let found = play(&scenario, &Plan { heal: plan_of(&scenario, 0, None).heal, ..chain(20).parse().unwrap() });
+    for allowed in 0..30 {
+        let asked = Cell::new(0);
+        let has_time = || asked.replace(asked.get() + 1) < allowed;
+        let failure = Failure::shrink_while(&has_time, &scenario, found.clone());
+        assert!(failure.plays <= allowed);
+        assert!(failure.smallest.result.is_err());
+        assert_eq!(play(&scenario, &failure.smallest.plan), failure.smallest);
+    }
 }

@@ -39,6 +39,23 @@ fn an_abort_is_shrunk_and_has_a_timeline_an_export_and_a_replay() {
 }
 
 #[test]
+fn shrinking_that_runs_out_of_time_says_so_and_leaves_a_plan_that_replays() {
+    let test = after_a_crash(|| panic!("has restarted"));
+    let folder = tempfile::tempdir().unwrap();
+    let plan = folder.path().join("plan").display().to_string();
+
+    // The replay before the search takes longer than this.
+    let found = checked(&test, &[("SEPTA_SAVE_PLAN", &plan), ("SEPTA_SHRINK_MINUTES", "1e-9")]);
+    assert_contains(&found, "not proven smallest: gave up after 0 plays");
+    assert_contains(&found, "shrinking stopped at its time limit of 60ns. To go on, play the saved plan");
+
+    let continued = checked(&test, &[("SEPTA_PLAN", &plan)]);
+    assert_contains(&continued, "has restarted");
+    assert_contains(&continued, "the smallest failing plan, with 1 of");
+    assert!(!continued.contains("time limit"), "{continued}");
+}
+
+#[test]
 fn an_exit_is_no_success() {
     assert_contains(&death(&after_a_crash(|| process::exit(0))), "'app' exited with code 0");
     assert_contains(&failure(&hosting(wait).setup(|_| process::exit(3))), "the scenario exited with code 3");
