@@ -2,7 +2,10 @@
 
 use std::{
     cell::Cell,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     task::Waker,
     time::Duration,
 };
@@ -27,6 +30,8 @@ pub(crate) struct Clock {
     schedule: Arc<Schedule>,
     sink: Arc<Sink>,
     host: HostId,
+    /// No pause or drift has struck it. Programs read the time often, and such a clock needs no lock for that.
+    is_true: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -83,7 +88,7 @@ impl Clock {
             lateness: Vec::new(),
             unseen: None,
         };
-        Self { schedule, sink, host, state: Mutex::new(state) }
+        Self { schedule, sink, host, is_true: AtomicBool::new(true), state: Mutex::new(state) }
     }
 
     pub(crate) fn schedule(&self) -> &Schedule {
@@ -100,6 +105,9 @@ impl Clock {
     /// Returns the local time, and counts the faults that made it wrong.
     pub(crate) fn now(&self) -> Instant {
         let now = self.schedule.now();
+        if self.is_true.load(Ordering::Relaxed) {
+            return now;
+        }
         let (shown, seen) = self.lock(|state| (state.shown_at(now), state.see(now)));
         self.count(seen);
         shown
@@ -198,6 +206,7 @@ impl Clock {
     }
 
     fn set(&self, change: impl FnOnce(&mut State, Instant)) {
+        self.is_true.store(false, Ordering::Relaxed);
         let now = self.schedule.now();
         let (since, rate, was_paused) = self.lock(|state| {
             let was_paused = state.pauses > 0;

@@ -91,6 +91,12 @@ impl Host {
         CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
     }
 
+    /// Returns the address of the current host. For a comparison, that is cheaper than a clone.
+    #[allow(dead_code, reason = "only Linux needs it")]
+    pub(crate) fn current_address() -> Option<*const Self> {
+        CURRENT.try_with(|current| current.borrow().as_ref().map(Arc::as_ptr)).ok().flatten()
+    }
+
     /// Makes this the current host until the guard is dropped.
     pub(crate) fn enter(self: &Arc<Self>) -> Entered {
         Entered { previous: replace_current(Some(self.clone())) }

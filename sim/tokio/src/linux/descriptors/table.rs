@@ -80,6 +80,10 @@ impl Owner {
     fn is(&self, host: Option<&Host>) -> bool {
         self.host.as_ref().map(Weak::as_ptr) == host.map(ptr::from_ref)
     }
+
+    fn is_current(&self) -> bool {
+        self.host.as_ref().map(Weak::as_ptr) == Host::current_address()
+    }
 }
 
 impl Table {
@@ -157,9 +161,8 @@ impl Table {
 
     /// Returns the position of the descriptor that the current host means by a number.
     fn position(&self, fd: RawFd) -> Answer<usize> {
-        let host = Host::current();
         let entries = self.entries_at(fd);
-        let own = entries.iter().rposition(|entry| self.owners[entry.owner].is(host.as_deref()));
+        let own = entries.iter().rposition(|entry| self.owners[entry.owner].is_current());
         // Only processes join a running holder, so a descriptor that was handed over comes first.
         own.or_else(|| entries.iter().position(|entry| !self.owners[entry.owner].has_ended))
             .or(entries.len().checked_sub(1))
@@ -221,7 +224,7 @@ pub(crate) fn get(fd: RawFd) -> Answer<Arc<Description>> {
     let entry = table.entry(fd)?;
     let description = entry.description.clone();
     let owner = &table.owners[entry.owner];
-    if owner.is(Host::current().as_deref()) || entry.is_shared() {
+    if owner.is_current() || entry.is_shared() {
         return description.ok_or(BAD_DESCRIPTOR);
     }
     let owner = owner.name.clone();
