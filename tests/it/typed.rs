@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Context as _;
 use septa::{
-    Bytes, Event, Format, Node, RequestError, RequestOptions, Result,
+    Bytes, Event, Format, InboundLimits, Node, ProtocolId, Rate, RequestError, RequestOptions, Result,
     error::Refusal,
     sim::{Context, Test},
 };
@@ -143,6 +143,50 @@ fn a_refusal_that_a_handler_passes_on_does_not_count_as_unhandled() {
         let proxy = cx.node().requests("proxy", RequestOptions::default())?;
         let error = proxy.request(server.peer_id(), "one", SECOND).await.unwrap_err();
         assert_eq!((error.code(), error.is_unhandled()), ("undecodable", false));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_errors_for_different_limits_of_length_name_that_limit() {
+    with_server(|cx, server| async move {
+        let with_limit = |len| {
+            let mut options = RequestOptions::default();
+            options.config.max_message_len = len;
+            options
+        };
+        for (name, near, far) in [("request", 1000, 100), ("response", 100, 1000)] {
+            let protocol = ProtocolId::new(&format!("/{name}/1"))?;
+            let served = server.unprefixed_exchanges(protocol.clone(), with_limit(far))?;
+            served.typed(Format::Json).serve(|_peer, _: String| ready("x".repeat(500)));
+
+            let calls = cx.node().unprefixed_exchanges(protocol, with_limit(near))?.typed::<_, String>(Format::Json);
+            let error = calls.request(server.peer_id(), &"x".repeat(near / 2)).await.unwrap_err();
+            let text = error.to_string();
+            assert!(text.contains("max_message_len") && !text.contains("broke"), "{text}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_client_above_the_total_rate_is_told_of_the_overload_and_not_banned() {
+    with_server(|cx, server| async move {
+        let served = server.typed_requests::<(), ()>("/job/1", Format::Json)?;
+        served.untyped().set_inbound_limits(InboundLimits::default().total(Rate::per_second(1)));
+        served.serve(|_peer, ()| ready(()));
+
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+        let mut refused = 0;
+        for _ in 0..100 {
+            if let Err(error) = jobs.request(server.peer_id(), &()).await {
+                assert_eq!(error.code(), "overloaded", "{error}");
+                assert!(error.to_string().contains("overloaded"), "{error}");
+                refused += 1;
+            }
+            cx.sleep(SECOND / 5).await;
+        }
+        assert!((70..90).contains(&refused), "{refused}");
         Ok(())
     });
 }

@@ -75,9 +75,9 @@ impl InboundLimits {
     #[inline]
     pub(crate) fn resolve(self, priority: Priority) -> Option<Self> {
         let max_lag = self.max_lag.or((priority == Priority::Low).then_some(LOW_PRIORITY_LAG));
-        let per_peer = self.per_peer.or(self.total);
+        let has_rate = self.per_peer.is_some() || self.total.is_some();
         // A priority alone is no choice to lose requests.
-        let waits = self.waits || (per_peer.is_none() && self.max_lag.is_none());
-        (per_peer.is_some() || max_lag.is_some()).then_some(Self { per_peer, max_lag, waits, ..self })
+        let waits = self.waits || (!has_rate && self.max_lag.is_none());
+        (has_rate || max_lag.is_some()).then_some(Self { max_lag, waits, ..self })
     }
 }

@@ -6,10 +6,14 @@ use core::{fmt, time::Duration};
 use super::fault::{UNDECODABLE_EXCHANGE, UNDECODABLE_REASON, UNSENDABLE_REASON};
 use crate::{
     FormatError, PeerId, ProtocolId,
-    channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
+    channel::{
+        ConfigErrors, InvalidChannelName,
+        message::{self, TooLong},
+        rpc,
+    },
     connection::{
         ReadError,
-        codes::stream::{NO_ERROR, UNDECODABLE, UNSENDABLE},
+        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT, UNDECODABLE, UNSENDABLE},
     },
     machine::{AcceptError, Excess},
     node::DialFailure,
@@ -98,8 +102,9 @@ pub enum RequestError {
         /// The peer.
         peer: PeerId,
     },
-    /// The peer violated the protocol, and its stream was reset. It may or may not have acted on the request.
-    #[error("{peer} broke the protocol: {error}")]
+    /// The peer violated the protocol, or its response is too long for this node. Its stream was reset, and it may or
+    /// may not have acted on the request.
+    #[error("{peer} {}", error.describe())]
     Violation {
         /// The peer.
         peer: PeerId,
@@ -293,6 +298,17 @@ impl fmt::Display for Refusal {
                 "{}, as after a refusal, a panic or a shutdown, and may have acted on the request",
                 ReadError::Reset(NO_ERROR)
             ),
+            Self::Reset(RESOURCE_LIMIT) => write!(
+                f,
+                "overloaded (code {RESOURCE_LIMIT:#x}): it is at a limit of its request rate, lag, streams or memory; \
+                 try again later"
+            ),
+            // The only rule that a request of this node can break.
+            Self::Reset(PROTOCOL_VIOLATION) => write!(
+                f,
+                "it is too long for the peer, or has another framing (code {PROTOCOL_VIOLATION:#x}); {}",
+                TooLong::ADVICE
+            ),
             Self::Reset(code) => ReadError::Reset(*code).fmt(f),
         }
     }
@@ -308,6 +324,19 @@ pub enum Violation {
     /// On the request's own stream.
     #[error(transparent)]
     Exchange(#[from] rpc::exchange::Error),
+}
+
+impl Violation {
+    /// Says what the peer has done. A higher limit of length is a setting of the peer, and no fault.
+    fn describe(self) -> String {
+        match self {
+            Self::Stream(rpc::Error::Message(message::Error::TooLong { max }))
+            | Self::Exchange(rpc::exchange::Error::Message(message::Error::TooLong { max })) => {
+                format!("has sent a response that is longer than {max} bytes; {}", TooLong::ADVICE)
+            }
+            _ => format!("broke the protocol: {self}"),
+        }
+    }
 }
 
 /// The response was not sent. The peer is told that there is none.

@@ -112,7 +112,12 @@ impl Admission {
         report: impl FnOnce(&Wish),
     ) -> Verdict {
         // The peer's tokens go first, so that a flood counts against it even while the node refuses everyone.
-        let Some((delay, is_quiet)) = self.take_own(now, limits.per_peer, peer) else {
+        let Some((delay, is_quiet)) = self.take_own(now, limits.per_peer.or(limits.total), peer) else {
+            // Without a rate of its own, the peer has a bucket only to tell whether it is quiet.
+            if limits.per_peer.is_none() {
+                self.limited.count("total_rate");
+                return Verdict::Refuse(Excess::Load);
+            }
             if limits.reports && self.is_persistent(now, peer) {
                 report(&Wish::ReportAs(peer, Misbehaviour::TooManyRequests));
             }
