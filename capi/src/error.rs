@@ -305,7 +305,7 @@ impl From<RequestError> for Error {
         };
         let kind = match error {
             RequestError::Refused { why: Refusal::Reason(reason), .. } => {
-                return ErrorKind::Refused.because(reason.replace(char::is_control, "\u{fffd}"));
+                return Self { call, ..ErrorKind::Refused.because(reason.replace(char::is_control, "\u{fffd}")) };
             }
             RequestError::Unsupported { .. } => {
                 return Self { call, ..ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED) };

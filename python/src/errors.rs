@@ -22,7 +22,11 @@ const NEGOTIATION_FAILED: u32 = 0x1001;
 
 #[cold]
 pub(crate) fn exception(error: septa_capi::Error) -> PyErr {
-    let exception = exception_of_kind(&error);
+    with_call(exception_of_kind(&error), &error)
+}
+
+/// Sets the attributes that tell what has become of a request.
+fn with_call(exception: PyErr, error: &septa_capi::Error) -> PyErr {
     let call = error.call();
     for (name, is_set) in [("is_unhandled", call.is_unhandled), ("_is_at_deadline", call.is_at_deadline)] {
         if is_set && let Err(failure) = Python::attach(|py| exception.value(py).setattr(name, true)) {
@@ -57,7 +61,7 @@ pub(crate) fn request_exception(error: septa_capi::Error) -> PyErr {
         return UndeliveredError::new_err((error.to_string(), messages, error.is_queued()));
     }
     match (error.kind(), error.reset_code()) {
-        (ErrorKind::Refused, None) => RequestRefusedError::new_err(error.to_string()),
+        (ErrorKind::Refused, None) => with_call(RequestRefusedError::new_err(error.to_string()), &error),
         _ => exception(error),
     }
 }

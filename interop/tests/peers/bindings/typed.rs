@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, future::ready, process::Stdio};
 
-use septa_core::Format;
+use septa_core::{Format, machine::InboundLimits, node::Rate};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::{
@@ -42,6 +42,21 @@ async fn a_value_passes_through_cbor2_as_a_request_and_as_a_response() {
         nothing: (),
     };
     assert_eq!(requests.request(node.keep(&mirror.addr).unwrap(), &sample).await.unwrap(), sample);
+}
+
+#[tokio::test]
+async fn python_learns_that_a_refused_request_was_not_handled() {
+    let node = septa_tokio::start().await.unwrap();
+    let requests = node.typed_requests::<u32, u32>("/double/1", Format::Json).unwrap();
+    let only_one = Rate { burst: 1, interval: 100 * ANSWER };
+    requests.untyped().set_inbound_limits(InboundLimits::default().total(only_one));
+    requests.serve(|_peer, number| ready(2 * number));
+
+    let address = node.bind("127.0.0.1:0").await.unwrap().to_string();
+    let output = run(python("interop/tests/peers/bindings/refused.py").arg(address)).await;
+    let [undecodable, overloaded] = Vec::from_iter(output.lines())[..] else { panic!("{output}") };
+    assert!(undecodable.starts_with("True") && undecodable.contains("cannot be decoded"), "{output}");
+    assert!(overloaded.starts_with("True") && overloaded.contains("overloaded"), "{output}");
 }
 
 #[tokio::test]
