@@ -252,3 +252,35 @@ async def test_a_handler_that_closes_its_node_is_not_cut_off(caplog: pytest.LogC
         stream.finish()
         await server.serve_forever()
     assert "cancelled" not in caplog.text
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+async def test_a_close_finishes_only_the_streams_of_its_own_task(is_own: bool) -> None:
+    outcomes: asyncio.Queue[bytes | septa.Error] = asyncio.Queue()
+    has_written = asyncio.Event()
+
+    async def store(stream: septa.Stream) -> None:
+        assert await stream.readexactly(4) == b"half"
+        try:
+            outcomes.put_nowait(await stream.read_all())
+        except septa.Error as error:
+            outcomes.put_nowait(error)
+
+    async def upload() -> None:
+        await stream.write(b"half")
+        has_written.set()
+        await node.shutting_down()
+        await asyncio.sleep(60)
+
+    async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node(listen=None) as node:
+        stream = await node.open(server.addresses[0], PROTOCOL)
+        task = asyncio.create_task(upload())
+        await has_written.wait()
+        if is_own:
+            await stream.write(b"rest")
+
+        # This runs the close in a new task.
+        await asyncio.gather(node.aclose())
+        outcome = await outcomes.get()
+        assert outcome == b"rest" if is_own else isinstance(outcome, septa.ConnectionLostError)
+        task.cancel()

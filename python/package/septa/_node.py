@@ -64,7 +64,7 @@ class Node:
         swarm_key: The content of the swarm.key of a private network. It turns QUIC off. Default: none.
         noise_protocol: The name of Noise. Any other turns TLS and QUIC off. Default: "/noise".
         protocol_version: The protocol version that identify reports. Default: "ipfs/0.1.0".
-        settings: Limits and timeouts, such as max_streams=512; see `Host`.
+        settings: Limits and timeouts, such as max_streams=384; see `Host`.
 
     """
 
@@ -235,6 +235,7 @@ class Node:
         except BaseException:
             stream.reset()
             raise
+        stream._note_writer()
         return stream
 
     async def ping(self, peer: str) -> float:
@@ -347,12 +348,14 @@ class Node:
 
         New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
         the running handlers go on and can use the whole node, also those whose stream has ended. This does not wait for
-        a handler that is reading while its peer has sent nothing for 2 seconds.
+        a handler that is reading a stream which has carried nothing for 2 seconds.
 
         Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
         have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
         cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`. So are
         cancelled handlers, except those of streams that only wait for new input or for `shutting_down`.
+
+        A stream of `open` that another running task is writing is not finished. The peer gets an error after its data.
 
         If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
         2 seconds and `drain_timeout_ms`.

@@ -1,7 +1,9 @@
 """One stream of a node, for asyncio."""
 
 import asyncio
+import weakref
 from contextlib import suppress
+from contextvars import ContextVar
 from io import BytesIO
 from typing import Self
 
@@ -17,6 +19,9 @@ MAX_PREFIX = 9
 MAX_READ_ALL = 16 * 1024 * 1024
 # The most reads and writes of a stream in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 100
+
+# The task that has last written in this context. A task that it starts, as `gather` or `wait_for` do, inherits this.
+_writing_task: ContextVar[object] = ContextVar("septa.writing_task", default=None)
 
 
 class Stream:
@@ -42,6 +47,8 @@ class Stream:
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
         self._has_read_failed = False
+        # Only on a stream of `Node.open`: the task that has last opened, entered or written it.
+        self._writer: weakref.ref[asyncio.Task[object]] | None = None
 
     @property
     def peer(self) -> str:
@@ -162,6 +169,8 @@ class Stream:
         If a part was queued, the stream is reset, so that the peer cannot mistake that part for the whole.
         """
         self._check_open()
+        if self._writer:
+            self._note_writer()
         if not isinstance(data, bytes):
             data = memoryview(data).tobytes()
         if self._pacer.is_due():
@@ -202,6 +211,8 @@ class Stream:
             self._release()
 
     async def __aenter__(self) -> Self:
+        if self._writer:
+            self._note_writer()
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -306,7 +317,26 @@ class Stream:
                 chunks.append(chunk)
             self._is_rest_complete = chunk is not None
         self._rest = BytesIO(b"".join(chunks))
-        self.close()
+        if not self._is_written_elsewhere():
+            self.close()
+            return
+
+        # A finish would pass half an upload for the whole. This way the data arrives, and then the connection ends.
+        self._closed = True
+        self._driver.wake_stream(self._handle)
+
+    def _note_writer(self) -> None:
+        task = asyncio.current_task()
+        if task and (not self._writer or self._writer() is not task):
+            self._writer = weakref.ref(task)
+            _writing_task.set(self._writer)
+
+    def _is_written_elsewhere(self) -> bool:
+        """Return whether the stream is unfinished, and in the hands of a running task other than the caller's."""
+        task = self._writer() if self._writer else None
+        if self._finished or not task or task.done():
+            return False
+        return task is not asyncio.current_task() and _writing_task.get() is not self._writer
 
     def _is_handler_busy(self) -> bool:
         """Return whether the grace of a close should wait for the running handler of this stream."""
