@@ -42,7 +42,7 @@ struct State {
     rate: Rate,
     /// The number of active pauses.
     pauses: u32,
-    /// The true time at which the clock stopped.
+    /// The true time at which the clock stopped. After the pause, the time at which that ended.
     paused_at: Instant,
     /// The sum of all active drifts, in parts per million.
     ppm: i64,
@@ -153,8 +153,14 @@ impl Clock {
             if state.pauses == 0 {
                 let missed = now.saturating_duration_since(state.paused_at);
                 state.since.1 = state.since.1.saturating_add(missed);
+                state.paused_at = now;
             }
         });
+    }
+
+    /// Whether the clock has stood still at any true time after `start`.
+    pub(crate) fn was_paused_after(&self, start: Instant) -> bool {
+        self.lock(|state| state.pauses > 0 || state.paused_at > start)
     }
 
     /// Changes the speed by `ppm` parts per million.

@@ -281,6 +281,7 @@ impl SimHost {
 
         let id = self.id;
         let life = self.life();
+        let signalled_at = self.clock.schedule().now();
         let grace_period = world.sleep(GRACE_PERIOD);
         let weak = Arc::downgrade(world);
         let kill = async move {
@@ -288,7 +289,10 @@ impl SimHost {
             let Some(world) = weak.upgrade() else { return };
             let host = world.host(id);
             if host.life() == life {
-                world.coverage.note(OVERDUE);
+                // A paused clock holds up the host's timers and its disk, so it says nothing about the shutdown.
+                if !host.clock.was_paused_after(signalled_at) {
+                    world.coverage.note(OVERDUE);
+                }
                 host.stop(&world, &format!("is killed, since it still runs {GRACE_PERIOD:?} after SIGTERM"));
             }
         };

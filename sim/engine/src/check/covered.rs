@@ -26,6 +26,8 @@ pub(super) struct Covered {
     longest_partition: Duration,
     isolations: u64,
     longest_isolation: Duration,
+    /// The lowest seed in which a process was [`OVERDUE`].
+    overdue_seed: Option<u64>,
 }
 
 impl Covered {
@@ -34,11 +36,21 @@ impl Covered {
         for (from, to) in menu.pairs.iter().flat_map(|(one, other)| [(one, other), (other, one)]) {
             neighbours.entry(from.get()).or_default().insert(to.get());
         }
-        let (longest_partition, isolations, longest_isolation) = Default::default();
-        Self { menu, neighbours, longest_partition, isolations, longest_isolation }
+        Self {
+            menu,
+            neighbours,
+            longest_partition: Duration::ZERO,
+            isolations: 0,
+            longest_isolation: Duration::ZERO,
+            overdue_seed: None,
+        }
     }
 
-    pub(super) fn add(&mut self, Outcome { plan, fired, .. }: &Outcome) {
+    pub(super) fn add(&mut self, Outcome { plan, fired, seen, .. }: &Outcome) {
+        if seen.contains_key(OVERDUE) {
+            self.overdue_seed = Some(self.overdue_seed.map_or(plan.seed, |seed| seed.min(plan.seed)));
+        }
+
         // Without any effect, the plan may not have been played at all.
         let is_played = fired.contains_key(&FaultKind::Partition);
         // The plan does not say when an aimed fault began, or whether it did.
@@ -110,8 +122,8 @@ impl Covered {
         if let Some(runs) = summary.coverage().get(UNREAD) {
             warn(&format!("in {runs} of {} runs, {UNREAD}, so a loss or a dead service can pass", summary.runs));
         }
-        if summary.coverage().contains_key(OVERDUE) {
-            warn(&format!("{OVERDUE}; unless a fault held it up, its shutdown hangs"));
+        if let Some(seed) = self.overdue_seed {
+            warn(&format!("in seed {seed}, {OVERDUE}; unless a fault held it up, its shutdown hangs"));
         }
         if let Some(missed) = points::missed(SiteKind::Sometimes, summary) {
             warn(&missed);

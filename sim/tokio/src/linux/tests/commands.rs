@@ -168,6 +168,16 @@ fn a_terminated_process_restarts_when_both_it_and_the_fault_have_ended() {
 }
 
 #[test]
+fn a_shutdown_that_a_paused_clock_holds_up_is_not_called_overdue() {
+    let is_overdue = |seconds, faults: &str| {
+        let outcome = play(&stopping_in(seconds), &plan(&format!("heal 60s\nat 1s terminate app\n{faults}")));
+        outcome.seen.keys().any(|situation| situation.contains("after SIGTERM"))
+    };
+    assert!(is_overdue(99, ""));
+    assert!(!is_overdue(5, "at 2s for 40s clock-pause app"));
+}
+
+#[test]
 fn the_end_of_the_faults_waits_for_the_grace_period() {
     let test = stopping_in(99);
     assert_eq!(lives(&test, "at 29s terminate app"), [(0, Some(59)), (59, None)]);

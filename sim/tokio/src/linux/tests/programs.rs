@@ -243,7 +243,7 @@ fn a_check_warns_of_a_shutdown_that_hangs() {
     }
 
     if let Some(output) = output_of_second_program() {
-        assert_eq!(output.matches("a process still ran 30 s after SIGTERM").count(), 1, "{output}");
+        assert_eq!(output.matches("in seed 0, a process still ran 30 s after SIGTERM").count(), 1, "{output}");
         return;
     }
     for seconds in [29, 31] {
