@@ -22,7 +22,7 @@ pub(crate) async fn listen(node: &Node, addresses: &[Binding]) -> Result<Vec<Mul
     let skipped = |address: Multiaddr, error| {
         // Many machines lack IPv6, which is not worth a warning.
         if address.transport() == Some(Transport::Quic) {
-            warn(format_args!("{error}; only TCP is used there"));
+            warn(format_args!("{error}; until that port is free, only TCP is used there"));
         }
     };
     node.bind_all(bindings, skipped).await.map_err(|error| Failure::new(error, "choose another --listen address"))

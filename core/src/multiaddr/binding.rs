@@ -1,7 +1,10 @@
 //! Decides which sockets to bind for an address, and at which addresses peers reach them.
 
 use alloc::{collections::VecDeque, vec::Vec};
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
 
 use super::{Multiaddr, Transport};
 
@@ -32,6 +35,13 @@ pub enum Failure {
     /// An extra listener is tried again on any free port.
     Retried,
 }
+
+/// Time between two attempts to bind a skipped QUIC listener whose port is in use.
+///
+/// In a deployment, the old process frees its TCP port at once, and its UDP port only when its work has ended.
+pub const REBIND_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of those attempts. Stops a node from taking the port of another program that restarts much later.
+pub const MAX_REBINDS: u32 = 600;
 
 /// Yields the sockets of some [`Binding`]s one by one. Those that the user has named come first.
 #[derive(Debug)]

@@ -2,10 +2,17 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
+use septa_core::{Multiaddr, multiaddr::Transport};
+
 use super::{AcceptError, ConnectError, ListenError};
 use crate::system_error::{classify, classify_resolver, describe, explain, hint, with_hint, words};
 
 impl ListenError {
+    /// Whether the QUIC listener at `address` has found its UDP port taken.
+    pub(crate) fn is_taken_udp_port(&self, address: &Multiaddr) -> bool {
+        address.transport() == Some(Transport::Quic) && matches!(self, Self::Io { kind: io::ErrorKind::AddrInUse, .. })
+    }
+
     pub(crate) fn of_system(addr: SocketAddr, error: &io::Error) -> Self {
         classify(error).map_or_else(|cause| Self::System { addr, cause }, |kind| Self::Io { addr, kind })
     }

@@ -1,18 +1,19 @@
 //! Listens on all sockets that an address stands for, and announces them. Core's [`Binder`] chooses them.
 
 use std::{
-    io,
+    io, mem,
     net::SocketAddr,
     pin::pin,
+    slice,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
 
 use septa_core::{
-    Host, Multiaddr, Seed,
+    Host, Instant, Multiaddr, Seed,
     multiaddr::{
         Transport,
-        binding::{Binder, Binding, Failure, dialable_address},
+        binding::{Binder, Binding, Failure, MAX_REBINDS, REBIND_INTERVAL, dialable_address},
     },
     node::{Component, Event},
 };
@@ -22,6 +23,9 @@ use crate::{EventLoop, ListenError, adapter, interface_watch::ips_of};
 
 pub(super) struct Listeners {
     bound: Vec<Multiaddr>,
+    /// The skipped QUIC listeners whose ports are in use, each with the attempts that it has left.
+    taken: Vec<(Multiaddr, u32)>,
+    rebind_at: Instant,
     #[cfg(feature = "quic")]
     quic: septa_quic::Quic,
 }
@@ -29,7 +33,7 @@ pub(super) struct Listeners {
 impl Listeners {
     #[cfg(not(feature = "quic"))]
     pub(super) fn new(_: &mut EventLoop, _: &mut Host, _: Arc<Tls>, _: Seed) -> io::Result<Self> {
-        Ok(Self { bound: Vec::new() })
+        Ok(Self { bound: Vec::new(), taken: Vec::new(), rebind_at: Instant::EPOCH })
     }
 
     /// Binds a UDP socket of each family, from which QUIC dials while no listener reaches the peer.
@@ -37,7 +41,7 @@ impl Listeners {
     pub(super) fn new(event_loop: &mut EventLoop, host: &mut Host, tls: Arc<Tls>, seed: Seed) -> io::Result<Self> {
         let mut quic = septa_quic::Quic::new(tls, seed);
         if host.check_quic().is_err() {
-            return Ok(Self { bound: Vec::new(), quic });
+            return Ok(Self { bound: Vec::new(), taken: Vec::new(), rebind_at: Instant::EPOCH, quic });
         }
 
         for any in [SocketAddr::from(([0_u8; 4], 0)), SocketAddr::from(([0_u16; 8], 0))] {
@@ -52,7 +56,7 @@ impl Listeners {
                 Err(_) => {}
             }
         }
-        Ok(Self { bound: Vec::new(), quic })
+        Ok(Self { bound: Vec::new(), taken: Vec::new(), rebind_at: Instant::EPOCH, quic })
     }
 
     /// Starts the listeners of `binding`, and returns an address that peers can dial.
@@ -73,6 +77,9 @@ impl Listeners {
                 Err(error) => match binder.handle_failed() {
                     Failure::Fatal => return Err(error),
                     Failure::Skipped => {
+                        if error.is_taken_udp_port(&address) && !self.bound.contains(&address) {
+                            self.taken.push((address.clone(), MAX_REBINDS));
+                        }
                         let component = Component::Listener(with_peer(host, address));
                         host.report(Event::Failing { component, cause: error.to_string() });
                     }
@@ -82,13 +89,44 @@ impl Listeners {
         }
 
         let listeners = binder.finish();
-        self.bound.extend_from_slice(&listeners);
-        host.node_mut().set_listeners(&self.bound);
-        host.announce_also(&listeners);
+        self.announce(host, &listeners);
 
         let ips = ips_of(&adapter::list_interfaces().unwrap_or_default());
         let address = dialable_address(&listeners, &ips).unwrap_or_else(|| listeners[0].clone());
         Ok(with_peer(host, address))
+    }
+
+    /// When [`rebind`](Self::rebind) has work.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (!self.taken.is_empty()).then_some(self.rebind_at)
+    }
+
+    /// Starts the skipped QUIC listeners whose ports have become free.
+    pub(super) fn rebind(&mut self, now: Instant, event_loop: &mut EventLoop, host: &mut Host) {
+        if self.deadline().is_none_or(|deadline| now < deadline) {
+            return;
+        }
+        self.rebind_at = now.saturating_add(REBIND_INTERVAL);
+        if host.refuses_inbound() {
+            return self.taken.clear();
+        }
+
+        for (address, attempts) in mem::take(&mut self.taken) {
+            match self.listen(event_loop, host, &address) {
+                Ok(listener) => {
+                    self.announce(host, slice::from_ref(&listener));
+                    host.report(Event::Recovered { component: Component::Listener(with_peer(host, listener)) });
+                }
+                Err(_) if attempts > 1 => self.taken.push((address, attempts - 1)),
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn announce(&mut self, host: &mut Host, listeners: &[Multiaddr]) {
+        self.bound.extend_from_slice(listeners);
+        host.node_mut().set_listeners(&self.bound);
+        host.announce_also(listeners);
     }
 
     /// Starts one listener, and returns its address with the actual port.

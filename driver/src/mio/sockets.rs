@@ -95,7 +95,7 @@ impl Sockets {
     /// It takes the same addresses as [`Node::bind`](crate::Node::bind): `4001` stands for TCP and QUIC on every IPv4 and
     /// IPv6 address. The listeners are added to the addresses that the host announces, which a later call of
     /// [`Host::announce`] replaces. If an added QUIC or IPv6 listener cannot be started, the host runs without it and
-    /// reports [`Failing`](septa_core::node::Event::Failing).
+    /// reports [`Failing`](septa_core::node::Event::Failing). A UDP port that is in use is tried again for 10 minutes.
     ///
     /// # Errors
     /// The address is invalid or in use, or the host is shutting down. No listener was started.
@@ -185,7 +185,8 @@ impl Sockets {
         if self.was_woken || !self.signal.is_idle() {
             return Some(Duration::ZERO);
         }
-        let deadline = host.poll_timeout().into_iter().chain(self.reactor.deadline()).min()?;
+        let deadline =
+            host.poll_timeout().into_iter().chain(self.reactor.deadline()).chain(self.listeners.deadline()).min()?;
         Some(deadline.saturating_duration_since(now))
     }
 
@@ -200,6 +201,7 @@ impl Sockets {
     fn continue_pass(&mut self, now: Instant, host: &mut Host) -> io::Result<Option<Event>> {
         let has_paused = now.saturating_duration_since(self.reactor.now()) >= MIN_PAUSE;
         self.reactor.set_now(now);
+        self.listeners.rebind(now, unlocked(&mut self.event_loop), host);
         if !self.is_in_pass {
             self.begin_pass();
         }

@@ -110,7 +110,7 @@ fn a_request_after_a_pause_is_not_sent_on_a_connection_that_has_ended() {
 }
 
 #[test]
-fn a_taken_port_is_an_error_unless_only_quic_lacks_it() {
+fn a_taken_port_is_an_error_unless_only_quic_has_to_wait_for_it() {
     let (mut host, mut sockets) = start(identity(1)).unwrap();
     let (taken, address) = loop {
         let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -124,6 +124,12 @@ fn a_taken_port_is_an_error_unless_only_quic_lacks_it() {
 
     let again = sockets.bind(&mut host, taken.local_addr().unwrap());
     assert!(matches!(again, Err(ListenError::Io { kind: io::ErrorKind::AddrInUse, .. })), "{again:?}");
+
+    drop(taken);
+    wait_for(&mut host, &mut sockets, |_, event| {
+        matches!(event, Event::Node(node::Event::Recovered { .. })).then_some(())
+    });
+    assert_eq!(host.listen_addrs().len(), 2);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use septa_core::{
     Multiaddr, ToMultiaddr, log,
     multiaddr::{
         Transport,
-        binding::{Binder, Binding, Failure, dialable_address},
+        binding::{Binder, Binding, Failure, MAX_REBINDS, REBIND_INTERVAL, dialable_address},
     },
     node::{Component, Event},
 };
@@ -27,6 +27,9 @@ impl Node {
     ///
     /// If the added QUIC or IPv6 listener cannot be started, the node runs without it, publishes [`Event::Failing`] and
     /// logs a warning. To require such a listener, name it in a call of its own.
+    ///
+    /// If that UDP port is in use, as by the previous process during a deployment, the node tries it each second for 10
+    /// minutes. It publishes [`Event::Recovered`] once it has the port.
     ///
     /// [`listen_addrs`](Self::listen_addrs) returns all listeners, in the form that
     /// [`stop_listening`](Self::stop_listening) takes. Dropping the future leaves those that have started.
@@ -58,12 +61,35 @@ impl Node {
                 Err(ListenError::ShutDown) => return Err(ListenError::ShutDown),
                 Err(error) => match binder.handle_failed() {
                     Failure::Fatal => return Err(error),
-                    Failure::Skipped => skipped(address, error),
+                    Failure::Skipped => {
+                        let is_own = self.listen_addrs().contains(&self.with_peer(address.clone()));
+                        if error.is_taken_udp_port(&address) && !is_own {
+                            self.spawn("rebinding", self.clone().rebind(address.clone()));
+                        }
+                        skipped(address, error);
+                    }
                     Failure::Retried => {}
                 },
             }
         }
         Ok(binder.finish())
+    }
+
+    /// Starts a skipped QUIC listener once its port is free, unless the node has stopped listening on that of TCP.
+    async fn rebind(self, address: Multiaddr) {
+        let Some((_, socket)) = address.socket() else { return };
+        for _ in 0..MAX_REBINDS {
+            let has_ended = self.runtime().timeout(REBIND_INTERVAL, self.shutting_down()).await.is_ok();
+            if has_ended || !self.listen_addrs().contains(&self.with_peer(Transport::Tcp.at(socket))) {
+                return;
+            }
+
+            if let Ok(listener) = self.listen(&address).await {
+                let component = Component::Listener(listener);
+                log!(INFO, "recovered", component = component);
+                return self.announce(&Event::Recovered { component });
+            }
+        }
     }
 
     /// The node's health is not affected, or a machine without IPv6 would never be healthy.
