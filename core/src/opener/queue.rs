@@ -12,7 +12,7 @@ use crate::{
         codes::stream::{NOT_HANDLED, RESOURCE_LIMIT},
         open_retry_delay,
     },
-    machine::{Io, Obstacle, Route, Status, Unreached},
+    machine::{Io, LONG_STREAM_WAIT, Obstacle, Route, Status, Unreached},
     node::{Event, LimitName},
     stream_id::StreamId,
     time::earlier,
@@ -20,8 +20,6 @@ use crate::{
 
 /// How long a call waits for a peer that is shutting down or is expected back. As long as a typed request does.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long calls wait at `max_streams` before that is reported.
-const LONG_WAIT: Duration = Duration::from_secs(10);
 /// How long a call waits for the cause of a dial's end. A scheduler can show the new status before the event.
 const EVENT_DELAY: Duration = Duration::from_millis(10);
 
@@ -107,7 +105,7 @@ impl Queue {
     /// Tells the application once why its calls hang, since it may have forgotten to end its streams.
     fn report_long_wait(&mut self, io: &mut Io<'_>) {
         let waited = io.now.saturating_duration_since(*self.blocked_since.get_or_insert(io.now));
-        if waited >= LONG_WAIT && !mem::replace(&mut self.has_reported_wait, true) {
+        if waited >= LONG_STREAM_WAIT && !mem::replace(&mut self.has_reported_wait, true) {
             let name = LimitName::Streams;
             crate::log!(WARN, "limit reached", limit = name);
             io.transport.report(Event::LimitReached { name });

@@ -191,13 +191,13 @@ pub enum ConfigError {
     #[error("max_frame_body must not exceed 1 MiB")]
     FrameBodyTooLong,
     /// The initial windows of all streams together exceed the memory budget.
-    #[error("max_streams times the initial window of 256 KiB exceeds memory_budget")]
+    #[error("max_streams times the initial window of 256 KiB exceeds memory_budget; raise the budget too")]
     OverBudget,
     /// Every stream begins with 256 KiB (yamux spec, flow control).
     #[error("max_window must be at least 256 KiB")]
     WindowTooSmall,
     /// The memory budget has no room for one window of `max_window` in addition to the initial ones.
-    #[error("memory_budget has no room for max_window in addition to max_streams times 256 KiB")]
+    #[error("memory_budget has no room for max_window in addition to max_streams times 256 KiB; raise the budget too")]
     WindowOverBudget,
     /// The pool could not hold the initial window of a single stream.
     #[error("the hard cap of the memory pool must be at least 272 KiB")]

@@ -22,7 +22,7 @@ use crate::{
         ReadError, RefuseReason,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
-    machine::{Failure, Io, Redial},
+    machine::{Failure, Io, LONG_STREAM_WAIT, Redial},
     node::{MessageCounts, UndeliveredCause},
     stream_id::StreamId,
     time::earlier,
@@ -72,6 +72,8 @@ pub(super) struct Sender {
     pub(super) redial: Redial,
     /// The bytes that are still to be written on a connection that is closing.
     last_bytes: Option<usize>,
+    /// Since when the connection has had its maximum of streams.
+    blocked_since: Option<Instant>,
     /// Why the backlog cannot be delivered, until the peer accepts a stream.
     obstacle: Option<UndeliveredCause>,
     /// The obstacle was met since the last flush began.
@@ -164,6 +166,7 @@ impl Sender {
             window: Window::default(),
             redial: Redial::default(),
             last_bytes: None,
+            blocked_since: None,
             obstacle: None,
             is_obstacle_current: false,
             flush_target: None,
@@ -241,6 +244,7 @@ impl Sender {
                 }
                 State::Start if self.backlog() == 0 && self.outbox.stats().waiting == 0 => return Some(Gone::Done),
                 State::Start => {
+                    self.blocked_since = None;
                     // Before the peer is connected, so that the line has the order of the channels.
                     turn.io.transport.join_line(&turn.setup.protocol, self.peer, None);
                     State::Connecting { since: now, until: now.saturating_add(turn.setup.options.keep) }
@@ -339,7 +343,13 @@ impl Sender {
         let shared = role.and_then(|role| streams.inboxes.preferred(&self.peer, connection, role));
         let (inbox, stream) = match shared {
             Some((key, stream)) => (Some(key), *stream),
-            None => (None, io.open((self.peer, connection), &setup.proposed, setup.options.config.priority)?),
+            None => match io.open((self.peer, connection), &setup.proposed, setup.options.config.priority) {
+                Some(stream) => (None, stream),
+                None => {
+                    self.report_long_wait(turn);
+                    return None;
+                }
+            },
         };
 
         io.transport.hold(stream);
@@ -351,6 +361,16 @@ impl Sender {
 
         let attempt = Attempt { stream, begun: io.now, sent: 0, role, inbox };
         Some(if inbox.is_some() { self.start_sending(setup, attempt) } else { State::Opening(attempt) })
+    }
+
+    /// Tells the application why its messages hang at the connection's limit of streams.
+    fn report_long_wait(&mut self, turn: &mut Turn<'_, '_>) {
+        let since = *self.blocked_since.get_or_insert(turn.io.now);
+        if turn.io.now.saturating_duration_since(since) >= LONG_STREAM_WAIT {
+            self.obstruct(turn, UndeliveredCause::StreamLimit);
+            // A flush waits on, because any stream can end at any time.
+            self.is_obstacle_current = false;
+        }
     }
 
     /// Ready once the peer accepts messages on the stream, or has refused it.

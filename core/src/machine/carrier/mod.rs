@@ -38,7 +38,7 @@ pub use redial::Unreached;
 pub(crate) use route::{Obstacle, Route};
 pub(crate) use schedule::{Deadlines, UniqueQueue};
 pub use unmanaged::AsUnmanaged;
-pub(crate) use unmanaged::{Io, Unmanaged};
+pub(crate) use unmanaged::{Io, LONG_STREAM_WAIT, Unmanaged};
 
 /// Maximum number of buffers of bulk responses that are kept for reuse.
 const MAX_BUFFERS: usize = 64;

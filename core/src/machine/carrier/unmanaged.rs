@@ -21,6 +21,8 @@ use crate::{
     stream_id::StreamId,
 };
 
+/// How long a machine waits at a connection's `max_streams` before it reports that.
+pub(crate) const LONG_STREAM_WAIT: Duration = Duration::from_secs(10);
 /// How often a peer with several connections is checked. One can take over without an event.
 const DUPLICATE_RECHECK: Duration = Duration::from_millis(500);
 /// How often a peer is checked whose connection takes no more streams, until the node knows that, too.

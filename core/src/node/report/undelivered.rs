@@ -30,7 +30,7 @@ pub enum UndeliveredCause {
     #[error("the peer has no such channel open; {}", self.advice())]
     Refused,
     /// The peer accepts no further stream of the channel now.
-    #[error("the peer's channel has too many senders or untaken messages")]
+    #[error("the peer has too many streams, or its channel has too many senders or untaken messages")]
     PeerFull,
     /// The peer has closed its channel. It can still take the messages that it had received.
     #[error("the peer has closed the channel")]
@@ -80,6 +80,9 @@ pub enum UndeliveredCause {
     /// A shutdown has closed the connection of an accepted stream that the application had neither finished nor dropped.
     #[error("the shutdown has cut off an accepted stream; {}", self.advice())]
     InUse,
+    /// A channel has waited 10 s for a stream, and waits on. So does its `flush`.
+    #[error("the connection has its maximum of streams; {}", self.advice())]
+    StreamLimit,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -91,6 +94,7 @@ crate::error_hints!(UndeliveredCause {
     Self::Incompatible => "dial it to learn the cause",
     Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
     Self::InUse => "finish or drop it first, or give its handler a task of its own and the shutdown more time",
+    Self::StreamLimit => "run fewer streams and requests at once, or raise `max_streams` and `memory_budget` at both ends",
 });
 
 impl Undelivered {
