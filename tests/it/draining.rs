@@ -1,10 +1,11 @@
 //! Handlers during a shutdown, and calls under load.
 
-use std::{future::pending, iter::from_fn, time::Duration};
+use std::{future::pending, iter::from_fn, net::SocketAddr, time::Duration};
 
 use septa::{
     Event, Format, Node, ProtocolId, RequestOptions, Stream, UndeliveredCause,
     sim::{Context, LinkOptions, Test, Transport},
+    types::UdpBind,
 };
 
 use crate::typed::{with_server, with_server_in};
@@ -100,6 +101,57 @@ fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
         cx.timeout(3 * SECOND, shutdown).await?;
         Ok(())
     });
+}
+
+#[test]
+fn a_shutdown_waits_for_a_download_whose_handler_also_reads() {
+    with_server(|cx, server| async move {
+        let clock = cx.clone();
+        server.serve("/download/1", move |_peer, mut stream| {
+            let clock = clock.clone();
+            async move {
+                for _ in 0..8 {
+                    stream.send(b"x").await?;
+                    // The client can ask for an early end.
+                    if clock.timeout(3 * SECOND / 2, stream.read_chunk()).await.is_ok() {
+                        break;
+                    }
+                }
+                Ok(())
+            }
+        })?;
+        let mut stream = cx.node().open(server.peer_id(), "/download/1").await?;
+        cx.sleep(4 * SECOND).await;
+
+        let (download, shutdown) = tokio::join!(stream.read_all(8), server.shutdown_checked(60 * SECOND));
+        assert_eq!(download?.len(), 8);
+        Ok(shutdown?)
+    });
+}
+
+#[test]
+fn a_stream_that_its_handler_has_passed_on_is_awaited_or_reported() {
+    async fn check(cx: Context, server: Node, delay: Duration, ends: bool) -> septa::Result<()> {
+        let clock = cx.clone();
+        server.serve("/job/1", move |_peer, mut stream| {
+            let task = clock.clone();
+            clock.spawn(async move {
+                task.sleep(delay).await;
+                let _ = stream.send(b"done").await.and_then(|()| stream.finish());
+                Ok(())
+            });
+            async { Ok(()) }
+        })?;
+        let mut stream = cx.node().open(server.peer_id(), "/job/1").await?;
+        stream.finish()?;
+        cx.sleep(SECOND).await;
+
+        let (response, shutdown) = tokio::join!(stream.read_all(4), server.shutdown_checked(10 * SECOND));
+        assert_eq!([response.is_ok(), shutdown.is_ok()], [ends; 2]);
+        Ok(())
+    }
+    with_server(|cx, server| check(cx, server, 5 * SECOND, true));
+    with_server(|cx, server| check(cx, server, 20 * SECOND, false));
 }
 
 #[test]
@@ -203,7 +255,7 @@ fn queued_calls_are_not_sent_in_the_moment_before_their_deadline() {
 }
 
 #[test]
-fn an_open_that_waits_long_at_the_stream_limit_is_reported_once_and_goes_on() {
+fn an_open_and_a_channel_that_wait_long_at_the_stream_limit_are_reported_once_and_go_on() {
     with_server(|cx, server| async move {
         server.serve("/tunnel/1", |_peer, mut stream| async move { Ok(stream.read_all(0).await.map(drop)?) })?;
         let mut held = Vec::new();
@@ -212,18 +264,48 @@ fn an_open_that_waits_long_at_the_stream_limit_is_reported_once_and_goes_on() {
         }
 
         let mut events = cx.node().events();
+        let near = cx.node().channel("news")?;
+        let far = server.channel("news")?;
+        near.send(server.peer_id(), "hello").await?;
+
         let release = async {
             cx.sleep(45 * SECOND).await;
             held.clear();
         };
-        let (opened, ()) = tokio::join!(cx.node().open(server.peer_id(), "/tunnel/1"), release);
+        let open = cx.node().open(server.peer_id(), "/tunnel/1");
+        let flush = async {
+            assert!(cx.timeout(40 * SECOND, near.flush(server.peer_id())).await.is_err());
+        };
+        let (opened, (), _, ()) = tokio::join!(open, flush, far.recv(), release);
         opened?;
 
-        let reports = from_fn(|| events.try_next()).filter(|event| matches!(event, Event::LimitReached { .. }));
-        let reports = Vec::from_iter(reports.map(|event| event.to_string()));
-        assert!(matches!(&reports[..], [report] if report.contains("max_streams")), "{reports:?}");
+        let texts = from_fn(|| events.try_next()).map(|event| event.to_string());
+        let reports = Vec::from_iter(texts.filter(|text| text.contains("max_streams")));
+        assert_eq!(reports.len(), 2, "{reports:?}");
         Ok(())
     });
+}
+
+#[test]
+fn a_successor_listens_on_quic_once_the_old_process_has_ended() {
+    async fn check(cx: Context, overlap: Duration, takes_port: bool) -> septa::Result<()> {
+        let listeners = cx.node().listen_addrs().len();
+        let socket = SocketAddr::from(([0, 0, 0, 0], 5000));
+        let old_process = cx.runtime().bind_udp(UdpBind::unicast(socket)).await?;
+
+        let mut events = cx.node().events();
+        cx.node().bind(socket).await?;
+        cx.sleep(overlap).await;
+        drop(old_process);
+        cx.sleep(2 * SECOND).await;
+
+        assert_eq!(from_fn(|| events.try_next()).any(|event| matches!(event, Event::Recovered { .. })), takes_port);
+        assert_eq!(cx.node().listen_addrs().len(), listeners + 1 + usize::from(takes_port));
+        Ok(())
+    }
+    let base = || Test::new().listen_on(&[Transport::Tcp, Transport::Quic]).timeout(1000 * SECOND);
+    with_server_in(base(), |cx, _| check(cx, 590 * SECOND, true));
+    with_server_in(base(), |cx, _| check(cx, 610 * SECOND, false));
 }
 
 #[test]

@@ -441,6 +441,7 @@ impl Stream<'_> {
             Ok(count @ 1..) => {
                 entry.traffic.count_sent(count);
                 entry.has_response = false;
+                entry.note_write();
                 streams.answered(self.id);
             }
             Err(yamux::WriteError::Blocked) => entry.writable.arm(),

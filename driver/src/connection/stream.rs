@@ -77,7 +77,7 @@ impl Stream {
 
     /// Makes a shutdown wait for the task that uses the stream.
     pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
-        let user = User { task: acceptor, unused_since: Some(self.shared.runtime().now()), is_drained };
+        let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
         self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(Box::new(user)));
         self.user = Some(AtomicUsize::new(0));
     }
@@ -502,6 +502,16 @@ impl Loan {
             let awaits_input = inner.stream_state(self.id).has_reader();
             inner.core().map_or(septa_core::Instant::NEVER, |core| core.stream(self.id).busy_until(now, awaits_input))
         })
+    }
+
+    /// Makes a shutdown wait for the stream if it outlives the borrower, which has ended.
+    pub(crate) fn count_rest_as_work(&self) {
+        if self.returned.get().is_none() {
+            let user = User { task: None, unused_since: Some(self.shared.runtime().now()), is_drained: false };
+            self.shared.with_lock(|inner| {
+                inner.stream_state(self.id).user.get_or_insert(Box::new(user));
+            });
+        }
     }
 
     /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.

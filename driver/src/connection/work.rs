@@ -14,8 +14,9 @@ const HANDOVER_TIME: Duration = Duration::from_secs(3);
 
 /// The task that has last accepted, read or written a stream.
 pub(super) struct User {
-    pub(super) task: Waker,
-    /// When the stream was accepted, until its first read or write.
+    /// `None` if a handler has passed the stream on, and no task has used it since.
+    pub(super) task: Option<Waker>,
+    /// When the stream was accepted or passed on, until its first read or write.
     pub(super) unused_since: Option<Instant>,
     /// Whether the application has said that it holds the stream only while it works on it.
     pub(super) is_drained: bool,
@@ -25,7 +26,7 @@ impl StreamState {
     /// Returns the earlier user, whose waker must not be dropped under the lock.
     pub(super) fn replace_user(&mut self, task: Waker) -> Option<Box<User>> {
         let is_drained = self.user.as_ref().is_some_and(|user| user.is_drained);
-        self.user.replace(Box::new(User { task, unused_since: None, is_drained }))
+        self.user.replace(Box::new(User { task: Some(task), unused_since: None, is_drained }))
     }
 
     /// Whether the stream can end while the tasks `callers` await a shutdown.
@@ -33,7 +34,8 @@ impl StreamState {
         let Some(user) = &self.user else { return false };
         let is_awaited = self.reader.is_some() || self.writer.is_some();
         let is_new = user.unused_since.is_some_and(|since| now < since.saturating_add(HANDOVER_TIME));
-        user.is_drained || is_awaited || is_new || callers.iter().all(|caller| caller.data() != user.task.data())
+        let is_other_than = |caller: &Waker| user.task.as_ref().is_some_and(|task| task.data() != caller.data());
+        user.is_drained || is_awaited || is_new || callers.iter().all(is_other_than)
     }
 
     fn is_unused(&self) -> bool {

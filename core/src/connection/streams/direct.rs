@@ -20,6 +20,7 @@ impl Streams {
         let used = session.frame_write(id, data, out);
         entry.traffic.count_sent(before.saturating_sub(data.len()));
         entry.has_response = false;
+        entry.note_write();
         used
     }
 }

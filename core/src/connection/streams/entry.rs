@@ -24,7 +24,8 @@ pub(in crate::connection) struct Entry {
     pub(super) grace: Grace,
     /// Whether its owner decides how long to wait for the peer, also during the negotiation.
     pub(in crate::connection) has_own_timeout: bool,
-    /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working.
+    /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working, or
+    /// it has written during such a wait.
     pub(super) active_at: Instant,
     /// Whether the peer has received our proposal.
     pub(super) delivery: Delivery,

@@ -14,10 +14,18 @@ use crate::{
     yamux::{Outstanding, Purpose, StreamId, WriteError},
 };
 
-/// How long a peer can send nothing before its stream counts as idle. Stops idle peers from delaying a shutdown.
+/// How long a stream can carry nothing before it counts as idle. Stops idle peers from delaying a shutdown.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 impl Entry {
+    /// Counts a write as work, although a read is pending. Writes are not told the time, so it is filled in later.
+    #[inline]
+    pub(in crate::connection) fn note_write(&mut self) {
+        if is_blocked(self.readable) {
+            self.active_at = Instant::NEVER;
+        }
+    }
+
     fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
         // The peer's time runs only while the application waits for it.
         self.active_at = if awaits_input { self.active_at.min(now) } else { Instant::NEVER };
@@ -25,7 +33,18 @@ impl Entry {
     }
 }
 
+fn is_blocked(wake: Wake) -> bool {
+    matches!(wake, Wake::Armed | Wake::Overtaken)
+}
+
 impl Streams {
+    /// Gives the [writes](Entry::note_write) since the last call their time. Looks at every stream.
+    pub(in crate::connection) fn date_writes(&mut self, now: Instant) {
+        for entry in self.entries.values_mut() {
+            entry.active_at = entry.active_at.min(now);
+        }
+    }
+
     /// Returns until when a stream counts as work, unless more input comes.
     pub(in crate::connection) fn busy_until(&mut self, id: StreamId, now: Instant, awaits_input: bool) -> Instant {
         self.entries.get_mut(&id).map_or(Instant::NEVER, |entry| entry.busy_until(now, awaits_input))
@@ -38,7 +57,6 @@ impl Streams {
         role: Role,
         is_work: &dyn Fn(StreamId, &ProtocolId) -> bool,
     ) -> Instant {
-        let is_blocked = |wake: &Wake| matches!(wake, Wake::Armed | Wake::Overtaken);
         let mut latest = Instant::EPOCH;
         for (id, entry) in &mut self.entries {
             let EntryState::Agreed(protocol) = &entry.state else { continue };
@@ -49,7 +67,7 @@ impl Streams {
             }
 
             let awaits_input =
-                is_blocked(&entry.readable) && !is_blocked(&entry.writable) && self.session.is_receiving(*id);
+                is_blocked(entry.readable) && !is_blocked(entry.writable) && self.session.is_receiving(*id);
             latest = latest.max(entry.busy_until(now, awaits_input));
         }
         latest
