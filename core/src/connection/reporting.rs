@@ -30,7 +30,7 @@ pub(super) struct Reporting {
     /// An unanswered query of the node.
     query: Option<Query>,
     /// The count of input before the query; `None` if the peer cannot be pinged.
-    input_before: Option<u64>,
+    input_before: Option<u32>,
     /// The last probe that was answered.
     probe: u32,
     /// See [`Report::loss`].
@@ -246,7 +246,7 @@ impl Connection {
         let Some(reporting) = self.reporting.as_ref().filter(|reporting| reporting.query.is_some()) else {
             return false;
         };
-        reporting.input_before.is_none_or(|before| self.input_count() > before)
+        reporting.input_before.is_none_or(|before| self.input_count() != before)
     }
 
     fn report(&self) -> Report {

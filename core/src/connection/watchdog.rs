@@ -243,16 +243,17 @@ impl Connection {
         counts.acks != checked.acks || (self.quic_ref().is_none() && input >= min_input)
     }
 
-    /// A number that grows with all input. Part of a record counts, but a datagram that can be forged does not.
-    pub(super) fn input_count(&self) -> u64 {
-        self.quic_ref().map_or(self.counters.bytes_received, |session| session.status.frames_received)
+    /// A number that changes with all input. Part of a record counts, but a datagram that can be forged does not.
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(super) fn input_count(&self) -> u32 {
+        self.quic_ref().map_or(self.counters.bytes_received, |session| session.status.frames_received) as u32
     }
 
     #[allow(clippy::cast_possible_truncation, reason = "they wrap around")]
     fn counts(&self) -> Counts {
         let session = self.streams().map(|streams| &streams.session);
         Counts {
-            input: self.input_count() as u32,
+            input: self.input_count(),
             acks: session.map_or(0, Mux::acks),
             sent: self.counters.bytes_sent as u32,
             received: self.counters.bytes_received as u32,
