@@ -22,7 +22,8 @@ pub fn shard(text: &str) -> Result<(u64, u64), &'static str> {
 
 /// Parses the minutes after which no further seed starts.
 pub fn minutes(text: &str) -> Result<Duration, &'static str> {
-    let time = text.parse::<f64>().ok().and_then(|minutes| Duration::try_from_secs_f64(minutes * 60.0).ok());
+    let as_seconds = text.parse::<f64>().ok().and_then(|number| Duration::try_from_secs_f64(number).ok());
+    let time = as_seconds.and_then(|time| time.checked_mul(60));
     time.filter(|time| !time.is_zero()).ok_or("a number of minutes above 0")
 }
 

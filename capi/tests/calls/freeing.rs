@@ -133,9 +133,9 @@ fn the_bytes_of_a_stream_are_a_loss() {
 
 #[test]
 fn the_bytes_of_an_unfinished_stream_are_a_loss() {
-    // SAFETY: the host is live, and the data has its length.
     warns(&["written data"], |hosts| {
-        assert_eq!(unsafe { septa_write(hosts.near, hosts.open(), b"hi".as_ptr(), 2) }, 2)
+        // SAFETY: the host is live, and the data has its length.
+        assert_eq!(unsafe { septa_write(hosts.near, hosts.open(), b"hi".as_ptr(), 2) }, 2);
     });
 }
 

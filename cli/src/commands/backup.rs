@@ -92,7 +92,7 @@ fn check_replaceable(file: &Path) -> Result<(), Failure> {
 /// Fails if the backup in `file` may be the last copy of some data, as after a member has started without its volume.
 fn check_loss(file: &Path, snapshot: &[u8], is_empty: bool) -> Result<(), Failure> {
     let mut earlier = Vec::new();
-    match File::open(file).and_then(|file| file.take(MAX_SNAPSHOT_LEN as u64).read_to_end(&mut earlier)) {
+    match File::open(file).and_then(|file| file.take(MAX_SNAPSHOT_LEN).read_to_end(&mut earlier)) {
         Ok(0) => return Ok(()),
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),

@@ -41,14 +41,14 @@ impl Pair {
     }
 
     fn request(&mut self, len: usize, timeout: Duration) {
-        self.net.hosts[CLIENT][self.client].request(self.net.now, peer(SERVER), &vec![1; len], timeout).unwrap();
+        self.net.hosts[CLIENT][self.client].request(self.net.now, peer(SERVER), vec![1; len], timeout).unwrap();
     }
 
     fn respond(&mut self, len: usize) {
         let has_responded = self.net.run(SECOND, |net| {
             let server = &mut net.hosts[SERVER][self.server];
             let Some(request) = server.next_request() else { return false };
-            server.respond(request.id, &vec![2; len]).unwrap();
+            server.respond(request.id, vec![2; len]).unwrap();
             true
         });
         assert!(has_responded, "no request has arrived");

@@ -62,7 +62,7 @@ impl Limit {
                 let negative = is_negative.then(|| Tree::integer(-i128::from(number)));
                 negative.into_iter().chain([Tree::Unsigned(number.into())]).collect()
             }
-            Tree::Float(_) => vec![Tree::Float(if is_negative { -(number as f64) } else { number as f64 })],
+            Tree::Float(_) => vec![Tree::Float((number as f64).copysign(if is_negative { -1.0 } else { 1.0 }))],
             Tree::Text(_) => Vec::from_iter(self.length(CHEAP_BYTES, MAX_BYTES).map(|len| self.text(len))),
             Tree::Bytes(_) => Vec::from_iter(self.length(CHEAP_BYTES, MAX_BYTES).map(|len| Tree::Bytes(vec![0; len]))),
             Tree::List(items) => self.collections(&items[..1], Tree::List),
