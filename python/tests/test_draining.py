@@ -198,6 +198,18 @@ async def _download(stream: septa.Stream, _: septa.Node) -> None:
     await stream.write(bytes(2 * (QUOTA + WINDOW)))
 
 
+async def _write_and_read(stream: septa.Stream, _: septa.Node) -> None:
+    async def tick() -> None:
+        while True:
+            await stream.write(b".")
+            await asyncio.sleep(0.05)
+
+    await stream.readline()
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(tick())
+        await stream.read()
+
+
 async def _upload(stream: septa.Stream, _: septa.Node) -> None:
     await stream.read_all()
 
@@ -218,6 +230,7 @@ async def _wait_for_the_end(stream: septa.Stream, node: septa.Node) -> None:
         (_work, False),
         (_work_after_the_close, False),
         (_download, False),
+        (_write_and_read, False),
         (_upload, False),
         (_read_lines, True),
         (_wait_for_the_end, True),
@@ -267,10 +280,11 @@ async def test_a_close_finishes_only_the_streams_of_its_own_task(is_own: bool) -
             outcomes.put_nowait(error)
 
     async def upload() -> None:
-        await stream.write(b"half")
-        has_written.set()
-        await node.shutting_down()
-        await asyncio.sleep(60)
+        async with stream:
+            # This writes in a task that has ended before the close.
+            await asyncio.gather(stream.write(b"half"))
+            has_written.set()
+            await asyncio.sleep(60)
 
     async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node(listen=None) as node:
         stream = await node.open(server.addresses[0], PROTOCOL)

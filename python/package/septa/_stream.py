@@ -47,8 +47,9 @@ class Stream:
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
         self._has_read_failed = False
-        # Only on a stream of `Node.open`: the task that has last opened, entered or written it.
-        self._writer: weakref.ref[asyncio.Task[object]] | None = None
+        # Only on a stream of `Node.open`: the tasks that have opened, entered or written it, the latest last.
+        self._writers: list[weakref.ref[asyncio.Task[object]]] = []
+        self._has_written_during_read = False
 
     @property
     def peer(self) -> str:
@@ -169,8 +170,10 @@ class Stream:
         If a part was queued, the stream is reset, so that the peer cannot mistake that part for the whole.
         """
         self._check_open()
-        if self._writer:
+        if self._writers:
             self._note_writer()
+        elif self._handle in self._driver.readers:
+            self._has_written_during_read = True
         if not isinstance(data, bytes):
             data = memoryview(data).tobytes()
         if self._pacer.is_due():
@@ -211,7 +214,7 @@ class Stream:
             self._release()
 
     async def __aenter__(self) -> Self:
-        if self._writer:
+        if self._writers:
             self._note_writer()
         return self
 
@@ -327,24 +330,31 @@ class Stream:
 
     def _note_writer(self) -> None:
         task = asyncio.current_task()
-        if task and (not self._writer or self._writer() is not task):
-            self._writer = weakref.ref(task)
-            _writing_task.set(self._writer)
+        if not task or (self._writers and self._writers[-1]() is task):
+            return
+        writer = weakref.ref(task)
+        self._writers = [*(other for other in self._running_writers() if other is not writer), writer]
+        _writing_task.set(writer)
+
+    def _running_writers(self) -> list[weakref.ref[asyncio.Task[object]]]:
+        """Leave out the tasks that have ended, such as the one in which `gather` has run a single write."""
+        return [writer for writer in self._writers if (task := writer()) and not task.done()]
 
     def _is_written_elsewhere(self) -> bool:
         """Return whether the stream is unfinished, and in the hands of a running task other than the caller's."""
-        task = self._writer() if self._writer else None
-        if self._finished or not task or task.done():
+        writers = self._running_writers()
+        if self._finished or not writers:
             return False
-        return task is not asyncio.current_task() and _writing_task.get() is not self._writer
+        return writers[-1]() is not asyncio.current_task() and writers[-1] is not _writing_task.get()
 
     def _is_handler_busy(self) -> bool:
         """Return whether the grace of a close should wait for the running handler of this stream."""
         return self._host._is_handler_busy(self._handle, self._awaits_input())
 
     def _is_idle(self) -> bool:
-        """Return whether a read is waiting for its first byte, and no write is waiting."""
-        return self._awaits_input() and not self._buffer
+        """Return whether a read is waiting for its first byte, and the handler is not writing beside it."""
+        is_writing = self._has_written_during_read and self._is_handler_busy()
+        return self._awaits_input() and not self._buffer and not is_writing
 
     def _awaits_input(self) -> bool:
         return self._handle in self._driver.readers and not self._waiting_writes
