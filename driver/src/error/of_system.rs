@@ -13,6 +13,14 @@ impl ListenError {
         address.transport() == Some(Transport::Quic) && matches!(self, Self::Io { kind: io::ErrorKind::AddrInUse, .. })
     }
 
+    /// Describes why the extra listener at `address` was left out.
+    pub(crate) fn describe_skipped(&self, address: &Multiaddr) -> String {
+        if self.is_taken_udp_port(address) {
+            return "the UDP port is in use; QUIC is added if that ends within 10 minutes".to_owned();
+        }
+        self.to_string()
+    }
+
     pub(crate) fn of_system(addr: SocketAddr, error: &io::Error) -> Self {
         classify(error).map_or_else(|cause| Self::System { addr, cause }, |kind| Self::Io { addr, kind })
     }

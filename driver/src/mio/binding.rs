@@ -80,8 +80,9 @@ impl Listeners {
                         if error.is_taken_udp_port(&address) && !self.bound.contains(&address) {
                             self.taken.push((address.clone(), MAX_REBINDS));
                         }
+                        let cause = error.describe_skipped(&address);
                         let component = Component::Listener(with_peer(host, address));
-                        host.report(Event::Failing { component, cause: error.to_string() });
+                        host.report(Event::Failing { component, cause });
                     }
                     Failure::Retried => {}
                 },

@@ -94,8 +94,8 @@ impl Node {
 
     /// The node's health is not affected, or a machine without IPv6 would never be healthy.
     fn report_skipped(&self, address: Multiaddr, error: &ListenError) {
+        let cause = error.describe_skipped(&address);
         let component = Component::Listener(self.with_peer(address));
-        let cause = error.to_string();
         log!(WARN, "failing", component = component, cause = cause);
         self.announce(&Event::Failing { component, cause });
     }
