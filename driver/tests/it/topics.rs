@@ -8,7 +8,7 @@ use septa_driver::{
     mesh::{Group, Key, Notice, Problem, RecvError, Refusal, SubscribeError, gossip},
     prelude::*,
 };
-use septa_sim::Simulation;
+use septa_sim::{Simulation, plan::Plan};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -163,6 +163,7 @@ fn a_validator_that_hangs_does_not_stop_other_topics() {
     assert!(stuck.diagnose().problems.contains(&Problem::SlowValidator(1200 - 64 - 32)), "{}", stuck.diagnose());
     star.wait(5 * SECOND);
     assert!(stuck.diagnose().problems.contains(&Problem::SlowValidator(1200)), "{}", stuck.diagnose());
+    assert!(!stuck.diagnose().to_string().contains("did not accept"), "{}", stuck.diagnose());
 }
 
 #[test]
@@ -300,6 +301,27 @@ fn a_checked_shutdown_names_the_messages_that_no_peer_got() {
     let error = star.run(star.nodes[0].shutdown_checked(30 * SECOND)).unwrap_err();
     assert!(error.to_string().starts_with("3 messages on /meshsub/"), "{error}");
     assert!(star.nodes[0].runtime().now() < start.saturating_add(SECOND));
+}
+
+#[test]
+fn a_replaced_connection_is_a_loss_only_for_a_node_that_has_published() {
+    for publishes in [false, true] {
+        let star = Star::new(2);
+        let _far = star.topic(0);
+        let mesh = star.mesh(1);
+        let near = star.join(&mesh, TopicOptions::new());
+        let mut events = star.nodes[1].events();
+
+        let plan: Plan = "at 0s router-restart 2".parse().unwrap();
+        star.simulation.play(&plan.faults).unwrap();
+        star.wait(SECOND);
+        let _unconfirmed_subscription = mesh.subscribe("other").unwrap();
+        star.publish(&near, publishes.into(), 1);
+        star.wait(60 * SECOND);
+
+        let mut events = std::iter::from_fn(|| events.try_next());
+        assert_eq!(events.any(|event| matches!(event, septa_core::node::Event::Undelivered(_))), publishes);
+    }
 }
 
 #[test]

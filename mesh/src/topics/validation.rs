@@ -65,7 +65,7 @@ impl Validation {
             let has_expired = self.backlog.front().is_some_and(|(.., since)| since.saturating_add(self.timeout) <= now);
             let shed = if has_expired { self.backlog.pop_front() } else { self.backlog.pop_back() };
             if let Some((ticket, ..)) = shed {
-                gossip.judge(now, ticket, Verdict::Ignore);
+                gossip.shed(now, ticket);
             }
             self.too_slow = self.too_slow.saturating_add(1);
         }

@@ -104,7 +104,9 @@ impl Entry {
 
     /// Lets the session report the loss of a finished stream's output.
     pub(super) fn track(&self, id: StreamId, session: &mut Mux) {
-        if self.finished {
+        // Subscriptions and forwarded messages are no loss of the application, as when a failover ends their stream.
+        let is_foreign_gossip = self.purpose == Purpose::Gossip && self.tracked_len() == 0;
+        if self.finished && !is_foreign_gossip {
             session.track(id, self.current_purpose(id, session));
         }
     }

@@ -53,6 +53,15 @@ impl Gossip {
         true
     }
 
+    /// Drops a message that has waited too long for the validator, which has never seen it.
+    pub(crate) fn shed(&mut self, now: Instant, ticket: Ticket) {
+        self.advance(now);
+        self.expire_tickets();
+        if let Some(verified) = self.end_ticket(ticket) {
+            self.refuse(&verified, Loss::SlowValidator);
+        }
+    }
+
     pub(super) fn revise(&mut self, key: IdKey, copy: FirstCopy) {
         if let Some(known) = self.seen.get_mut(key) {
             *known = copy;
