@@ -6,7 +6,9 @@
 pub use septa_core::node::book_file::Error as BookFileError;
 pub use septa_core::{
     InvalidPeerId, InvalidProtocolId,
-    channel::{ChannelError, handshake::Rejection},
+    channel::{
+        ChannelError, ConfigError as ChannelConfigError, ConfigErrors as ChannelConfigErrors, handshake::Rejection,
+    },
     connection::{
         ConfigError, ConfigErrors, DenyReason, HandshakeError, NoRoom, OpenError as HostOpenError, TransmitError,
     },
