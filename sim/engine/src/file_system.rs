@@ -148,7 +148,11 @@ impl SimFileSystem {
         if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
             self.tear();
         }
-        self.change(format_args!("syncs {}", path.display()), sync)
+        let now = self.host.clock.unix_time();
+        self.change(format_args!("syncs {}", path.display()), |tree| {
+            tree.set_time(now);
+            sync(tree)
+        })
     }
 
     /// Crashes the host at the end of this step, if `torn-store` is waiting for it.

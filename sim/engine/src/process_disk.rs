@@ -12,6 +12,9 @@ use septa_driver::runtime::FileWrite;
 pub use crate::disk::{Attributes, Handle, Kind, Metadata, NewNode, Target};
 use crate::{blocking_files::current_file_system, disk::Tree, file_system::SimFileSystem};
 
+/// The time that a process has from the sync of a new file to that of its folder. The end of a run can come between them.
+const FOLDER_SYNC_GRACE: Duration = Duration::from_secs(5);
+
 /// The disk, as one process sees it. A `label` is the path that stands for a handle in exports.
 pub struct ProcessDisk(SimFileSystem);
 
@@ -135,6 +138,12 @@ impl ProcessDisk {
             tree.sync_all();
             Ok(())
         })
+    }
+
+    /// Returns a file whose name is durable only because this disk, like ext4, syncs it with the file.
+    pub fn file_without_folder_sync(&self) -> Option<PathBuf> {
+        let before = self.0.host.clock.unix_time().saturating_sub(FOLDER_SYNC_GRACE);
+        self.0.access(|tree| Ok(tree.file_without_folder_sync(before))).ok()?
     }
 
     pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {

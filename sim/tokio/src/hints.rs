@@ -1,6 +1,9 @@
-//! Collects the likely causes of a failure while a run goes on. A run that passes shows only a warning.
+//! Collects the likely causes of a failure while a run goes on. A run that passes shows only warnings.
 
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+};
 
 use septa_sim_engine::{Broken, Failed, Stalled};
 
@@ -13,8 +16,19 @@ pub(crate) const STATICS: &str = "The hosts of a run share all statics, and a re
 /// Only runs that have a process of their own add to it.
 static HINTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// A reason to doubt this run, although it has passed.
-pub(crate) static WARNING: OnceLock<String> = OnceLock::new();
+/// The first warning about each topic.
+static WARNINGS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+/// Records a reason to doubt that a pass of this run proves much. A test shows one warning for each topic.
+pub(crate) fn warn(topic: &str, warning: String) {
+    WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).entry(topic.to_owned()).or_insert(warning);
+}
+
+/// Returns the warnings of this run by their topics.
+#[allow(dead_code, reason = "only Linux shows them")]
+pub(crate) fn warnings() -> BTreeMap<String, String> {
+    WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
 
 /// Adds a line to the failure of this run, if it fails.
 pub(crate) fn add(hint: String) {

@@ -165,7 +165,13 @@ impl SimulatedHost for Host {
     }
 
     fn default_identity(&self) -> Identity {
-        if self.has_node() { Identity::generate(self.runtime.seed()) } else { self.identity() }
+        if self.has_node() {
+            return Identity::generate(self.runtime.seed());
+        }
+        if self.restarts > 0 {
+            self.profile.has_kept_unsaved_key.store(true, Ordering::Relaxed);
+        }
+        self.identity()
     }
 
     fn stored_identity(&self, path: &Path) -> Identity {

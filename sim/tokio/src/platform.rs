@@ -52,6 +52,8 @@ pub(crate) fn describe_waits(_name: &str) -> Option<String> {
 
 pub(crate) fn suspect_abandoned_locks() {}
 
+pub(crate) fn review_disks() {}
+
 pub(crate) struct Isolation {
     self_check: OnceLock<Result<(), String>>,
 }

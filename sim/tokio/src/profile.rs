@@ -25,6 +25,12 @@ pub(crate) struct Profile {
     pub(crate) has_saved_key: AtomicBool,
     /// The program has received that key, in any way.
     pub(crate) has_taken_key: AtomicBool,
+    /// It is no process, and `septa::start` has given it that key again after a restart.
+    pub(crate) has_kept_unsaved_key: AtomicBool,
+    /// It is no process, and its function has returned after it had started a node of its own.
+    pub(crate) has_returned_with_node: AtomicBool,
+    /// It is no process, and its function has returned while it had tasks of tokio.
+    pub(crate) has_left_tasks: AtomicBool,
 }
 
 impl Profile {

@@ -29,6 +29,10 @@ pub(super) struct Node {
     pub(super) handles: Arc<()>,
     /// A sync of this node commits the journal up to this position.
     pub(super) journal_position: u64,
+    /// The time of its first sync.
+    pub(super) first_sync: Option<Duration>,
+    /// The end of the journal at its last sync.
+    pub(super) synced_position: u64,
 }
 
 pub(super) enum Content {
@@ -87,7 +91,16 @@ impl Node {
         };
         let attributes =
             Attributes { mode, owner: [None; 2], accessed: now, modified: now, changed: now, created: now };
-        Self { content, attributes, links: 0, references: 0, handles: Arc::default(), journal_position: 0 }
+        Self {
+            content,
+            attributes,
+            links: 0,
+            references: 0,
+            handles: Arc::default(),
+            journal_position: 0,
+            first_sync: None,
+            synced_position: 0,
+        }
     }
 
     pub(super) fn kind(&self) -> Kind {

@@ -167,6 +167,10 @@ impl Tree {
         self.volume.sync_all();
     }
 
+    pub(crate) fn file_without_folder_sync(&self, before: Duration) -> Option<PathBuf> {
+        self.volume.file_without_folder_sync(before)
+    }
+
     pub(crate) fn create<'a>(&mut self, target: impl Into<Target<'a>>, new: NewNode) -> io::Result<Handle> {
         let name = self.unused_name(target.into())?;
         // Unlike an empty file, a folder needs a block.

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeSet, VecDeque},
     io::{self, ErrorKind},
     mem,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -137,20 +137,39 @@ impl Volume {
 
     /// Makes the creation and the content of a node durable. The content of a folder is its names.
     pub(super) fn sync(&mut self, inode: Inode) {
+        let end = self.journal_end();
         let node = self.names.node_mut(inode);
         if let Ok(file) = node.file_mut() {
             file.sync();
         }
+        node.first_sync.get_or_insert(self.now);
+        node.synced_position = end;
         let position = node.journal_position;
         self.commit(position);
     }
 
     pub(super) fn sync_all(&mut self) {
-        for file in self.names.nodes.values_mut().flat_map(Node::file_mut) {
-            file.sync();
+        let end = self.journal_end();
+        for node in self.names.nodes.values_mut() {
+            if let Ok(file) = node.file_mut() {
+                file.sync();
+            }
+            node.synced_position = end;
         }
-        self.commit(self.journal_end());
+        self.commit(end);
         self.unsynced = 0;
+    }
+
+    /// Returns a file that was synced before this time, and whose folder was not synced after its creation.
+    pub(super) fn file_without_folder_sync(&self, before: Duration) -> Option<PathBuf> {
+        let paths = self.names.paths();
+        let (path, _) = paths.iter().find(|(path, inode)| {
+            let node = self.names.node(**inode);
+            let Some(folder) = path.parent().map(|parent| self.names.node(paths[parent])) else { return false };
+            let is_synced_file = node.file().is_ok() && node.first_sync.is_some_and(|time| time < before);
+            is_synced_file && folder.synced_position < node.journal_position
+        })?;
+        Some(Path::new("/").join(path))
     }
 
     /// Releases all handles and locks. The frozen threads of an ended process never drop theirs.

@@ -27,6 +27,8 @@ pub(crate) struct Ports {
     pub(crate) forwarded: Option<u16>,
     /// The hosts that run whole programs.
     pub(crate) processes: BTreeSet<HostId>,
+    /// The hosts at which the forwarded port has led to a listener on loopback.
+    pub(crate) reached_on_loopback: BTreeSet<HostId>,
 }
 
 /// Identifies a socket that has a port.
@@ -101,13 +103,16 @@ impl Ports {
     /// Returns the listener that a dial of `remote` reaches. `turn` chooses among those that share the port.
     pub(crate) fn listener_for(&mut self, to: HostId, remote: SocketAddr, turn: usize) -> Option<&mut Bound> {
         let covering = || self.listeners(to, remote.port()).filter(|(_, bound)| bound.binding.covers(remote.ip()));
-        let (&id, _) = match covering().count() {
+        let (&id, bound) = match covering().count() {
             0 if self.forwarded == Some(remote.port()) && !self.processes.contains(&to) => {
                 self.between(to, 0, u16::MAX).find(|(_, bound)| !bound.is_plain)
             }
             0 => None,
             count => covering().nth(turn % count),
         }?;
+        if bound.binding.ip.is_loopback() && !remote.ip().is_loopback() {
+            self.reached_on_loopback.insert(to);
+        }
         Some(self.get(id))
     }
 

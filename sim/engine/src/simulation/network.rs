@@ -30,6 +30,12 @@ impl Simulation {
         self.world.network.ports(|ports| ports.processes.insert(host));
     }
 
+    /// Whether the forwarded port has led a dial to a listener that a real network could not reach.
+    #[doc(hidden)]
+    pub fn was_reached_on_loopback(&self, host: u32) -> bool {
+        self.world.network.ports(|ports| ports.reached_on_loopback.contains(&host))
+    }
+
     /// Keeps back the datagrams of plain sockets, or sends them. Unlike QUIC, a program need not repeat its first one.
     #[doc(hidden)]
     pub fn hold_plain_datagrams(&self, is_holding: bool) {

@@ -77,7 +77,7 @@ replace! {
     fn sigaction(kernel, number: c_int, new: *const libc::sigaction, out: *mut libc::sigaction) -> c_int {
         // SAFETY: the caller provides null, or an action with a valid handler.
         let new = unsafe { value_at(new).ok().map(|new| Action::new(new)) };
-        let old = signals_for(kernel, number)?.replace_action(number, new);
+        let old = replace_action(kernel, number, new)?;
         if !out.is_null() {
             // SAFETY: the caller provides room for an action.
             unsafe { out.write(old.raw()) };
@@ -88,13 +88,24 @@ replace! {
     fn signal(kernel, number: c_int, handler: sighandler_t) -> sighandler_t {
         // SAFETY: the caller provides a valid handler.
         let new = unsafe { Action::of_handler(handler) };
-        Some(signals_for(kernel, number)?.replace_action(number, Some(new)).raw().sa_sigaction)
+        Some(replace_action(kernel, number, Some(new))?.raw().sa_sigaction)
     }
 
     fn raise(kernel, number: c_int) -> c_int {
         signals_for(kernel, number)?.raise(number);
         Some(0)
     }
+}
+
+/// Returns the previous action, or `None` if the signal stays real.
+fn replace_action(kernel: &dyn Kernel, signal: c_int, new: Option<Action>) -> Option<Action> {
+    if let Some(signals) = signals_for(kernel, signal) {
+        return Some(signals.replace_action(signal, new));
+    }
+    if new.is_some_and(|action| !action.is_default()) {
+        kernel.machine()?.note_real_handler(signal);
+    }
+    None
 }
 
 fn signals_for(kernel: &dyn Kernel, signal: c_int) -> Option<&dyn SignalCalls> {

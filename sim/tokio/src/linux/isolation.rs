@@ -1,9 +1,10 @@
 //! The test's side: sends plans to a worker, and turns a run that dies into a failure.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Write},
     sync::{
-        Once, OnceLock,
+        Mutex, Once, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -20,6 +21,7 @@ use super::{
     origin::Origin,
     statics,
     system_check::Draws,
+    threads::lock,
     wire::{self, Answer, Cause, Files, Request, Stop},
     worker::{self, Worker},
 };
@@ -49,7 +51,7 @@ pub(crate) struct Isolation {
     has_shown: AtomicBool,
     file_warning: Once,
     fact_warning: Once,
-    process_warning: Once,
+    warned_topics: Mutex<BTreeSet<String>>,
 }
 
 impl Isolation {
@@ -64,7 +66,7 @@ impl Isolation {
             has_shown: AtomicBool::new(false),
             file_warning: Once::new(),
             fact_warning: Once::new(),
-            process_warning: Once::new(),
+            warned_topics: Mutex::default(),
         }
     }
 
@@ -135,10 +137,10 @@ impl Isolation {
         if let Some(warning) = answer.missing_trap {
             TRAP_WARNING.call_once(|| warn(name, &warning));
         }
-        if let Some(warning) = answer.warning
-            && !is_quiet()
-        {
-            self.process_warning.call_once(|| warn(name, &warning));
+        for (topic, warning) in answer.warnings {
+            if !is_quiet() && lock(&self.warned_topics).insert(topic) {
+                warn(name, &warning);
+            }
         }
         statics::report(name, answer.changed_statics);
         Ok((answer.played, wire::text_of(&files.export)?))

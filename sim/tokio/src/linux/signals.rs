@@ -8,7 +8,7 @@ use std::{
 use septa_sim_libc::{Action, SignalCalls, c, set_kernel};
 
 use super::{life::Life, program, refusal::refuse};
-use crate::exit::Exit;
+use crate::{exit::Exit, hints, host::Host};
 
 /// They do nothing without a handler. std ignores `SIGPIPE` before `main`.
 const IGNORED: [c_int; 5] = [c::SIGCHLD, c::SIGCONT, c::SIGPIPE, c::SIGURG, c::SIGWINCH];
@@ -32,6 +32,16 @@ impl SignalCalls for Signals {
         if let Some(life) = Life::current() {
             deliver(&life, signal);
         }
+    }
+}
+
+/// Warns of a host whose shutdown never runs, because it is no process.
+pub(super) fn note_real_handler(signal: c_int) {
+    if CLEAN.contains(&signal)
+        && let Some(host) = Host::current()
+    {
+        let advice = "To test its shutdown, make it a `Test::process`";
+        hints::warn("signal", format!("'{}' waits for a signal, which only a process gets. {advice}", host.name));
     }
 }
 

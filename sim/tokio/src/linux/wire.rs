@@ -1,6 +1,7 @@
 //! The messages and files that the processes exchange.
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::{self, BufWriter, IoSlice, IoSliceMut, Read, Seek, Write},
     mem::MaybeUninit,
@@ -62,8 +63,8 @@ pub(super) struct Answer {
     pub(super) real_fact: Option<String>,
     /// The warning of a run whose system calls were not trapped.
     pub(super) missing_trap: Option<String>,
-    /// The warning about a process of the run.
-    pub(super) warning: Option<String>,
+    /// The warnings about the hosts of the run, by their topics.
+    pub(super) warnings: BTreeMap<String, String>,
     /// The symbols of the statics that the run has changed.
     pub(super) changed_statics: Vec<String>,
 }

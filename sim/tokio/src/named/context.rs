@@ -80,6 +80,19 @@ impl Context {
         !self.0.host.has_node() && !self.0.has_spawned.load(Ordering::Relaxed) && tokio_tasks == 0
     }
 
+    /// Records that the function of the host has returned. One that uses this context's node or tasks is no `main`.
+    pub(super) fn record_return(&self) {
+        self.progress().returned(self.name());
+        if self.0.node.get().is_some() || self.0.has_spawned.load(Ordering::Relaxed) {
+            return;
+        }
+        let profile = &self.0.host.profile;
+        profile.has_returned_with_node.store(self.0.host.has_node(), Ordering::Relaxed);
+        if tokio::runtime::Handle::current().metrics().num_alive_tasks() > 0 {
+            profile.has_left_tasks.store(true, Ordering::Relaxed);
+        }
+    }
+
     pub(super) fn progress(&self) -> &Progress {
         &self.0.common.progress
     }

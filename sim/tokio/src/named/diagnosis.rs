@@ -26,13 +26,6 @@ pub(super) fn explain(mut failed: Failed, members: &[Member], common: &Common) -
     failed
 }
 
-/// Warns of a process that may never have worked, which `restart_on_exit` and its replicas can hide.
-pub(super) fn review_pass(common: &Common) {
-    if let Some((name, exit)) = common.progress.failed_process() {
-        hints::WARNING.get_or_init(|| format!("'{name}' was still down after a failure when a run ended: {exit}"));
-    }
-}
-
 /// Returns lines for the clients that have not returned, and then for the hosts.
 fn describe_hang(members: &[Member], common: &Common) -> String {
     let clients = members.iter().filter(|member| common.progress.is_running_client(&member.name));

@@ -214,7 +214,7 @@ impl Launcher {
 
 async fn run_task(cx: &Context, program: SendWrapper<LocalFuture>) {
     match paced(&*cx.runtime(), program).await {
-        Ok(()) => cx.progress().returned(cx.name()),
+        Ok(()) => cx.record_return(),
         Err(error) => cx.fail(error),
     }
     if cx.is_empty() {

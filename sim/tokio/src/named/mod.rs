@@ -10,6 +10,7 @@ mod paced;
 #[cfg(test)]
 mod plan_tests;
 mod progress;
+mod review;
 mod shared;
 mod signal;
 mod test;

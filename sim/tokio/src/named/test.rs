@@ -11,6 +11,7 @@ use super::{
     context::{Configure, Context},
     diagnosis,
     member::{self, Member, Members, Program, Role, Supervision},
+    review,
 };
 use crate::{
     exit::report_of,
@@ -417,7 +418,7 @@ impl Scenario for Test {
                 why: "a client must call `cx.chaos().await`, or the test must have `.faults([])`".to_owned(),
             });
         }
-        diagnosis::review_pass(&common);
+        review::review_pass(&run.simulation, &common);
         Ok(())
     }
 }

@@ -18,6 +18,7 @@ mod time_zone;
 
 pub(super) use calls::{Files, prepare};
 pub(super) use mount::note_disk_fault;
+pub(crate) use mount::review_disks;
 pub(super) use real::{allows_change, is_of_system};
 pub(super) use socket_file::SocketFile;
 pub(super) use time_zone::time_zone_file;

@@ -41,6 +41,17 @@ pub(in crate::platform) fn note_disk_fault() {
     }
 }
 
+/// Warns of a process that counts on the sync of a new file to keep its name.
+pub(crate) fn review_disks() {
+    for (name, mount) in lock(&MOUNTS).iter() {
+        if let Some(path) = mount.disk.file_without_folder_sync() {
+            let advice = "The simulated disk keeps the name, as ext4 does, but POSIX lets a power loss remove it. Call \
+                          `File::open(folder)?.sync_all()` after creating the file";
+            hints::warn("folder", format!("'{name}' has synced the new file {path:?}, but not its folder. {advice}"));
+        }
+    }
+}
+
 pub(super) struct Mount {
     pub(super) disk: ProcessDisk,
     pub(super) baseline: Arc<Baseline>,

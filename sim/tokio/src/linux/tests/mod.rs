@@ -21,6 +21,7 @@ mod statics;
 mod storage;
 mod threads;
 mod wakes;
+mod warnings;
 
 use std::{process::Termination, sync::atomic::AtomicBool, time::Duration};
 
