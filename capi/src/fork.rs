@@ -24,10 +24,12 @@ pub(crate) fn watch() -> Result<()> {
 
     extern "C" fn in_child() {
         GENERATION.fetch_add(1, Ordering::Relaxed);
+        #[cfg(feature = "capi")]
+        crate::ffi::exit::forget_hosts();
     }
 
     if !IS_WATCHING.load(Ordering::Acquire) {
-        // SAFETY: the handler only changes an atomic, which is async-signal-safe and cannot unwind.
+        // SAFETY: the handler only changes atomics, which is async-signal-safe and cannot unwind.
         if unsafe { libc::pthread_atfork(None, None, Some(in_child)) } != 0 {
             return Err(crate::ErrorKind::System.because("the system has no memory for a fork handler"));
         }

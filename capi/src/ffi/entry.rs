@@ -2,7 +2,7 @@
 
 use std::ffi::c_int;
 
-use super::constants::SEPTA_OK;
+use super::{constants::SEPTA_OK, exit::Unconfirmed};
 use crate::{Error, ErrorKind, Guard, Host, Result};
 
 /// The opaque host of C programs.
@@ -19,6 +19,19 @@ const _: () = {
 pub(super) struct State {
     pub(super) host: Host,
     pub(super) last_error: Option<Error>,
+    /// Set from a call that has accepted data until all data is confirmed or reported.
+    pub(super) unconfirmed: Option<Unconfirmed>,
+}
+
+impl State {
+    /// Calls `f` with the host, and keeps its error for `septa_last_error`.
+    #[inline]
+    fn call<T>(&mut self, f: impl FnOnce(&mut Host) -> Result<T>) -> Result<T> {
+        f(&mut self.host).map_err(|error| match error.kind() {
+            ErrorKind::Blocked => error,
+            _ => self.last_error.insert(error).kind().into(),
+        })
+    }
 }
 
 #[inline]
@@ -36,14 +49,28 @@ pub(super) unsafe fn with_state<T>(host: *mut septa_host, f: impl FnOnce(&mut St
 /// Calls `f` with the host, and keeps its error for `septa_last_error`.
 #[inline]
 pub(super) unsafe fn enter<T>(host: *mut septa_host, f: impl FnOnce(&mut Host) -> Result<T>) -> Result<T> {
-    let recording = |state: &mut State| {
-        f(&mut state.host).map_err(|error| match error.kind() {
-            ErrorKind::Blocked => error,
-            _ => state.last_error.insert(error).kind().into(),
-        })
+    let call = |state: &mut State| {
+        let result = state.call(f);
+        // Any call can be the last, such as the one that tells the program that its data has arrived.
+        if state.unconfirmed.is_some() && !state.host.may_have_undelivered() {
+            state.unconfirmed = None;
+        }
+        result
     };
     // SAFETY: the caller makes the same promise about `host`.
-    unsafe { with_state(host, recording) }
+    unsafe { with_state(host, call) }
+}
+
+/// Works like [`enter`], for a call that accepts data if it succeeds.
+#[inline]
+pub(super) unsafe fn enter_with_data<T>(host: *mut septa_host, f: impl FnOnce(&mut Host) -> Result<T>) -> Result<T> {
+    let call = |state: &mut State| {
+        let accepted = state.call(f)?;
+        state.unconfirmed.get_or_insert_with(Unconfirmed::new);
+        Ok(accepted)
+    };
+    // SAFETY: the caller makes the same promise about `host`.
+    unsafe { with_state(host, call) }
 }
 
 /// The C form of a result without a value.

@@ -44,7 +44,8 @@ pub unsafe extern "C" fn septa_new(
         // SAFETY: by the contract, unless null, `key` has `key_len` bytes and `seed` its fixed size. Bytes need no alignment.
         let (stored, seed) = unsafe { (bytes(key, key_len)?, seed.cast::<[u8; SEPTA_SEED_SIZE]>().as_ref()) };
         // An empty key file is an error: a new key would silently change the peer id.
-        let state = State { host: Host::new((!key.is_null()).then_some(stored), seed.copied())?, last_error: None };
+        let created = Host::new((!key.is_null()).then_some(stored), seed.copied())?;
+        let state = State { host: created, last_error: None, unconfirmed: None };
         *host = Box::into_raw(Box::new(septa_host(Guard::new(state)?)));
         Ok(())
     }))

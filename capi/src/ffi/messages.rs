@@ -8,7 +8,7 @@ use std::{
 use super::{
     arguments::{bytes, check_buffer, place, saturated, text, write_bytes, write_text},
     constants::SEPTA_PEER_SIZE,
-    entry::{enter, number, septa_host, status},
+    entry::{enter, enter_with_data, number, septa_host, status},
 };
 use crate::{ErrorKind, Host, Result};
 
@@ -73,7 +73,7 @@ pub unsafe extern "C" fn septa_send(
     len: usize,
 ) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live, `peer` is terminated and `data` has `len` bytes.
-    status(unsafe { enter(host, |host| host.send(now, channel, text(peer)?, bytes(data, len)?)) })
+    status(unsafe { enter_with_data(host, |host| host.send(now, channel, text(peer)?, bytes(data, len)?)) })
 }
 
 /// See [`Host::flush`].
@@ -146,7 +146,7 @@ pub unsafe extern "C" fn septa_publish(
     len: usize,
 ) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live and `data` has `len` bytes.
-    number(unsafe { enter(host, |host| host.publish(now, topic, bytes(data, len)?).map(saturated)) })
+    number(unsafe { enter_with_data(host, |host| host.publish(now, topic, bytes(data, len)?).map(saturated)) })
 }
 
 /// See [`Host::subscribers`].
@@ -195,7 +195,7 @@ pub unsafe extern "C" fn septa_request(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_respond(host: *mut septa_host, request: u64, data: *const u8, len: usize) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live and `data` has `len` bytes.
-    status(unsafe { enter(host, |host| host.respond(request, bytes(data, len)?)) })
+    status(unsafe { enter_with_data(host, |host| host.respond(request, bytes(data, len)?)) })
 }
 
 /// See [`Host::refuse`].

@@ -22,6 +22,7 @@ mod dht;
 mod discovery;
 mod entry;
 mod event;
+pub(crate) mod exit;
 mod host;
 mod messages;
 mod network;

@@ -4,7 +4,7 @@ use std::ffi::{c_char, c_int, c_void};
 
 use super::{
     arguments::{bytes, bytes_mut, place, text, user_bits},
-    entry::{enter, length, septa_host, status},
+    entry::{enter, enter_with_data, length, septa_host, status},
 };
 
 /// See [`Host::open`](crate::Host::open).
@@ -65,7 +65,7 @@ pub unsafe extern "C" fn septa_read(host: *mut septa_host, stream: u64, buffer: 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_write(host: *mut septa_host, stream: u64, data: *const u8, len: usize) -> isize {
     // SAFETY: by the contract, unless null, `host` is live and `data` has `len` bytes.
-    length(unsafe { enter(host, |host| host.write(stream, bytes(data, len)?)) })
+    length(unsafe { enter_with_data(host, |host| host.write(stream, bytes(data, len)?)) })
 }
 
 /// See [`Host::finish`](crate::Host::finish).

@@ -1,4 +1,4 @@
-//! The one line that the library prints. `septa_free` has no result or event with which to report a loss.
+//! The only lines that the library prints. `septa_free` and an exit have no result or event with which to report a loss.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,17 @@ pub(super) fn warn_of_losses(losses: &[Error]) {
     let Some((first, others)) = losses.split_first() else { return };
     let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
     let loss = format!("{first}{more}").replace(char::is_control, "\u{fffd}");
-    let line = format!("septa: call septa_shutdown and wait for SEPTA_STOPPED before septa_free: {loss}\n");
+    print(&format!("septa: call septa_shutdown and wait for SEPTA_STOPPED before septa_free: {loss}\n"));
+}
+
+/// Prints that the program has ended with unconfirmed data.
+pub(super) fn warn_of_exit() {
+    print(
+        "septa: call septa_shutdown and wait for SEPTA_STOPPED before the exit: accepted data may not have arrived\n",
+    );
+}
+
+fn print(line: &str) {
     if is_stderr_ready() {
         // There is nowhere to report that this has failed.
         let _ = io::stderr().write_all(line.as_bytes());

@@ -1,14 +1,21 @@
-//! Finds out what is lost with a host that the program frees before its shutdown has ended.
+//! Finds out what is lost with a host that the program frees or leaves before its shutdown has ended.
 
 use std::time::Duration;
 
-use super::{Host, machines::Phase};
+use super::{Host, Running, machines::Phase};
 use crate::{BUFFER, Error, ErrorKind, Output, Result};
 
 /// Polls without an output after which the search for losses ends. Stops a bug from hanging the end of a program.
 const MAX_EMPTY_POLLS: usize = 1000;
 
 impl Host {
+    /// Whether data can be lost if the program ends now.
+    pub(crate) fn may_have_undelivered(&self) -> bool {
+        let is_at_risk =
+            |running: &Running| !matches!(running.phase, Phase::Stopped) && running.core.may_have_undelivered();
+        self.running.as_ref().is_some_and(is_at_risk)
+    }
+
     /// Stops the host at once and without any I/O. Returns the losses that no event has reported yet.
     pub(crate) fn abandon(&mut self) -> Result<Vec<Error>> {
         let mut losses = Vec::new();

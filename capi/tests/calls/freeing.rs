@@ -1,4 +1,4 @@
-//! `septa_free` warns of the data that it loses, and of nothing else.
+//! `septa_free`, or an exit without it, warns of the data that it loses, and of nothing else.
 #![allow(unsafe_code, reason = "calls the C functions")]
 #![deny(clippy::undocumented_unsafe_blocks)]
 
@@ -6,7 +6,7 @@ use std::{
     env,
     ffi::{c_char, c_int},
     io, mem,
-    process::{Command, Stdio},
+    process::{self, Command, Stdio},
     ptr::{null, null_mut},
     thread,
 };
@@ -82,29 +82,39 @@ impl Drop for Hosts {
     }
 }
 
-/// Runs the current test again in a child process, where this calls `work`, frees the hosts and returns `None`.
-fn stderr_of(stderr: impl Into<Stdio>, work: impl FnOnce(&Hosts)) -> Option<String> {
-    if env::var_os("IS_CHILD").is_some() {
-        work(&Hosts::connected());
+/// Runs the current test again in two child processes, where this calls `work` and returns `None`. The first frees the
+/// hosts, and the second exits without that.
+fn stderr_of(stderr: impl Fn() -> Stdio, work: impl Fn(&Hosts)) -> Option<[String; 2]> {
+    if let Some(ending) = env::var_os("CHILD_ENDING") {
+        let hosts = Hosts::connected();
+        work(&hosts);
+        if ending == "exit" {
+            process::exit(0);
+        }
         return None;
     }
-    let mut test = Command::new(env::current_exe().unwrap());
-    test.args(["--exact", thread::current().name().unwrap()]).env("IS_CHILD", "1");
-    let output = test.stderr(stderr).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    Some(String::from_utf8(output.stderr).unwrap())
+    Some(["free", "exit"].map(|ending| {
+        let mut test = Command::new(env::current_exe().unwrap());
+        test.args(["--exact", thread::current().name().unwrap()]).env("CHILD_ENDING", ending);
+        let output = test.stderr(stderr()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    }))
+}
+
+/// `parts` are those of the line of `septa_free`.
+#[track_caller]
+fn warns(parts: &[&str], work: impl Fn(&Hosts)) {
+    let Some([freed, exited]) = stderr_of(Stdio::piped, work) else { return };
+    for printed in [&freed, &exited] {
+        assert!(printed.starts_with("septa: ") && printed.lines().count() == 1, "{freed:?}, {exited:?}");
+    }
+    assert!(parts.iter().all(|part| freed.contains(part)), "{freed}");
 }
 
 #[track_caller]
-fn warns(parts: &[&str], work: impl FnOnce(&Hosts)) {
-    let Some(printed) = stderr_of(Stdio::piped(), work) else { return };
-    assert!(printed.starts_with("septa: ") && printed.lines().count() == 1, "{printed}");
-    assert!(parts.iter().all(|part| printed.contains(part)), "{printed}");
-}
-
-#[track_caller]
-fn is_silent(work: impl FnOnce(&Hosts)) {
-    assert_eq!(stderr_of(Stdio::piped(), work).unwrap_or_default(), "");
+fn is_silent(work: impl Fn(&Hosts)) {
+    assert_eq!(stderr_of(Stdio::piped, work).unwrap_or_default(), ["", ""]);
 }
 
 #[test]
@@ -167,6 +177,37 @@ fn a_flushed_message_is_no_loss() {
 }
 
 #[test]
+fn a_response_is_a_loss() {
+    // SAFETY: all pointers are to live values, zeroes are a valid message, and the buffers have their lengths.
+    warns(&[], |hosts| unsafe {
+        let (mut client, mut server) = (0, 0);
+        assert_eq!(septa_requests(hosts.near, 0, c"jobs".as_ptr(), &mut client), SEPTA_OK);
+        assert_eq!(septa_requests(hosts.far, 0, c"jobs".as_ptr(), &mut server), SEPTA_OK);
+        let peer = hosts.far_id.as_ptr();
+        assert_eq!(septa_request(hosts.near, 0, client, peer, b"hi".as_ptr(), 2, 10_000, &mut 0), SEPTA_OK);
+        hosts.pump_until(hosts.far, SEPTA_RECEIVABLE);
+
+        let mut message: septa_message = mem::zeroed();
+        assert_eq!(septa_receive(hosts.far, server, [0; 2].as_mut_ptr(), 2, &mut message), SEPTA_OK);
+        assert_eq!(septa_respond(hosts.far, message.request, b"ho".as_ptr(), 2), SEPTA_OK);
+    });
+}
+
+#[test]
+fn a_forked_child_does_not_repeat_the_loss_of_its_parent() {
+    warns(&["chat"], |hosts| {
+        hosts.send();
+        // SAFETY: the child only exits, and no other thread of this process is running.
+        unsafe {
+            match libc::fork() {
+                0 => libc::exit(0),
+                child => assert_eq!(libc::waitpid(child, null_mut(), 0), child),
+            }
+        }
+    });
+}
+
+#[test]
 fn a_loss_that_an_event_has_reported_is_not_repeated() {
     is_silent(|hosts| {
         hosts.send();
@@ -178,9 +219,8 @@ fn a_loss_that_an_event_has_reported_is_not_repeated() {
 
 #[test]
 fn a_closed_stderr_does_not_end_the_program() {
-    let (reader, writer) = io::pipe().unwrap();
-    drop(reader);
-    stderr_of(writer, |hosts| {
+    let without_reader = || io::pipe().unwrap().1.into();
+    stderr_of(without_reader, |hosts| {
         // SAFETY: this only restores the default of a C program, which Rust's runtime has changed.
         unsafe { libc::signal(libc::SIGPIPE, libc::SIG_DFL) };
         hosts.send();

@@ -50,6 +50,12 @@ impl Connection {
         self.streams().is_some_and(|streams| streams.session.may_have_backlog())
     }
 
+    /// Whether data of the application is unconfirmed. True without a look if there are more than `max_streams`.
+    pub(crate) fn may_have_undelivered(&self, max_streams: usize) -> bool {
+        let has_unreported_loss = self.streams().is_some_and(|streams| streams.session.has_loss());
+        has_unreported_loss || matches!(&self.phase, Phase::Open(streams) if streams.may_have_undelivered(max_streams))
+    }
+
     /// Extends the expired deadline of a request, or returns `None` if the request has timed out.
     ///
     /// The deadline is extended if the request or its response may be queued behind other data: the transport has

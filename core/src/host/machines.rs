@@ -67,6 +67,7 @@ trait AnyCarried: Any + Send + Sync {
     fn drain(&mut self);
     fn work(&self) -> Option<usize>;
     fn backlog(&self) -> usize;
+    fn has_undelivered(&self) -> bool;
     fn stop(&mut self, now: Instant, host: &mut Host);
     fn has_output(&self) -> [bool; 2];
     fn poll_timeout(&self) -> Option<Instant>;
@@ -103,6 +104,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
 
     fn backlog(&self) -> usize {
         self.carrier.backlog()
+    }
+
+    fn has_undelivered(&self) -> bool {
+        self.carrier.has_undelivered()
     }
 
     fn stop(&mut self, now: Instant, host: &mut Host) {
@@ -314,6 +319,10 @@ impl Host {
 
     pub(super) fn backlog_of_machines(&self) -> usize {
         self.slots_of_machines().map(|slot| slot.carrier.backlog()).fold(0, usize::saturating_add)
+    }
+
+    pub(super) fn have_machines_undelivered(&self) -> bool {
+        self.slots_of_machines().any(|slot| slot.carrier.has_undelivered())
     }
 
     /// Stops the machines that have a backlog, which makes them report it. False if none has.

@@ -12,6 +12,9 @@ use crate::{
     time::earlier,
 };
 
+/// The most connections, and streams of each, that [`Host::may_have_undelivered`] looks at. Bounds its cost.
+const MAX_INSPECTED: usize = 32;
+
 /// A shutdown, with the timers that a host needs for it.
 #[derive(Default, Debug)]
 pub(super) struct Ending {
@@ -74,6 +77,14 @@ impl Host {
     #[doc(hidden)]
     pub fn has_work(&mut self) -> bool {
         self.stage() == Stage::Draining && self.work() > 0
+    }
+
+    /// Whether data of the application can be lost if the program ends now. Always true for a large host.
+    #[doc(hidden)]
+    pub fn may_have_undelivered(&self) -> bool {
+        self.slots.len() > MAX_INSPECTED
+            || self.have_machines_undelivered()
+            || self.slots.entries().any(|entry| entry.connection.may_have_undelivered(MAX_INSPECTED))
     }
 
     #[inline]

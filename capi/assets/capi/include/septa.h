@@ -219,7 +219,7 @@ int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_hos
 
 /* Frees a host without telling its peers. Close its sockets yourself. No other call on the host may run at the same
  * time or later. Does nothing for NULL. Queued data is lost, so finish septa_shutdown first. If data may be lost
- * that no event has reported, this prints one line to stderr. */
+ * that no event has reported, this prints one line to stderr. So does an exit without this call. */
 void septa_free(septa_host *host);
 
 /* Writes the cause of the host's latest error as text. SEPTA_BLOCKED does not count. If the host cannot be used

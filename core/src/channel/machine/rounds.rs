@@ -134,6 +134,10 @@ impl Unmanaged for Channel {
         self.senders.backlog()
     }
 
+    fn has_undelivered(&self) -> bool {
+        self.senders.has_messages()
+    }
+
     fn release_all(&mut self, io: &mut Io<'_>) {
         self.abandon();
         self.report_to_node(io);

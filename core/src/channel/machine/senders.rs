@@ -306,6 +306,11 @@ impl Senders {
         usize::try_from(messages).unwrap_or(usize::MAX).saturating_add(self.of.len())
     }
 
+    /// Whether a message is queued or unacknowledged.
+    pub(super) fn has_messages(&self) -> bool {
+        self.of.values().any(|sender| sender.backlog() > 0)
+    }
+
     pub(super) fn stats(&self, peer: &PeerId) -> Option<OutboxStats> {
         self.of.get(peer).map(|sender| sender.outbox.stats())
     }

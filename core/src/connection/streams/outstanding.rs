@@ -127,6 +127,17 @@ impl Streams {
         live.fold(self.session.outstanding_of_released(), Ord::max)
     }
 
+    /// Whether an end without a close can lose output. True without a look if there are more than `max_streams`.
+    pub(in crate::connection) fn may_have_undelivered(&self, max_streams: usize) -> bool {
+        let is_outstanding = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
+            Purpose::Untracked => false,
+            purpose => entry.finish_when_agreed || self.session.outstanding(id, purpose) != Outstanding::Nothing,
+        };
+        self.session.stream_count() > max_streams
+            || self.entries.iter().any(|(id, entry)| is_outstanding(*id, entry))
+            || self.session.outstanding_of_released() != Outstanding::Nothing
+    }
+
     /// The state of the responses on streams that stay open. Looks at every stream.
     pub(in crate::connection) fn outstanding_responses(&self) -> Outstanding {
         let streams = self.entries.iter().filter(|(_, entry)| entry.carries_responses);

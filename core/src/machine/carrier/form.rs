@@ -65,6 +65,11 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
     /// Measures the output that a closing machine has yet to deliver. It is 0 at the end, and falls with progress.
     fn backlog(&self, machine: &M) -> usize;
 
+    /// See [`Carrier::has_undelivered`](super::Carrier::has_undelivered).
+    fn has_undelivered(&self, machine: &M) -> bool {
+        self.backlog(machine) > 0
+    }
+
     /// Lowers the machine's limits, and returns the most heap that it can then use. `None` if that is not known.
     fn bound_heap(&mut self, _: &mut M, _: Scale) -> Option<usize> {
         None

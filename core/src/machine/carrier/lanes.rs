@@ -168,6 +168,10 @@ impl<M: Machine> Form<M> for Lanes {
         of_lanes.fold(self.greeting_until.is_some().into(), usize::saturating_add)
     }
 
+    fn has_undelivered(&self, machine: &M) -> bool {
+        self.backlog(machine) > 0 || machine.backlog(None) > 0
+    }
+
     fn is_flushed(&self) -> bool {
         self.lanes.iter().flatten().all(Lane::is_flushed)
     }

@@ -301,6 +301,11 @@ impl<M: Protocol> Carrier<M> {
         }
     }
 
+    /// Whether the machine holds data of the application that a stop would lose. It need not be closed.
+    pub(crate) fn has_undelivered(&self) -> bool {
+        !self.shared.is_stopped && self.form.has_undelivered(&self.machine)
+    }
+
     /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.
     ///
     /// Open requests and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a

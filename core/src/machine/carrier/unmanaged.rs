@@ -61,6 +61,11 @@ pub(crate) trait Unmanaged: Protocol {
     /// Measures what a closed machine has yet to deliver. A shutdown waits until it is 0, and takes a fall for progress.
     fn backlog(&self) -> usize;
 
+    /// Whether the machine holds data of the application that a stop would lose. It need not be closed.
+    fn has_undelivered(&self) -> bool {
+        self.backlog() > 0
+    }
+
     /// Gives up all streams of a closed machine.
     fn release_all(&mut self, io: &mut Io<'_>);
 
@@ -291,6 +296,10 @@ impl<M: Unmanaged> Form<M> for Forwarder {
 
     fn backlog(&self, machine: &M) -> usize {
         machine.backlog()
+    }
+
+    fn has_undelivered(&self, machine: &M) -> bool {
+        machine.has_undelivered()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
