@@ -4,6 +4,7 @@ import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
 import { report, SeptaError } from './errors.js'
 import { listen, type NodeEvents } from './events.js'
+import { watchExit } from './exit.js'
 import type { WasmSource } from './load.js'
 import { pace } from './pace.js'
 import { Peers } from './peers.js'
@@ -84,6 +85,7 @@ export class Node {
       wasm.call('serve', [protocol])
     }
     wasm.call('start', [])
+    watchExit(this.#driver)
     // By a timer, so that the caller can add its listeners before the first event.
     this.#driver.setTimer(0)
   }

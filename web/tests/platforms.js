@@ -9,10 +9,14 @@ import { page } from './pages.js'
 const echoServer = async () => (await program('listen', '--echo', '/echo')).address
 
 /** @param {string} script */
-async function runInNode(script) {
+function outputOfNode(script) {
   const args = [...('WebSocket' in globalThis ? [] : ['--experimental-websocket']), '--input-type=module', '-e', script]
-  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 })
-  return stdout
+  return promisify(execFile)(process.execPath, ['--no-warnings', ...args], { timeout: 60_000 })
+}
+
+/** @param {string} script */
+async function runInNode(script) {
+  return (await outputOfNode(script)).stdout
 }
 
 test('a Worker runs a node', async () => {
@@ -44,6 +48,26 @@ test('Node.js runs the README, a long echo and a failed dial, and then exits', a
     console.log(await echo(second, '${address}', 4e6), await failure(() => second.dial('127.0.0.1:4001')))
     await second.close()`
   assert.match(await runInNode(script), /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
+})
+
+test('Node.js warns at an exit without a close only if data is unconfirmed', async () => {
+  const address = await echoServer()
+  /** @param {string} ending */
+  const warningOf = async (ending) => {
+    const script = `
+      import { createNode } from 'septa'
+      import { echo } from '${import.meta.resolve('./tools.js')}'
+      const node = await createNode()
+      await echo(node, '${address}', 100)
+      const writer = (await node.openStream('${address}', '/echo')).writable.getWriter()
+      ${ending}
+      process.exit()`
+    return (await outputOfNode(script)).stderr
+  }
+  assert.equal(await warningOf(''), '')
+  assert.equal(await warningOf(`await writer.write('hi'); await writer.close(); await node.close()`), '')
+  assert.match(await warningOf(`await writer.write('hi')`), /^septa: await node.close.*written data.*\n$/)
+  assert.match(await warningOf(`await node.channel('chat').send('${address}', 'hi'); node.close()`), /^septa: .*chat/)
 })
 
 test('the small build has streams, and names what it lacks', async () => {
