@@ -91,6 +91,8 @@ fn c_function(rust: &str) -> Option<String> {
 
 fn exported(rust: &str) -> BTreeSet<String> {
     let rust = rust.replace("#[cfg(feature = \"test-panic\")]\n#[unsafe(no_mangle)]", "");
+    // The exit handler has a section, but no symbol.
+    let rust = rust.replace("#[unsafe(link_section = \".fini_array.00101\")]", "");
     let between = |start, end| rust.split(start).skip(1).map(move |rest: &str| rest.split_once::<char>(end).unwrap().0);
     let mut items = vec!["typedef struct septa_host septa_host".to_owned()];
     // Every attribute that exports a symbol is an unsafe one.
