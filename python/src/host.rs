@@ -194,11 +194,6 @@ impl Host {
         self.timed(|host, now| host.is_handler_busy(now, stream, awaits_input))
     }
 
-    /// Return whether the handler of a stream has read a part of a call, and has neither answered it nor read its end.
-    fn _is_reading_call(&self, stream: u64) -> PyResult<bool> {
-        self.with(|host, _| Ok(host.with_stream(stream, |mut stream| Ok(stream.is_reading_call())).unwrap_or(false)))
-    }
-
     /// Return the current metrics in the text format of Prometheus.
     fn metrics(&self) -> PyResult<String> {
         self.timed(septa_capi::Host::metrics)

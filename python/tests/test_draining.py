@@ -144,7 +144,7 @@ async def test_a_grace_covers_a_handler_that_has_outlived_its_stream(
     assert ("longer `grace`" in caplog.text) != is_in_time
 
 
-def test_a_grace_waits_for_an_upload_that_pauses_and_reports_one_that_stops() -> None:
+def test_a_grace_waits_for_the_reader_of_a_finished_stream_until_its_peer_is_idle() -> None:
     async def program(_: Context) -> None:
         received = bytearray()
 
@@ -153,16 +153,14 @@ def test_a_grace_waits_for_an_upload_that_pauses_and_reports_one_that_stops() ->
             async for chunk in stream:
                 received.extend(chunk)
 
-        events: list[septa.events.PeerEvent] = []
-        async with septa.Node(serve={PROTOCOL: store}, on_event=events.append) as server, septa.Node() as node:
+        async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node() as node:
             stream = await node.open(server.addresses[0], PROTOCOL)
             closing = asyncio.create_task(server.aclose(grace=300))
-            for _part in range(3):
+            for _second in range(5):
                 await stream.write(b"x")
-                await asyncio.sleep(5)
-            await asyncio.wait_for(closing, 30)
-        assert received == b"xxx"
-        assert any(isinstance(event, septa.events.Dropped) for event in events)
+                await asyncio.sleep(1)
+            await asyncio.wait_for(closing, 10)
+        assert received == b"xxxxx"
 
     Test().faults([]).client("program", program).check(range(1, 2))
 
@@ -221,11 +219,6 @@ async def _read_lines(stream: septa.Stream, _: septa.Node) -> None:
         pass
 
 
-async def _echo_lines(stream: septa.Stream, _: septa.Node) -> None:
-    while line := await stream.readline():
-        await stream.write(line)
-
-
 async def _wait_for_the_end(stream: septa.Stream, node: septa.Node) -> None:
     await stream.readline()
     await node.shutting_down()
@@ -239,8 +232,7 @@ async def _wait_for_the_end(stream: septa.Stream, node: septa.Node) -> None:
         (_download, False),
         (_write_and_read, False),
         (_upload, False),
-        (_read_lines, False),
-        (_echo_lines, True),
+        (_read_lines, True),
         (_wait_for_the_end, True),
     ],
 )

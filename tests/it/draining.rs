@@ -104,53 +104,6 @@ fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
 }
 
 #[test]
-fn an_upload_that_pauses_is_awaited_or_reported() {
-    // It hides errors, so that only the node can report the cut.
-    async fn store(mut stream: Stream) {
-        if let Ok(upload) = stream.read_all(100).await {
-            let _ = stream.send(&upload).await.and_then(|()| stream.finish());
-        }
-    }
-
-    async fn check(cx: Context, server: Node, is_served: bool, pause: u32, deadline: u32) -> septa::Result<()> {
-        if is_served {
-            server.serve("/upload/1", |_peer, stream| async {
-                store(stream).await;
-                Ok(())
-            })?;
-        } else {
-            let mut incoming = server.accept(ProtocolId::from_static("/upload/1"))?.with_draining();
-            cx.spawn(async move {
-                store(incoming.next().await.unwrap().stream).await;
-                Ok(())
-            });
-        }
-        let mut stream = cx.node().open(server.peer_id(), "/upload/1").await?;
-        stream.send(b"first").await?;
-        cx.sleep(SECOND).await;
-
-        let upload = async {
-            cx.sleep(pause * SECOND).await;
-            stream.send(b"second").await.and_then(|()| stream.finish()).is_ok() && stream.read_all(100).await.is_ok()
-        };
-        let shutdown = cx.timeout(32 * SECOND, server.shutdown_checked(deadline * SECOND));
-        let (is_stored, shutdown) = tokio::join!(upload, shutdown);
-        assert_eq!([is_stored, shutdown?.is_ok()], [pause < deadline.min(30); 2]);
-        Ok(())
-    }
-
-    for transports in [&[Transport::Tcp], &[Transport::Quic]] {
-        let base = || Test::new().listen_on(transports);
-        with_server_in(base(), |cx, server| check(cx, server, true, 20, 60));
-        with_server_in(base(), |cx, server| check(cx, server, true, 20, 10));
-        with_server_in(base(), |cx, server| check(cx, server, true, 40, 3600));
-    }
-    with_server(|cx, server| check(cx, server, false, 20, 60));
-    with_server(|cx, server| check(cx, server, false, 20, 10));
-    with_server(|cx, server| check(cx, server, false, 40, 3600));
-}
-
-#[test]
 fn a_shutdown_waits_for_a_download_whose_handler_also_reads() {
     with_server(|cx, server| async move {
         let clock = cx.clone();

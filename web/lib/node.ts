@@ -175,8 +175,7 @@ export class Node {
   /**
    * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
    *
-   * First it refuses new requests and streams, and waits for the running handlers of requests. Only with a `timeout`
-   * does it wait for the streams of peers. One that it cuts off in the middle of a call counts as lost data.
+   * First it refuses new requests and streams, and waits for the running handlers of requests.
    * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
    * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
    */

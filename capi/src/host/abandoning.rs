@@ -26,7 +26,7 @@ impl Host {
         running.own_sockets.close();
         let now = running.now.as_nanos();
 
-        // Without a deadline first, or an idle stream that was just used would count as work that is cut off.
+        // Without a deadline first, or each open stream of a peer would count as work that is cut off.
         self.shutdown(now)?;
         self.shutdown_within(now, Duration::ZERO)?;
 

@@ -104,14 +104,7 @@ impl Connection {
     #[doc(hidden)]
     pub fn busy_until(&mut self, now: Instant, is_work: &dyn Fn(StreamId, &ProtocolId) -> bool) -> Instant {
         let Phase::Open(streams) = &mut self.phase else { return Instant::EPOCH };
-        streams.inbound_work(now, self.role, is_work).busy_until
-    }
-
-    /// Whether a close now cuts off a call on an inbound stream that `is_work` selects, so that it must be reported.
-    #[doc(hidden)]
-    pub fn has_call(&mut self, now: Instant, is_work: &dyn Fn(StreamId, &ProtocolId) -> bool) -> bool {
-        let Phase::Open(streams) = &mut self.phase else { return false };
-        streams.inbound_work(now, self.role, is_work).has_call
+        streams.inbound_busy_until(now, self.role, is_work)
     }
 
     /// Checks whether the streams of a retiring connection still carry data, and drains it if they do not.

@@ -182,12 +182,6 @@ impl Stream<'_> {
         self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
-    /// Whether the handler of this stream has read a part of a call, and has neither answered it nor read its end.
-    #[doc(hidden)]
-    pub fn is_reading_call(&mut self) -> bool {
-        self.connection.any_streams().is_some_and(|streams| streams.is_reading_call(self.id))
-    }
-
     /// Sets whether the owner of a stream recovers by itself if the next writes are lost. If so, that is not reported.
     #[doc(hidden)]
     pub fn set_best_effort(&mut self, is_best_effort: bool) {

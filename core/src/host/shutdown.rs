@@ -4,8 +4,7 @@ use core::time::Duration;
 
 use super::{Event, Host, Output};
 use crate::{
-    Connection, ConnectionId, Instant, ProtocolId,
-    connection::StreamId,
+    ConnectionId, Instant, ProtocolId,
     node::{self, Shutdown, Stage, Undelivered, UndeliveredCause},
     protocol::perf,
     services,
@@ -25,8 +24,6 @@ pub(super) struct Ending {
     idle_at: Option<Instant>,
     /// Whether the application has yet to ask for the stages after [`Stage::Draining`].
     is_held: bool,
-    /// Whether a binding has [drained](Host::drain) the host. It knows the handlers, and reports those that it cuts off.
-    is_drained: bool,
 }
 
 impl Host {
@@ -36,19 +33,15 @@ impl Host {
     /// can no longer dial or send. Each wait ends after 10 s without progress, and the connections then
     /// [close](crate::Connection::close) within their own limits. [`Undelivered`](node::Event::Undelivered)
     /// reports the rest. [`Event::ShutDown`] follows once the last socket is closed.
-    ///
-    /// It does not wait for the streams that peers have opened. It reports an unfinished one, unless that is between
-    /// two calls: the application awaits input, and has read no data since its last write.
     pub fn shutdown(&mut self, now: Instant) {
         self.begin_shutdown(now, None, false);
     }
 
     /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not there is progress.
     ///
-    /// It also waits until the application has finished or released the streams that peers have opened. One that is
-    /// between two calls is closed after a pause of 2 s. One whose input pauses for 30 s in a call is reported.
-    ///
-    /// At the deadline it reports what is left, and cuts off the connections. Of several calls, the earliest deadline counts.
+    /// It also waits until the application has finished or released the streams that peers have opened, except those on
+    /// which it has awaited input for 2 s. At the deadline it reports what is left, and cuts off the connections. Of
+    /// several calls, the earliest deadline counts.
     ///
     /// It ends sooner if a peer has received the messages of a channel, but its application takes none. To wait for
     /// such a reader, flush the channel first.
@@ -157,7 +150,6 @@ impl Host {
         ending.stages.begin(deadline.map(|deadline| self.now.saturating_add(deadline)), &mut self.node);
         ending.cut_at = ending.stages.deadline();
         ending.is_held = is_held;
-        ending.is_drained |= is_held;
         self.has_backlog = true;
         self.drain_machines();
 
@@ -198,29 +190,19 @@ impl Host {
     fn busy_until(&mut self, id: ConnectionId) -> Option<Instant> {
         // Without a deadline, a stream that the application has forgotten would always delay the end.
         self.ending.as_ref().filter(|ending| ending.is_held || ending.stages.deadline().is_some())?;
-        let until = self.ask_about_streams(id, Connection::busy_until)?;
-        (until > self.now).then_some(until)
-    }
-
-    /// Calls a method of a connection with a filter that selects the application's streams.
-    fn ask_about_streams<T>(
-        &mut self,
-        id: ConnectionId,
-        ask: impl FnOnce(&mut Connection, Instant, &dyn Fn(StreamId, &ProtocolId) -> bool) -> T,
-    ) -> Option<T> {
         self.builtins.as_ref()?;
+
         let is_work = |_, protocol: &ProtocolId| {
             let is_built_in = services::PROTOCOLS.contains(protocol) || *protocol == perf::PROTOCOL;
             !is_built_in && !self.machines.as_ref().is_some_and(|machines| machines.serves(protocol))
         };
-        Some(ask(&mut self.slots.get_mut(id)?.connection, self.now, &is_work))
+        let until = self.slots.get_mut(id)?.connection.busy_until(self.now, &is_work);
+        (until > self.now).then_some(until)
     }
 
     fn report_busy_streams(&mut self) {
-        let is_drained = self.ending.as_ref().is_some_and(|ending| ending.is_drained);
         for id in self.slots.connections() {
-            let has_call = !is_drained && self.ask_about_streams(id, Connection::has_call) == Some(true);
-            if has_call || self.busy_until(id).is_some() {
+            if self.busy_until(id).is_some() {
                 let peer = self.connection_ref(id).and_then(|connection| connection.peer());
                 let report = Undelivered::new(peer, None, 0, UndeliveredCause::InUse);
                 self.push(Output::Event(Event::Node(node::Event::Undelivered(report))));

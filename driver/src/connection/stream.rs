@@ -504,11 +504,6 @@ impl Loan {
         })
     }
 
-    /// Whether the borrower has read a part of a call, and has neither answered it nor read its end.
-    pub(crate) fn is_reading_call(&self) -> bool {
-        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_reading_call()))
-    }
-
     /// Makes a shutdown wait for the stream if it outlives the borrower, which has ended.
     pub(crate) fn count_rest_as_work(&self) {
         if self.returned.get().is_none() {

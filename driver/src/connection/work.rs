@@ -68,16 +68,10 @@ impl Inner {
         let ids = self.streams.keys().copied();
         let unread: BTreeSet<_> = ids.filter(|id| !self.broken && self.core.stream(*id).has_unread_input()).collect();
 
-        let counts = |id, stream: &StreamState| {
+        self.has_busy_stream(now, |id, stream| {
             let has_input_left = stream.user.is_some() && unread.contains(&id);
             stream.can_end(now, callers) || stream.is_unused() || has_input_left
-        };
-        self.has_busy_stream(now, counts) || self.has_call(now, counts)
-    }
-
-    fn has_call(&mut self, now: Instant, counts: impl Fn(StreamId, &StreamState) -> bool) -> bool {
-        let is_work = |id| self.streams.get(&id).is_some_and(|stream| counts(id, stream));
-        !self.broken && self.core.has_call(now, &|id, _| is_work(id))
+        })
     }
 
     fn has_busy_stream(&mut self, now: Instant, counts: impl Fn(StreamId, &StreamState) -> bool) -> bool {

@@ -282,9 +282,9 @@ impl Node {
     /// Peers that support identify push are notified.
     ///
     /// A [shutdown](Self::shutdown) refuses new streams. It waits until other tasks have finished or dropped their streams,
-    /// and treats pauses of their input as for [`serve`](Self::serve). A stream belongs to the task that has last
-    /// accepted, read or written it. If the task that shuts down has accepted it, another has 3 s from then to begin
-    /// using it; otherwise it is cut off and reported. To have the streams of every task awaited, call
+    /// except those on which they have awaited input for 2 s. A stream belongs to the task that has last accepted, read
+    /// or written it. If the task that shuts down has accepted it, another has 3 s from then to begin using it;
+    /// otherwise it is cut off and reported. To have the streams of every task awaited, call
     /// [`with_draining`](IncomingStreams::with_draining).
     ///
     /// # Errors

@@ -65,9 +65,8 @@ impl Node {
     /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
     /// are reset, or wait if they use QUIC. For other limits, or to stop serving, use [`accept`](Self::accept).
     ///
-    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, and reports those that it cuts off. It
-    /// waits only 2 s for the next input of an idle handler, which has read no data since its last write. It waits 30 s
-    /// for that of any other. So end the reader of a one-way feed at [`shutting_down`](Self::shutting_down).
+    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that read a stream
+    /// which has carried nothing for 2 s. A handler learns of it from [`shutting_down`](Self::shutting_down).
     ///
     /// # Errors
     /// The name is invalid, the protocol is already served, or the node was shut down.
@@ -170,10 +169,8 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
             let stage = shutdown.stage();
             if let Poll::Ready(outcome) = handler.as_mut().poll(cx) {
                 loan.count_rest_as_work();
-                // A handler that ends because the shutdown has cut its connection was cancelled, too. One that hides
-                // the error of its read has still missed the rest of the call.
-                let is_cut =
-                    stage >= Stage::Closing && ((work.is_some() && outcome.is_err()) || loan.is_reading_call());
+                // A handler that fails because the deadline has cut its connection was cancelled, too.
+                let is_cut = stage >= Stage::Closing && work.is_some() && outcome.is_err();
                 return Poll::Ready(Some(outcome).filter(|_| !is_cut));
             }
 

@@ -98,7 +98,7 @@ class Driver:
 
     def cut_off(self) -> Iterator[Dropped]:
         """Stop the host at once, and yield its losses. This needs no event loop."""
-        # Without a deadline first, or an idle stream that was just used would count as lost data.
+        # Without a deadline first, or the open stream of each cancelled handler would count as lost data.
         self.host.shutdown()
         self.host.shutdown(0)
         while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):

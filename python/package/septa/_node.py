@@ -347,13 +347,13 @@ class Node:
         """Stop the node, as the end of `async with` does.
 
         New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
-        the running handlers go on and can use the whole node, also those whose stream has ended. A handler that has
-        read no data since its last write is idle, and gets 2 seconds for its next input. Any other gets 30 seconds.
+        the running handlers go on and can use the whole node, also those whose stream has ended. This does not wait for
+        a handler that is reading a stream which has carried nothing for 2 seconds.
 
         Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
         have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
         cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`. So are
-        cancelled handlers, except those of streams that are idle or wait for `shutting_down`.
+        cancelled handlers, except those of streams that only wait for new input or for `shutting_down`.
 
         A stream of `open` that another running task is writing is not finished. The peer gets an error after its data.
 
@@ -482,7 +482,7 @@ class Node:
             self._handle(events.Dropped(0, None, reason, requests))
 
     def _has_working_stream_handler(self) -> bool:
-        """Return whether a stream's handler waits for something other than a new call or the end of the node."""
+        """Return whether a stream's handler waits for something other than new input or the end of the node."""
         awaiting_end = self._draining_tasks | self._tasks_awaiting_shutdown
         for task, stream in self._handlers.tasks.items():
             # A handler can also close the node from a task of its own, as in a TaskGroup.

@@ -352,10 +352,9 @@ class Stream:
         return self._host._is_handler_busy(self._handle, self._awaits_input())
 
     def _is_idle(self) -> bool:
-        """Return whether the handler waits for the first byte of its next call, and is not writing beside that."""
-        is_in_call = bool(self._buffer) or self._host._is_reading_call(self._handle)
+        """Return whether a read is waiting for its first byte, and the handler is not writing beside it."""
         is_writing = self._has_written_during_read and self._is_handler_busy()
-        return self._awaits_input() and not is_in_call and not is_writing
+        return self._awaits_input() and not self._buffer and not is_writing
 
     def _awaits_input(self) -> bool:
         return self._handle in self._driver.readers and not self._waiting_writes

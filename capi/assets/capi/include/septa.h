@@ -315,16 +315,13 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
  * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
  * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
  * First it refuses new requests and streams, and waits for your answers to the requests that you have received.
- * It does not wait for the streams that peers have opened. It reports an unfinished one unless that is idle: you await
- * input, and have read no data since your last write.
  * No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
  * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown(septa_host *host, uint64_t now);
 
 /* Works like septa_shutdown, but waits for up to `ms` milliseconds, whether or not data makes progress. It can follow
  * septa_shutdown. Of several calls, the earliest deadline counts. It also waits until you have finished or closed the
- * streams that peers have opened. It closes an idle one after a pause of 2 seconds, and reports any other whose input
- * pauses for 30 seconds. */
+ * streams that peers have opened, except those on which you have awaited input for 2 seconds. */
 int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
 
 /* ---- Sockets that the library keeps. Only on Unix. ---- */

@@ -11,22 +11,11 @@ use crate::{
         event::Wake,
         mux::Mux,
     },
-    yamux::{Outstanding, Purpose, ReadError, StreamId, WriteError},
+    yamux::{Outstanding, Purpose, StreamId, WriteError},
 };
 
-/// How long a stream between two calls can carry nothing before it is idle. Stops idle peers from delaying a shutdown.
+/// How long a stream can carry nothing before it counts as idle. Stops idle peers from delaying a shutdown.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// How long a shutdown waits for more input of a call, before it reports the call as cut off. A one-way feed looks like
-/// an upload that has paused, and must not use up a long deadline.
-const MAX_PAUSE_IN_CALL: Duration = Duration::from_secs(30);
-
-/// What the streams that peers have opened mean for a shutdown.
-pub(in crate::connection) struct InboundWork {
-    /// Until when the shutdown waits for them, unless more input comes.
-    pub(in crate::connection) busy_until: Instant,
-    /// Whether one is in the middle of a call, however long that has paused.
-    pub(in crate::connection) has_call: bool,
-}
 
 impl Entry {
     /// Counts a write as work, although a read is pending. Writes are not told the time, so it is filled in later.
@@ -40,12 +29,7 @@ impl Entry {
     fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
         // The peer's time runs only while the application waits for it.
         self.active_at = if awaits_input { self.active_at.min(now) } else { Instant::NEVER };
-        self.active_at.saturating_add(if self.is_in_call() { MAX_PAUSE_IN_CALL } else { MAX_PAUSE })
-    }
-
-    /// Whether the application has read input that it has not answered.
-    fn is_in_call(&self) -> bool {
-        self.has_response
+        self.active_at.saturating_add(MAX_PAUSE)
     }
 }
 
@@ -66,20 +50,14 @@ impl Streams {
         self.entries.get_mut(&id).map_or(Instant::NEVER, |entry| entry.busy_until(now, awaits_input))
     }
 
-    /// Whether the application has read a part of a call, and has neither answered it nor read its end.
-    pub(in crate::connection) fn is_reading_call(&mut self, id: StreamId) -> bool {
-        self.entries.get(&id).is_some_and(|entry| entry.is_in_call())
-            && matches!(self.session.peek(id), Ok([_, ..]) | Err(ReadError::Blocked))
-    }
-
-    /// Sums up the unfinished inbound streams that `is_work` selects.
-    pub(in crate::connection) fn inbound_work(
+    /// Returns the latest such time of the unfinished inbound streams that `is_work` selects.
+    pub(in crate::connection) fn inbound_busy_until(
         &mut self,
         now: Instant,
         role: Role,
         is_work: &dyn Fn(StreamId, &ProtocolId) -> bool,
-    ) -> InboundWork {
-        let mut work = InboundWork { busy_until: Instant::EPOCH, has_call: false };
+    ) -> Instant {
+        let mut latest = Instant::EPOCH;
         for (id, entry) in &mut self.entries {
             let EntryState::Agreed(protocol) = &entry.state else { continue };
             let is_inbound = id.is_dialer_initiated() != (role == Role::Dialer);
@@ -90,10 +68,9 @@ impl Streams {
 
             let awaits_input =
                 is_blocked(entry.readable) && !is_blocked(entry.writable) && self.session.is_receiving(*id);
-            work.busy_until = work.busy_until.max(entry.busy_until(now, awaits_input));
-            work.has_call |= !awaits_input || entry.is_in_call();
+            latest = latest.max(entry.busy_until(now, awaits_input));
         }
-        work
+        latest
     }
 
     /// Whether an outbound stream has failed before the peer's application could see it.

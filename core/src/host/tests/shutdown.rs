@@ -132,67 +132,18 @@ fn with_upload() -> (Net, StreamId, StreamId) {
     (net, near, far)
 }
 
-/// Sends a byte, which the first host reads.
-fn send_part(net: &mut Net, near: StreamId, far: StreamId) {
-    net.hosts[1].write(far, "x").unwrap();
-    net.wait(SECOND);
-    assert_eq!(net.hosts[0].read_available(near, &mut Vec::new()), Ok(false));
-}
-
-fn has_cut_a_stream(net: &Net) -> bool {
-    net.events[0].iter().any(|event| match event {
-        Event::Node(node::Event::Undelivered(report)) => report.cause == UndeliveredCause::InUse,
-        _ => false,
-    })
-}
-
 #[test]
-fn a_shutdown_waits_for_an_upload_that_pauses_until_it_is_answered() {
+fn a_shutdown_waits_for_a_stream_until_its_peer_pauses() {
     let (mut net, near, far) = with_upload();
-    net.hosts[0].shutdown_within(net.now, 600 * SECOND);
-    for _ in 0..3 {
-        send_part(&mut net, near, far);
-        assert!(!ends_within(&mut net, 25 * SECOND));
+    net.hosts[0].shutdown_within(net.now, 60 * SECOND);
+    let mut upload = Vec::new();
+    for _ in 0..20 {
+        net.hosts[1].write(far, "x").unwrap();
+        net.wait(SECOND);
+        assert_eq!(net.hosts[0].read_available(near, &mut upload), Ok(false));
     }
-
-    net.hosts[0].write(near, "done").unwrap();
+    assert_eq!(upload.len(), 20);
     assert!(ends_within(&mut net, 3 * SECOND));
-    assert!(!has_cut_a_stream(&net));
-}
-
-#[test]
-fn an_upload_that_never_goes_on_is_reported_and_does_not_hang_a_shutdown() {
-    for (deadline, end) in [(10 * SECOND, 11 * SECOND), (Duration::MAX, 31 * SECOND)] {
-        let (mut net, near, far) = with_upload();
-        send_part(&mut net, near, far);
-        net.hosts[0].shutdown_within(net.now, deadline);
-        assert!(ends_within(&mut net, end));
-        assert!(has_cut_a_stream(&net));
-    }
-}
-
-#[test]
-fn a_shutdown_without_a_deadline_reports_a_stream_unless_it_is_between_calls() {
-    for (has_request, has_response, is_request_whole) in
-        [(false, false, false), (true, false, false), (true, false, true), (true, true, false), (true, true, true)]
-    {
-        let (mut net, near, far) = with_upload();
-        if has_request {
-            send_part(&mut net, near, far);
-        }
-        if is_request_whole {
-            net.hosts[1].stream(far).unwrap().finish().unwrap();
-            net.wait(SECOND);
-            assert_eq!(net.hosts[0].read_available(near, &mut Vec::new()), Ok(true));
-        }
-        if has_response {
-            net.hosts[0].write(near, "part").unwrap();
-        }
-
-        net.hosts[0].shutdown(net.now);
-        assert!(ends_within(&mut net, SECOND));
-        assert_eq!(has_cut_a_stream(&net), is_request_whole || has_request != has_response);
-    }
 }
 
 #[test]
