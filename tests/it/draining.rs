@@ -104,6 +104,55 @@ fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
 }
 
 #[test]
+fn with_draining_an_upload_that_pauses_is_awaited_or_reported() {
+    async fn check(cx: Context, server: Node, deadline: Duration) -> septa::Result<()> {
+        const PAUSE: Duration = Duration::from_secs(20);
+        let mut incoming = server.accept(ProtocolId::from_static("/upload/1"))?.with_draining();
+        cx.spawn(async move {
+            let mut stream = incoming.next().await.unwrap().stream;
+            // It hides errors, so that only the node can report the cut.
+            if let Ok(upload) = stream.read_all(100).await {
+                let _ = stream.send(&upload).await.and_then(|()| stream.finish());
+            }
+            Ok(())
+        });
+        let mut stream = cx.node().open(server.peer_id(), "/upload/1").await?;
+        stream.send(b"first").await?;
+        cx.sleep(SECOND).await;
+
+        let upload = async {
+            cx.sleep(PAUSE).await;
+            stream.send(b"second").await.and_then(|()| stream.finish()).is_ok() && stream.read_all(100).await.is_ok()
+        };
+        let (is_stored, shutdown) = tokio::join!(upload, server.shutdown_checked(deadline));
+        assert_eq!([is_stored, shutdown.is_ok()], [PAUSE < deadline; 2]);
+        Ok(())
+    }
+
+    for transports in [&[Transport::Tcp], &[Transport::Quic]] {
+        with_server_in(Test::new().listen_on(transports), |cx, server| check(cx, server, 60 * SECOND));
+        with_server_in(Test::new().listen_on(transports), |cx, server| check(cx, server, 10 * SECOND));
+    }
+}
+
+/// The fourth release has promised this.
+#[test]
+fn a_quiet_feed_neither_delays_nor_fails_a_shutdown() {
+    with_server(|cx, server| async move {
+        server.serve("/feed/1", |_peer, mut stream| async move {
+            stream.read_all(100).await?;
+            Ok(())
+        })?;
+        let mut stream = cx.node().open(server.peer_id(), "/feed/1").await?;
+        stream.send(b"first").await?;
+        cx.sleep(SECOND).await;
+
+        cx.timeout(3 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
+        Ok(())
+    });
+}
+
+#[test]
 fn a_shutdown_waits_for_a_download_whose_handler_also_reads() {
     with_server(|cx, server| async move {
         let clock = cx.clone();

@@ -182,6 +182,14 @@ impl Stream<'_> {
         self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
+    /// Makes a shutdown wait for this stream while it has unanswered input, however long the peer pauses.
+    #[doc(hidden)]
+    pub fn set_drained(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.is_drained = true;
+        }
+    }
+
     /// Sets whether the owner of a stream recovers by itself if the next writes are lost. If so, that is not reported.
     #[doc(hidden)]
     pub fn set_best_effort(&mut self, is_best_effort: bool) {

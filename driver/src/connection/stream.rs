@@ -78,7 +78,12 @@ impl Stream {
     /// Makes a shutdown wait for the task that uses the stream.
     pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
         let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
-        self.shared.with_lock(|inner| inner.stream_state(self.id).user.replace(Box::new(user)));
+        self.shared.with_lock(|inner| {
+            if is_drained && let Ok(core) = inner.core() {
+                core.stream(self.id).set_drained();
+            }
+            inner.stream_state(self.id).user.replace(Box::new(user))
+        });
         self.user = Some(AtomicUsize::new(0));
     }
 

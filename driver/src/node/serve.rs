@@ -66,7 +66,8 @@ impl Node {
     /// are reset, or wait if they use QUIC. For other limits, or to stop serving, use [`accept`](Self::accept).
     ///
     /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that read a stream
-    /// which has carried nothing for 2 s. A handler learns of it from [`shutting_down`](Self::shutting_down).
+    /// which has carried nothing for 2 s. A handler learns of it from [`shutting_down`](Self::shutting_down). For uploads
+    /// that can pause for longer, accept the streams [`with_draining`](super::IncomingStreams::with_draining).
     ///
     /// # Errors
     /// The name is invalid, the protocol is already served, or the node was shut down.

@@ -61,6 +61,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) has_buffered_input: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_response: bool,
+    /// Whether a shutdown waits through the pauses of input that the application has not answered.
+    pub(in crate::connection) is_drained: bool,
     /// Whether a read has found no data since the application finished its half.
     pub(in crate::connection) awaits_response: bool,
     /// Whether each write is a whole response, whose loss counts although the stream is unfinished.
@@ -108,6 +110,7 @@ impl Entry {
             is_input_excused: false,
             has_buffered_input: false,
             has_response: false,
+            is_drained: false,
             awaits_response: false,
             carries_responses: false,
             is_read_blocked: false,

@@ -27,8 +27,10 @@ impl Entry {
     }
 
     fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
+        // A quiet one-way feed looks like an upload that has paused, so only the application can tell them apart.
+        let is_paused_call = self.is_drained && self.has_response;
         // The peer's time runs only while the application waits for it.
-        self.active_at = if awaits_input { self.active_at.min(now) } else { Instant::NEVER };
+        self.active_at = if awaits_input && !is_paused_call { self.active_at.min(now) } else { Instant::NEVER };
         self.active_at.saturating_add(MAX_PAUSE)
     }
 }
