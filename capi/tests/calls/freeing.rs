@@ -180,7 +180,8 @@ fn a_flushed_message_is_no_loss() {
 fn a_response_is_a_loss() {
     // SAFETY: all pointers are to live values, zeroes are a valid message, and the buffers have their lengths.
     warns(&[], |hosts| unsafe {
-        let (mut client, mut server) = (0, 0);
+        let mut client = 0;
+        let mut server = 0;
         assert_eq!(septa_requests(hosts.near, 0, c"jobs".as_ptr(), &mut client), SEPTA_OK);
         assert_eq!(septa_requests(hosts.far, 0, c"jobs".as_ptr(), &mut server), SEPTA_OK);
         let peer = hosts.far_id.as_ptr();
