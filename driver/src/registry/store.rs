@@ -39,7 +39,8 @@ impl Store {
         let folder = root.map(|root| root.join("registries").join(owner.to_string()));
         let mut all = Vec::new();
         if let Some(folder) = &folder {
-            for entry in files.create_dir_all(folder).and_then(|()| files.children(folder)).map_err(at(folder))? {
+            files.create_synced_dir_all(folder).map_err(at(folder))?;
+            for entry in files.children(folder).map_err(at(folder))? {
                 let path = folder.join(entry.map_err(at(folder))?.name);
                 let is_named_by_key =
                     path.file_stem().is_some_and(|key| key.to_string_lossy().parse::<PeerId>().is_ok());

@@ -9,7 +9,7 @@ use std::{
 
 use septa_driver::runtime::FileWrite;
 
-pub use crate::disk::{Attributes, Handle, Kind, Metadata, NewNode, Target};
+pub use crate::disk::{Attributes, Handle, Kind, Metadata, MissingFolderSync, NewNode, Target};
 use crate::{blocking_files::current_file_system, disk::Tree, file_system::SimFileSystem};
 
 /// The time that a process has from the sync of a new file to that of its folder. The end of a run can come between them.
@@ -140,10 +140,10 @@ impl ProcessDisk {
         })
     }
 
-    /// Returns a file whose name is durable only because this disk, like ext4, syncs it with the file.
-    pub fn file_without_folder_sync(&self) -> Option<PathBuf> {
+    /// Looks for a synced file that a power loss can remove on other file systems.
+    pub fn missing_folder_sync(&self) -> Option<MissingFolderSync> {
         let before = self.0.host.clock.unix_time().saturating_sub(FOLDER_SYNC_GRACE);
-        self.0.access(|tree| Ok(tree.file_without_folder_sync(before))).ok()?
+        self.0.access(|tree| Ok(tree.missing_folder_sync(before))).ok()?
     }
 
     pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {

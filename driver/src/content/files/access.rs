@@ -185,6 +185,23 @@ impl Files {
         self.0.as_ref().map_or_else(|| long_path::create_dir_all(path), |files| files.create_dir_all(path))
     }
 
+    /// Works like [`create_dir_all`](Self::create_dir_all), and makes the new names durable.
+    pub(crate) fn create_synced_dir_all(&self, path: &Path) -> io::Result<()> {
+        let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !self.exists(folder);
+        let missing: Vec<_> = path.ancestors().take_while(is_missing).collect();
+        self.create_dir_all(path)?;
+        missing.into_iter().for_each(|folder| self.sync_name(folder));
+        Ok(())
+    }
+
+    /// Makes a new name durable. The simulated disk, like ext4, does that by itself when a file below it is synced.
+    pub(super) fn sync_name(&self, path: &Path) {
+        if self.0.is_none() {
+            // Some folders can be written, but not opened or synced.
+            let _ = self.sync_folder(disk::directory(path));
+        }
+    }
+
     /// Fails if the name is taken.
     pub(super) fn create_private_folder(&self, path: &Path) -> io::Result<()> {
         let Some(files) = &self.0 else { return system::create_private_folder(path) };

@@ -98,7 +98,7 @@ impl Staging {
             renaming: RwLock::default(),
             lock,
         };
-        name.map_or(Ok(()), |name| staging.volume.write_whole(&folder.join(NAME), &name)).map(|()| staging)
+        name.map_or(Ok(()), |name| staging.volume.write_first(&folder.join(NAME), &name)).map(|()| staging)
     }
 
     /// Creates a hidden folder if necessary, and locks it.

@@ -72,7 +72,7 @@ impl Store {
             VERSION => Ok(()),
             // The store is new, or its first start has crashed. That can leave zeros in place of unsynced bytes.
             start if start.len() <= VERSION.len() && start.iter().zip(VERSION).all(|(a, b)| a == b || *a == 0) => {
-                self.volume.write_whole(&path, VERSION)
+                self.volume.write_first(&path, VERSION)
             }
             _ => Err(ContentError::UnknownStore(path)),
         }

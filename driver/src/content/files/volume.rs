@@ -43,6 +43,14 @@ impl Volume {
         self.seal(path, bytes.len() as u64)
     }
 
+    /// Writes the first file of a new folder, and waits until it is on the disk with its name and that of the folder.
+    pub(super) fn write_first(&self, path: &Path, bytes: &[u8]) -> Result<()> {
+        self.write_whole(path, bytes)?;
+        self.files.sync_name(path);
+        self.files.sync_name(directory(path));
+        Ok(())
+    }
+
     pub(super) fn sync_folder(&self, path: &Path) -> Result<()> {
         self.change(path, |path| match self.files.sync_folder(path) {
             // Network shares and the shared folders of virtual machines cannot do it.
@@ -53,7 +61,7 @@ impl Volume {
 
     /// Creates a private folder and its parents. False if the name was taken.
     pub(super) fn create_private_folder(&self, path: &Path) -> Result<bool> {
-        self.change(directory(path), |parent| self.files.create_dir_all(parent))?;
+        self.change(directory(path), |parent| self.files.create_synced_dir_all(parent))?;
         self.change(path, |path| match self.files.create_private_folder(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
             result => result.map(|()| true),

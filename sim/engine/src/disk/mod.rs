@@ -21,7 +21,7 @@ pub use namespace::{Handle, Target};
 pub use node::{Attributes, Kind, Metadata, NewNode};
 use septa_core::Seed;
 pub(crate) use tree::Tree;
-pub use volume::DISK_SIZE;
+pub use volume::{DISK_SIZE, MissingFolderSync};
 
 use crate::{ids::HostId, plan::Fault, rng::LazyRng};
 

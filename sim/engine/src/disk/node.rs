@@ -29,6 +29,8 @@ pub(super) struct Node {
     pub(super) handles: Arc<()>,
     /// A sync of this node commits the journal up to this position.
     pub(super) journal_position: u64,
+    /// The position in the journal after its latest new name.
+    pub(super) linked_position: u64,
     /// The time of its first sync.
     pub(super) first_sync: Option<Duration>,
     /// The end of the journal at its last sync.
@@ -98,6 +100,7 @@ impl Node {
             references: 0,
             handles: Arc::default(),
             journal_position: 0,
+            linked_position: 0,
             first_sync: None,
             synced_position: 0,
         }

@@ -14,7 +14,7 @@ use super::{
     file::{Change, Tearing},
     namespace::{Handle, Place, Target},
     node::{Attributes, Content, FOLDER_MODE, Inode, Kind, Metadata, Name, NewNode},
-    volume::{Entry, Volume},
+    volume::{Entry, MissingFolderSync, Volume},
 };
 use crate::rng::LazyRng;
 
@@ -167,8 +167,8 @@ impl Tree {
         self.volume.sync_all();
     }
 
-    pub(crate) fn file_without_folder_sync(&self, before: Duration) -> Option<PathBuf> {
-        self.volume.file_without_folder_sync(before)
+    pub(crate) fn missing_folder_sync(&self, before: Duration) -> Option<MissingFolderSync> {
+        self.volume.missing_folder_sync(before)
     }
 
     pub(crate) fn create<'a>(&mut self, target: impl Into<Target<'a>>, new: NewNode) -> io::Result<Handle> {

@@ -50,6 +50,15 @@ pub(super) struct Entry {
     pub(super) replaced: Option<Inode>,
 }
 
+/// A synced file whose path is durable only because this disk, like ext4, syncs new names with the file.
+#[derive(Debug)]
+pub struct MissingFolderSync {
+    /// The synced file.
+    pub file: PathBuf,
+    /// The folder that was not synced after it got the file, or a parent of the file.
+    pub folder: PathBuf,
+}
+
 impl Volume {
     pub(super) fn new() -> Self {
         Self {
@@ -99,6 +108,7 @@ impl Volume {
         node.attributes.changed = self.now;
         if entry.from.is_none() {
             node.journal_position = position;
+            node.linked_position = position;
         }
         self.journal.push_back(entry);
         self.count_unsynced(0);
@@ -160,16 +170,20 @@ impl Volume {
         self.unsynced = 0;
     }
 
-    /// Returns a file that was synced before this time, and whose folder was not synced after its creation.
-    pub(super) fn file_without_folder_sync(&self, before: Duration) -> Option<PathBuf> {
+    /// Looks for a file that was synced before this time, although a new name on its path was not.
+    pub(super) fn missing_folder_sync(&self, before: Duration) -> Option<MissingFolderSync> {
         let paths = self.names.paths();
-        let (path, _) = paths.iter().find(|(path, inode)| {
-            let node = self.names.node(**inode);
-            let Some(folder) = path.parent().map(|parent| self.names.node(paths[parent])) else { return false };
-            let is_synced_file = node.file().is_ok() && node.first_sync.is_some_and(|time| time < before);
-            is_synced_file && folder.synced_position < node.journal_position
-        })?;
-        Some(Path::new("/").join(path))
+        let node = |path: &Path| self.names.node(paths[path]);
+        let is_synced_file = |node: &Node| node.file().is_ok() && node.first_sync.is_some_and(|time| time < before);
+        let unsynced_folder = |path: &Path| {
+            let folder = path.parent()?;
+            (node(folder).synced_position < node(path).linked_position).then(|| Path::new("/").join(folder))
+        };
+
+        paths.keys().filter(|path| is_synced_file(node(path))).find_map(|file| {
+            let folder = file.ancestors().find_map(unsynced_folder)?;
+            Some(MissingFolderSync { file: Path::new("/").join(file), folder })
+        })
     }
 
     /// Releases all handles and locks. The frozen threads of an ended process never drop theirs.

@@ -13,7 +13,7 @@ use std::{
 use rustix::process::{getegid, geteuid};
 use septa_sim_engine::{
     DISK_SIZE,
-    process_disk::{Attributes, Kind, Metadata, ProcessDisk},
+    process_disk::{Attributes, Kind, Metadata, MissingFolderSync, ProcessDisk},
 };
 use septa_sim_libc::{Answer, Errno, ProcessCall, Stat, c};
 
@@ -41,14 +41,19 @@ pub(in crate::platform) fn note_disk_fault() {
     }
 }
 
-/// Warns of a process that counts on the sync of a new file to keep its name.
+/// Warns of a process that counts on the sync of a new file to keep its path.
 pub(crate) fn review_disks() {
     for (name, mount) in lock(&MOUNTS).iter() {
-        if let Some(path) = mount.disk.file_without_folder_sync() {
-            let advice = "The simulated disk keeps the name, as ext4 does, but POSIX lets a power loss remove it. Call \
-                          `File::open(folder)?.sync_all()` after creating the file";
-            hints::warn("folder", format!("'{name}' has synced the new file {path:?}, but not its folder. {advice}"));
-        }
+        let Some(MissingFolderSync { file, folder }) = mount.disk.missing_folder_sync() else { continue };
+        let (missed, created) = match file.parent() == Some(&folder) {
+            true => ("its folder".to_owned(), "the file"),
+            false => (format!("{folder:?}, which holds a new parent folder of it"), "that parent"),
+        };
+        let warning = format!(
+            "'{name}' has synced the new file {file:?}, but not {missed}. The simulated disk keeps the name, as ext4 does, \
+             but POSIX lets a power loss remove it. Call `File::open({folder:?})?.sync_all()` after creating {created}"
+        );
+        hints::warn("folder", warning);
     }
 }
 

@@ -7,7 +7,11 @@ use std::{
     thread,
 };
 
-use septa_driver::Node;
+use septa_driver::{
+    Node,
+    content::Content,
+    registry::{Package, Registry},
+};
 use septa_tokio::load_or_create_identity;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -140,4 +144,51 @@ fn a_new_file_whose_folder_is_not_synced() {
     ];
     let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
     assert_begin(&warnings, &["'app' has synced the new file \"/var/lib/0\", but not its folder"]);
+}
+
+#[test]
+fn a_new_folder_whose_parent_is_not_synced() {
+    fn store_file(synced_folders: &[&str]) -> io::Result<()> {
+        fs::create_dir_all("/var/lib/app/logs")?;
+        File::create("/var/lib/app/logs/0")?.sync_all()?;
+        for folder in synced_folders {
+            File::open(folder)?.sync_all()?;
+        }
+        loop {
+            thread::park();
+        }
+    }
+    if !has_trap() {
+        return;
+    }
+
+    let tests = [
+        with_process(|_| store_file(&["/var/lib/app/logs", "/var/lib/app", "/var/lib"])),
+        with_process(|_| store_file(&["/var/lib/app/logs", "/var/lib/app"])),
+    ];
+    let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
+    assert_begin(&warnings, &["'app' has synced the new file \"/var/lib/app/logs/0\", but not \"/var/lib\", which"]);
+}
+
+#[test]
+fn the_stores_of_septa_sync_their_new_folders() {
+    #[tokio::main]
+    async fn keep_packages(is_used: bool) -> Result<(), AnyError> {
+        let node = septa_tokio::build_node(Node::builder(load_or_create_identity("node.key")?))?;
+        let content = Content::open(&node, "/var/lib/app/data/store").await?;
+        let registry = Registry::follow(&node, &content, node.peer_id()).await?;
+        if is_used && registry.search("notes").is_empty() {
+            registry.admit("owner".parse()?, node.peer_id()).await?;
+            fs::write("notes", "text")?;
+            registry.publish("notes", Package::new("notes".parse()?, "1.0.0".parse()?)).await?;
+        }
+        pending().await
+    }
+    if !has_trap() {
+        return;
+    }
+
+    let tests = [with_process(|_| keep_packages(false)), with_process(|_| keep_packages(true))];
+    let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
+    assert_begin(&warnings, &[]);
 }
