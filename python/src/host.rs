@@ -189,6 +189,12 @@ impl Host {
         self.timed(septa_capi::Host::drain)
     }
 
+    /// Stop at once and without any I/O. Return each `Dropped` that `poll` has not returned yet.
+    fn _abandon<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        let reports = self.with(|host, _| host.abandon())?;
+        reports.into_iter().map(|report| events::convert(py, report, None, |_, _| Ok(Vec::new()))).collect()
+    }
+
     /// Return whether a shutdown should still wait for the running handler of a stream.
     fn _is_handler_busy(&self, stream: u64, awaits_input: bool) -> PyResult<bool> {
         self.timed(|host, now| host.is_handler_busy(now, stream, awaits_input))

@@ -1,10 +1,7 @@
 // Warns if Node.js exits while a node that was not closed holds unconfirmed data.
 
 import type { Driver } from './driver.js'
-import { BLOCKED, type Wasm } from './wasm.js'
-
-/** Polls without an output after which the search for losses ends. Stops a bug from hanging the exit. */
-const MAX_EMPTY_POLLS = 1000
+import type { Wasm } from './wasm.js'
 
 /** The nodes that have not ended. The references are weak, so that a forgotten node can be collected. */
 const running = new Set<WeakRef<Wasm>>()
@@ -33,22 +30,12 @@ function warnOfLosses(): void {
 
 /** Stops a host at once and without any I/O. Returns the losses that no event has reported yet. */
 function abandon(wasm: Wasm | undefined): string[] {
-  const losses: string[] = []
-  if (!wasm) return losses
+  if (!wasm) return []
   try {
-    // Without a deadline first, or an idle stream that was just used would count as work that is cut off.
-    wasm.call('shutdown', [])
-    wasm.call('shutdown_within', [0n])
-    for (let polls = 0; polls < MAX_EMPTY_POLLS; polls++) {
-      while (wasm.call('poll', []) !== BLOCKED) {
-        const [kind, _peer, reason = '', _count, isQueued] = wasm.fields()
-        if (kind === 'dropped' && isQueued !== 'true') losses.push(reason)
-      }
-      if (wasm.call('timeout', []) !== 0) break
-    }
+    wasm.call('abandon_with_losses', [])
+    return wasm.fields()
   } catch (error) {
     // An exception would change the exit code.
-    losses.push(String(error))
+    return [String(error)]
   }
-  return losses
 }

@@ -42,6 +42,7 @@ exports! { |host, now, io|
     start() => host.start(now)?,
     shutdown() => host.shutdown(now)?,
     shutdown_within(millis) => host.shutdown_within(now, Duration::from_millis(millis))?,
+    abandon_with_losses() => host.abandon_with_losses()?.iter().for_each(|loss| fields(&[loss])),
     poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
     timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
 

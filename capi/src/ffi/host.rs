@@ -58,7 +58,7 @@ pub unsafe extern "C" fn septa_free(host: *mut septa_host) {
         // SAFETY: it is a box of `septa_new`, and the caller promises that this is its last and only use.
         let host = unsafe { Box::from_raw(host) };
         // This fails for a broken host, whose calls have reported that, and in a child, whose parent still has the data.
-        let losses = host.0.with(|state| state.host.abandon()).unwrap_or_default();
+        let losses = host.0.with(|state| state.host.abandon_with_losses()).unwrap_or_default();
         let _ = catch(|| {
             drop(host);
             warn_of_losses(&losses);

@@ -16,11 +16,12 @@ impl Host {
         self.running.as_ref().is_some_and(is_at_risk)
     }
 
-    /// Stops the host at once and without any I/O. Returns the losses that no event has reported yet.
-    pub(crate) fn abandon(&mut self) -> Result<Vec<Error>> {
-        let mut losses = Vec::new();
+    /// Stops the host at once and without any I/O. Returns each [`Output::Dropped`] that no poll has returned yet.
+    #[doc(hidden)]
+    pub fn abandon(&mut self) -> Result<Vec<Output>> {
+        let mut reports = Vec::new();
         let Some(running) = self.running.as_mut().filter(|running| !matches!(running.phase, Phase::Stopped)) else {
-            return Ok(losses);
+            return Ok(reports);
         };
         #[cfg(unix)]
         running.own_sockets.close();
@@ -33,16 +34,24 @@ impl Host {
         let mut buffer = vec![0; BUFFER];
         for _ in 0..MAX_EMPTY_POLLS {
             while let Some(output) = self.poll_output(now, &mut buffer)? {
-                if let Output::Dropped { error, .. } = output
-                    && error.kind() == ErrorKind::Lost
-                {
-                    losses.push(error);
+                if matches!(output, Output::Dropped { .. }) {
+                    reports.push(output);
                 }
             }
             if self.timeout(now)? != Some(Duration::ZERO) {
                 break;
             }
         }
-        Ok(losses)
+        Ok(reports)
+    }
+
+    /// Works like [`abandon`](Self::abandon), and returns only the errors about accepted data that is lost.
+    #[doc(hidden)]
+    pub fn abandon_with_losses(&mut self) -> Result<Vec<Error>> {
+        let loss = |report| match report {
+            Output::Dropped { error, .. } if error.kind() == ErrorKind::Lost => Some(error),
+            _ => None,
+        };
+        Ok(self.abandon()?.into_iter().filter_map(loss).collect())
     }
 }

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -14,7 +14,6 @@ from .errors import Error
 from .events import (
     Close,
     Connect,
-    Dropped,
     Event,
     Negotiated,
     Readable,
@@ -50,7 +49,6 @@ class Driver:
         self._refusals: dict[int, Error | None] = {}
         self._on_event = on_event
         self._will_poll = False
-        self._has_stopped = False
         self._timer: asyncio.TimerHandle | None = None
         self._deadline = math.inf
         self._polled_at = self.loop.time()
@@ -93,18 +91,8 @@ class Driver:
             self._timer.cancel()
         # The host may be disabled.
         with suppress(RuntimeError):
-            for loss in self.cut_off():
+            for loss in self.host._abandon():
                 self._on_event(loss)
-
-    def cut_off(self) -> Iterator[Dropped]:
-        """Stop the host at once, and yield its losses. This needs no event loop."""
-        # Without a deadline first, or the open stream of each cancelled handler would count as lost data.
-        self.host.shutdown()
-        self.host.shutdown(0)
-        while not self._has_stopped and ((event := self.host.poll()) or self.host.timeout() == 0):
-            self._has_stopped = isinstance(event, Stopped)
-            if isinstance(event, Dropped):
-                yield event
 
     def _catch_up(self, turns: int) -> None:
         if turns:
@@ -180,5 +168,4 @@ class Driver:
             elif isinstance(event, Connect | Resolve | Shutdown | Close):
                 self.sockets.handle(event)
             else:
-                self._has_stopped = isinstance(event, Stopped)
                 self._on_event(event)

@@ -41,7 +41,7 @@ class UnclosedWarning:
         if not self._driver.loop.is_closed():
             return True
         try:
-            return any(self._driver.cut_off())
+            return bool(self._driver.host._abandon())
         except RuntimeError:
             # The host is disabled.
             return True
