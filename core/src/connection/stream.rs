@@ -182,9 +182,11 @@ impl Stream<'_> {
         self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
     }
 
-    /// Makes a shutdown wait for this stream while it has unanswered input, however long the peer pauses.
-    #[doc(hidden)]
-    pub fn set_drained(&mut self) {
+    /// Makes [`Host::shutdown_within`](crate::Host::shutdown_within) wait for an upload on this stream, even if it pauses.
+    ///
+    /// The stream then counts as work while you have read input since your last write. Without this, it is idle once you
+    /// have waited 2 s for more.
+    pub fn set_draining(&mut self) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
             entry.is_drained = true;
         }

@@ -80,7 +80,7 @@ impl Stream {
         let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
         self.shared.with_lock(|inner| {
             if is_drained && let Ok(core) = inner.core() {
-                core.stream(self.id).set_drained();
+                core.stream(self.id).set_draining();
             }
             inner.stream_state(self.id).user.replace(Box::new(user))
         });

@@ -147,6 +147,28 @@ fn a_shutdown_waits_for_a_stream_until_its_peer_pauses() {
 }
 
 #[test]
+fn a_draining_upload_that_pauses_is_awaited_or_reported() {
+    for is_answered in [true, false] {
+        let (mut net, near, far) = with_upload();
+        net.hosts[0].stream(near).unwrap().set_draining();
+        net.hosts[1].write(far, "x").unwrap();
+        net.wait(SECOND);
+        assert_eq!(net.hosts[0].read_available(near, &mut Vec::new()), Ok(false));
+
+        net.hosts[0].shutdown_within(net.now, 30 * SECOND);
+        assert!(!ends_within(&mut net, 20 * SECOND));
+        if is_answered {
+            net.hosts[0].write(near, "done").unwrap();
+            net.hosts[0].stream(near).unwrap().finish().unwrap();
+        }
+
+        assert!(ends_within(&mut net, 11 * SECOND));
+        let is_reported = net.events[0].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
+        assert_eq!(is_reported, !is_answered);
+    }
+}
+
+#[test]
 fn a_stream_that_is_not_answered_by_the_deadline_is_reported() {
     let (mut net, _, far) = with_upload();
     net.hosts[1].stream(far).unwrap().finish().unwrap();
