@@ -40,8 +40,9 @@ impl Host {
     /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not there is progress.
     ///
     /// It also waits until the application has finished or released the streams that peers have opened, except those on
-    /// which it has awaited input for 2 s. At the deadline it reports what is left, and cuts off the connections. Of
-    /// several calls, the earliest deadline counts.
+    /// which it has awaited input for 2 s. For uploads that can pause for longer, call
+    /// [`set_draining`](crate::connection::Stream::set_draining). At the deadline it reports what is left, and cuts off
+    /// the connections. Of several calls, the earliest deadline counts.
     ///
     /// It ends sooner if a peer has received the messages of a channel, but its application takes none. To wait for
     /// such a reader, flush the channel first.
@@ -83,6 +84,10 @@ impl Host {
     #[inline]
     pub(super) fn stage(&self) -> Stage {
         self.ending.as_ref().map_or(Stage::Running, |ending| ending.stages.stage())
+    }
+
+    pub(super) fn shutdown_deadline(&self) -> Option<Instant> {
+        self.ending.as_ref()?.stages.deadline()
     }
 
     /// The earlier of the deadlines of the node and of a shutdown.

@@ -1,7 +1,7 @@
 //! Connects a carrier to a [`Host`].
 
 use alloc::vec::Vec;
-use core::task::Poll;
+use core::{task::Poll, time::Duration};
 
 use bytes::Bytes;
 
@@ -159,6 +159,11 @@ impl Transport for Host {
 
     fn is_shutting_down(&mut self) -> bool {
         Host::is_shutting_down(self)
+    }
+
+    fn overtime(&mut self) -> Option<Duration> {
+        let deadline = self.shutdown_deadline().filter(|deadline| *deadline <= self.now)?;
+        Some(self.now.saturating_duration_since(deadline))
     }
 
     fn report(&mut self, event: node::Event) {

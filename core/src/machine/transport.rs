@@ -1,7 +1,10 @@
 //! The interface between a carrier and the node that it runs on.
 
 use alloc::vec::Vec;
-use core::task::{Poll, ready};
+use core::{
+    task::{Poll, ready},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -155,6 +158,12 @@ pub trait Transport {
     /// Whether the node is shutting down, and no longer waits for the application's work.
     fn is_shutting_down(&mut self) -> bool {
         false
+    }
+
+    /// Returns how long ago the deadline of the node's shutdown was, if it has passed. It reads the clock, if there is one.
+    #[doc(hidden)]
+    fn overtime(&mut self) -> Option<Duration> {
+        None
     }
 
     /// Passes an event on to the application as one of the node.

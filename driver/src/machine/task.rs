@@ -148,6 +148,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 Source::Shutdown => {
                     let stage = self.participant.stage();
                     transport.is_shutting_down = stage >= Stage::Delivering;
+                    transport.deadline = self.participant.deadline();
                     *should_stop |= stage == Stage::Stopping;
                 }
                 Source::Connection(id) => {

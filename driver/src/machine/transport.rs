@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     pin::pin,
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -31,6 +32,8 @@ pub(super) struct NodeTransport {
     wakeups: Wakeups,
     pub(super) lost_events: u64,
     pub(super) is_shutting_down: bool,
+    /// The deadline of the shutdown.
+    pub(super) deadline: Option<Instant>,
     /// The connections that the carrier was told about, until they close.
     connections: BTreeMap<ConnectionId, Watched>,
     /// The streams that the carrier holds.
@@ -55,6 +58,7 @@ impl NodeTransport {
             wakeups,
             lost_events: 0,
             is_shutting_down: false,
+            deadline: None,
             connections: BTreeMap::new(),
             streams: BTreeMap::new(),
             tickets: BTreeMap::new(),
@@ -235,6 +239,12 @@ impl Transport for NodeTransport {
 
     fn is_shutting_down(&mut self) -> bool {
         self.is_shutting_down
+    }
+
+    fn overtime(&mut self) -> Option<Duration> {
+        let deadline = self.deadline?;
+        let now = self.node.runtime().now();
+        (deadline <= now).then(|| now.saturating_duration_since(deadline))
     }
 
     fn report(&mut self, event: Event) {

@@ -40,7 +40,8 @@ impl fmt::Display for ShutdownError {
             parts.push(format!("further losses: {}", self.omitted));
         }
         if self.unread > 0 {
-            parts.push("data of peers was dropped unread; go on accepting and reading during the shutdown".to_owned());
+            let advice = "go on accepting and reading during the shutdown, or give it more time";
+            parts.push(format!("data of peers was dropped unread; {advice}"));
         }
         parts.extend(self.storage.iter().map(ToString::to_string));
         f.write_str(&parts.join("; "))

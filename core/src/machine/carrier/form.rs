@@ -25,6 +25,10 @@ pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
 /// from blocking its node.
 const MAX_POLLS: usize = 100_000;
 
+/// How long a machine still gets input once the deadline of a shutdown has passed. Stops a backlog of costly messages,
+/// such as signed ones, from delaying the end.
+const MAX_OVERTIME: Duration = Duration::from_millis(250);
+
 /// Manages the streams of a machine.
 pub(super) trait Form<M: Protocol>: Send + Sync {
     /// Whether the machine is told of every peer. If not, the form gets only [`Input::Changed`].
@@ -124,6 +128,8 @@ pub(super) struct Shared<E> {
     pub(super) admission: Option<Box<Admission>>,
     /// The time of the first round after the carrier was closed.
     pub(super) closed_at: Option<Instant>,
+    /// The [overtime](Transport::overtime) when it was first seen.
+    pub(super) first_overtime: Option<Duration>,
     /// Whether a peer is being connected.
     pub(super) expects_peer: bool,
     pub(super) is_stopped: bool,
@@ -163,6 +169,15 @@ impl<E> Context<'_, E> {
             self.has_worked = true;
         }
         machine.bounds_events()
+    }
+
+    /// Whether a shutdown leaves no time for further input.
+    #[inline]
+    pub(super) fn is_out_of_time(&mut self) -> bool {
+        let Some(overtime) = self.shared.closed_at.and_then(|_| self.transport.overtime()) else { return false };
+        // Counted from now, so that a task which runs late loses nothing by that.
+        let first = *self.shared.first_overtime.get_or_insert(overtime);
+        overtime.saturating_sub(first) > MAX_OVERTIME
     }
 
     /// Counts a call of `method` in `polls`. False if it has to wait for the next round.

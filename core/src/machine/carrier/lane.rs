@@ -120,6 +120,10 @@ impl Lane {
     ) -> Poll<Result<(), Failure>> {
         let (Some(inbound), Some(_)) = (&mut self.inbound, &self.protocol) else { return Poll::Pending };
         for _ in 0..count {
+            if cx.is_out_of_time() {
+                self.awaits_room = false;
+                return Poll::Pending;
+            }
             if !cx.collect_events(machine) {
                 break;
             }
@@ -287,7 +291,8 @@ pub(super) fn report_unread<M: Machine>(
     inbound: &Inbound,
 ) -> bool {
     let Some(protocol) = machine.protocols().first() else { return false };
-    if machine.is_best_effort() || cx.shared.is_stopped || !inbound.has_unread(cx.transport) {
+    let is_wanted = cx.is_out_of_time() || !(machine.is_best_effort() || cx.shared.is_stopped);
+    if !is_wanted || !inbound.has_unread(cx.transport) {
         return false;
     }
 

@@ -96,6 +96,7 @@ impl<M: Protocol> Carrier<M> {
             endless_poll: None,
             admission: None,
             closed_at: None,
+            first_overtime: None,
             expects_peer: false,
             is_stopped: false,
         };

@@ -1,6 +1,11 @@
 //! The nodes of a process are the unchanged ones, and are reachable only where real ones would be.
 
-use septa_core::multiaddr::Transport;
+use bytes::Bytes;
+use septa_core::{
+    Instant, ProtocolId,
+    machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
+    multiaddr::Transport,
+};
 use septa_driver::Node;
 use septa_tokio::load_or_create_identity;
 
@@ -112,4 +117,86 @@ fn a_node_in_a_static_is_named() {
         std::future::pending().await
     }
     assert_contains(&play(&with_process(program), &plan(REBOOT)).result.unwrap_err().to_string(), "static");
+}
+
+/// Sends a burst of messages to each peer, and takes 10 ms for each one that it receives.
+#[derive(Default)]
+struct Burst {
+    unsent: usize,
+    ready: Option<Peer>,
+    received: usize,
+}
+
+impl Protocol for Burst {
+    type Event = ();
+
+    fn protocols(&self) -> &[ProtocolId] {
+        const { &[ProtocolId::from_static("/burst/1")] }
+    }
+
+    fn is_best_effort(&self) -> bool {
+        true
+    }
+}
+
+impl Machine for Burst {
+    fn handle_peer(&mut self, _: Instant, peer: Peer, _: &ProtocolId, _: &Arrival) {
+        self.ready = Some(peer);
+    }
+
+    fn handle_reopened(&mut self, _: Instant, _: Peer) {}
+
+    fn handle_gone(&mut self, _: Instant, _: Peer) {}
+
+    fn handle_message(&mut self, _: Instant, _: Peer, _: Bytes) -> Result<(), Violation> {
+        std::thread::sleep(Duration::from_millis(10));
+        self.received += 1;
+        Ok(())
+    }
+
+    fn poll_peer(&mut self) -> Option<Peer> {
+        self.ready.take()
+    }
+
+    fn poll_message(&mut self, _: Instant, _: Peer, out: &mut Out) {
+        if self.unsent > 0 {
+            self.unsent -= 1;
+            out.write(b"message");
+        }
+    }
+}
+
+/// Only in a process does the clock go on within a call of a machine.
+#[test]
+fn a_backlog_of_costly_messages_does_not_outlast_the_deadline_of_a_shutdown() {
+    const COUNT: usize = 2000;
+
+    #[tokio::main]
+    async fn stop_under_load(deadline: Duration) -> Result<(), AnyError> {
+        let node = septa_tokio::build_node(Node::builder(load_or_create_identity("node.key")?))?;
+        let burst = node.run(Burst::default())?;
+        node.bind("0.0.0.0:7000").await?;
+        let start = std::time::Instant::now();
+        std::thread::sleep(SECOND);
+
+        let result = node.shutdown_checked(deadline).await;
+        assert!(start.elapsed() < deadline + 3 * SECOND, "{:?}", start.elapsed());
+        let is_complete = burst.with(|burst, _| burst.received == COUNT);
+        assert_eq!(is_complete, deadline > 20 * SECOND);
+        assert_eq!(result.map_err(|error| error.unread), if is_complete { Ok(()) } else { Err(1) });
+        Ok(())
+    }
+    if !has_trap() {
+        return;
+    }
+
+    for deadline in [Duration::ZERO, 5 * SECOND, 25 * SECOND] {
+        let test = Test::new().process("app", move |_| stop_under_load(deadline)).client("client", |cx| async move {
+            let _burst = cx.node().run(Burst { unsent: COUNT, ..Burst::default() })?;
+            cx.node().connect_to(&cx.address_at("app", 7000)).await?;
+            cx.chaos().await;
+            Ok(())
+        });
+        assert_eq!(play(&test, &plan("crypto fast")).result, Ok(()));
+    }
 }
