@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Host, Running, machines::Phase};
+use super::{Host, machines::Phase};
 use crate::{BUFFER, Error, ErrorKind, Output, Result};
 
 /// Polls without an output after which the search for losses ends. Stops a bug from hanging the end of a program.
@@ -10,10 +10,10 @@ const MAX_EMPTY_POLLS: usize = 1000;
 
 impl Host {
     /// Whether data can be lost if the program ends now.
+    #[cfg(feature = "capi")]
     pub(crate) fn may_have_undelivered(&self) -> bool {
-        let is_at_risk =
-            |running: &Running| !matches!(running.phase, Phase::Stopped) && running.core.may_have_undelivered();
-        self.running.as_ref().is_some_and(is_at_risk)
+        let running = self.running.as_ref().filter(|running| !matches!(running.phase, Phase::Stopped));
+        running.is_some_and(|running| running.core.may_have_undelivered())
     }
 
     /// Stops the host at once and without any I/O. Returns each [`Output::Dropped`] that no poll has returned yet.
@@ -23,7 +23,7 @@ impl Host {
         let Some(running) = self.running.as_mut().filter(|running| !matches!(running.phase, Phase::Stopped)) else {
             return Ok(reports);
         };
-        #[cfg(unix)]
+        #[cfg(all(unix, feature = "capi"))]
         running.own_sockets.close();
         let now = running.now.as_nanos();
 

@@ -1,6 +1,5 @@
 //! A host in the types that every language has, and its life from creation to shutdown.
 
-#[cfg(feature = "capi")]
 mod abandoning;
 mod channels;
 mod delivery;
