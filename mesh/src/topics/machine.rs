@@ -37,6 +37,8 @@ impl Protocol for Mesh {
 
     fn handle_shutdown(&mut self, _: Instant) {
         self.is_leaving = true;
+        // Messages of other topics would stay unread behind a pause.
+        self.resume();
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -70,11 +72,18 @@ impl Machine for Mesh {
     }
 
     fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        if let Some(pause) = &mut self.pause {
+            pause.peers.remove(&peer);
+        }
+        self.resumed.remove(&peer);
         self.gate.handle_gone(now, peer);
     }
 
     fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
         self.now = now;
+        if let Some(pause) = &mut self.pause {
+            pause.peers.insert(peer);
+        }
         self.gate.handle_message(now, peer, message)
     }
 
@@ -95,11 +104,12 @@ impl Machine for Mesh {
     }
 
     fn has_room(&self, peer: Peer) -> bool {
-        self.gate.has_room(peer)
+        let is_paused = self.pause.as_ref().is_some_and(|pause| pause.peers.contains(&peer));
+        !is_paused && self.gate.has_room(peer)
     }
 
     fn poll_peer(&mut self) -> Option<Peer> {
-        self.gate.poll_peer()
+        self.resumed.pop_first().or_else(|| self.gate.poll_peer())
     }
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {

@@ -13,12 +13,13 @@ use core::{fmt, mem, net::SocketAddr, time::Duration};
 use septa_core::{
     Instant, PeerId, ProtocolId,
     group::{self, Gate, Group},
-    machine::{Carrier, Protocol},
+    machine::{Carrier, Peer, Protocol},
     metrics::{Metrics, Stopwatch},
 };
 
 use super::{
     Closed, Diagnosis, Event, Message, Notice, Problem, PublishError, Queue, RecvError, SubscribeError, TopicOptions,
+    pause::{Pause, READ_AHEAD},
     validation::Validation,
 };
 use crate::{
@@ -51,6 +52,10 @@ pub struct Mesh {
     unjudged: BTreeSet<Arc<str>>,
     /// No validator's backlog is due before this.
     next_shed: Instant,
+    /// Set while a validator catches up.
+    pub(super) pause: Option<Box<Pause>>,
+    /// The peers whose pause has ended, until the carrier has taken them.
+    pub(super) resumed: BTreeSet<Peer>,
     /// The topics and lengths of messages that found no room. Bounded by the application, as is the next.
     blocked: BTreeSet<(Arc<str>, usize)>,
     /// The topics and numbers of peers that the application waits for.
@@ -203,6 +208,7 @@ impl Mesh {
         }
 
         while self.dispatch() {}
+        self.resume();
         self.state = State::Lingering(now.saturating_add(LINGER));
         for topic in self.topics.values_mut() {
             topic.messages.close();
@@ -241,6 +247,8 @@ impl Mesh {
             topics: BTreeMap::new(),
             unjudged: BTreeSet::new(),
             next_shed: Instant::NEVER,
+            pause: None,
+            resumed: BTreeSet::new(),
             blocked: BTreeSet::new(),
             awaited: BTreeSet::new(),
             state: State::Open,
@@ -306,7 +314,16 @@ impl Mesh {
         match self.state {
             State::Lingering(_) if self.is_leaving => Instant::NEVER,
             State::Lingering(until) => until,
-            State::Open | State::Finished => self.next_shed,
+            State::Open | State::Finished => {
+                self.pause.as_ref().map_or(self.next_shed, |pause| pause.deadline().min(self.next_shed))
+            }
+        }
+    }
+
+    /// Ends the pause, if there is one.
+    pub(super) fn resume(&mut self) {
+        if let Some(pause) = self.pause.take() {
+            self.resumed.extend(pause.peers);
         }
     }
 
@@ -321,6 +338,9 @@ impl Mesh {
         if self.is_closed() {
             self.state = State::Finished;
         }
+        if self.pause.as_mut().is_some_and(|pause| pause.handle_timeout(now)) {
+            self.resume();
+        }
         for topic in self.topics.values_mut() {
             topic.validation.shed(now, self.gate.inner_mut());
         }
@@ -334,9 +354,13 @@ impl Mesh {
         let notice = match event {
             group::Event::Inner(gossip::Event::Validate { ticket, message }) if !self.is_closed() => {
                 if let Some(Topic { validation, .. }) = self.topics.get_mut(&message.topic) {
-                    self.unjudged.insert(message.topic.clone());
+                    let name = message.topic.clone();
                     validation.push(self.now, ticket, message.into());
                     self.next_shed = validation.deadline().map_or(self.next_shed, |at| at.min(self.next_shed));
+                    if validation.waiting().is_multiple_of(READ_AHEAD) && !self.is_leaving {
+                        self.pause.get_or_insert_with(|| Box::new(Pause::new(self.now, name.clone())));
+                    }
+                    self.unjudged.insert(name);
                 }
                 return true;
             }
@@ -367,7 +391,13 @@ impl Mesh {
     /// Passes a message to a validator if one is free. False if no topic is left to look at.
     fn begin_call(&mut self) -> bool {
         let Some(topic) = self.unjudged.first().cloned() else { return false };
-        match self.topics.get_mut(&topic).and_then(|topic| topic.validation.begin_call()) {
+        let call = self.topics.get_mut(&topic).and_then(|topic| topic.validation.begin_call());
+        let has_caught_up = self.topics.get(&topic).is_none_or(|topic| topic.validation.waiting() == 0);
+        if has_caught_up && self.pause.as_ref().is_some_and(|pause| pause.topic == topic) {
+            self.resume();
+        }
+
+        match call {
             Some((ticket, message, deadline)) => {
                 self.events.push_back(Event::Validate { topic, ticket, message, deadline })
             }

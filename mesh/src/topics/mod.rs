@@ -34,6 +34,7 @@ mod mesh;
 mod message;
 mod on_host;
 mod options;
+mod pause;
 mod peering;
 mod queue;
 mod validation;

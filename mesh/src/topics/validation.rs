@@ -35,6 +35,11 @@ impl Validation {
         self.backlog.push_back((ticket, message, now));
     }
 
+    /// The number of messages that the validator has yet to get.
+    pub(super) fn waiting(&self) -> usize {
+        self.backlog.len()
+    }
+
     /// Returns the next message for the validator, with its deadline.
     pub(super) fn begin_call(&mut self) -> Option<(Ticket, Message, Instant)> {
         if self.calls.len() >= self.max_calls {

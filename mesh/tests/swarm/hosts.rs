@@ -274,6 +274,53 @@ fn a_slow_validator_keeps_64_messages_until_their_timeout() {
 }
 
 #[test]
+fn a_node_that_verifies_slowly_does_not_blame_a_quick_validator() {
+    const COUNT: usize = 500;
+    /// As in a build without optimisation.
+    const VERIFICATION: Duration = Duration::from_millis(12);
+
+    let mut all = Meshes::star(2, TopicOptions::new().validate(1));
+    assert_eq!(all.publish(1, COUNT, 1), COUNT);
+
+    let mesh = all.meshes[0];
+    let mut verified = 0;
+    all.net.run(20 * SECOND, |net| {
+        loop {
+            let total = net.hosts[0][mesh].gossip().stats().verifications;
+            let new = total - mem::replace(&mut verified, total);
+            net.now = net.now.saturating_add(VERIFICATION * u32::try_from(new).unwrap());
+            net.hosts[0].handle_timeout(net.now);
+
+            let Some(event) = net.hosts[0].next_event(mesh) else { return false };
+            if let Event::Validate { ticket, .. } = event {
+                net.hosts[0][mesh].judge(net.now, ticket, Verdict::Accept);
+            }
+            // The loop of a program polls again at once.
+            net.run(Duration::ZERO, |_| true);
+        }
+    });
+    assert_eq!(all.received(0), Vec::from_iter(0..COUNT));
+}
+
+#[test]
+fn a_shutdown_does_not_leave_other_topics_behind_the_pause_for_a_validator() {
+    let mut all = Meshes::star(2, TopicOptions::new().validate(1));
+    let (mesh, now) = all.mesh(0);
+    mesh.subscribe(now, "other").unwrap();
+    all.wait(SECOND);
+    all.publish(1, 100, 1);
+    let (mesh, now) = all.mesh(1);
+    mesh.publish(now, "other", b"last").unwrap();
+
+    let mesh = all.meshes[0];
+    assert!(all.net.run(SECOND, |net| net.hosts[0][mesh].gossip().stats().verifications > 0));
+    assert!(all.mesh(0).0.try_next("other").unwrap().is_none());
+    all.net.hosts[0].shutdown_within(all.net.now, Duration::ZERO);
+    all.wait(SECOND);
+    assert!(all.mesh(0).0.try_next("other").unwrap().is_some());
+}
+
+#[test]
 fn a_new_subscription_gets_no_message_that_an_earlier_validator_has_judged() {
     let mut all = Meshes::star(2, TopicOptions::new().validate(2));
     all.publish(1, 2, 1);
