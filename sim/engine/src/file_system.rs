@@ -75,7 +75,7 @@ impl SimFileSystem {
         least + Duration::from_nanos(self.tree(|tree| tree.rng.next_u64()) % range)
     }
 
-    fn tree<T>(&self, work: impl FnOnce(&mut Tree) -> T) -> T {
+    pub(crate) fn tree<T>(&self, work: impl FnOnce(&mut Tree) -> T) -> T {
         self.world.disks.with(self.host.id, || self.host.draw_seed(), work)
     }
 

@@ -12,7 +12,7 @@ use septa_driver::runtime::FileWrite;
 pub use crate::disk::{Attributes, Handle, Kind, Metadata, MissingFolderSync, NewNode, Target};
 use crate::{blocking_files::current_file_system, disk::Tree, file_system::SimFileSystem};
 
-/// The time that a process has from the sync of a new file to that of its folder. The end of a run can come between them.
+/// The time that a process has from a new name to the sync of its folder. The end of a run can come between them.
 const FOLDER_SYNC_GRACE: Duration = Duration::from_secs(5);
 
 /// The disk, as one process sees it. A `label` is the path that stands for a handle in exports.
@@ -140,10 +140,13 @@ impl ProcessDisk {
         })
     }
 
-    /// Looks for a synced file that a power loss can remove on other file systems.
+    /// Looks for a synced file that a power loss can remove on other file systems. Also works after an exit.
     pub fn missing_folder_sync(&self) -> Option<MissingFolderSync> {
-        let before = self.0.host.clock.unix_time().saturating_sub(FOLDER_SYNC_GRACE);
-        self.0.access(|tree| Ok(tree.missing_folder_sync(before))).ok()?
+        let before = match self.is_alive() {
+            true => self.0.host.clock.unix_time().saturating_sub(FOLDER_SYNC_GRACE),
+            false => Duration::MAX,
+        };
+        self.0.tree(|tree| tree.missing_folder_sync(before))
     }
 
     pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {

@@ -29,10 +29,10 @@ pub(super) struct Node {
     pub(super) handles: Arc<()>,
     /// A sync of this node commits the journal up to this position.
     pub(super) journal_position: u64,
-    /// The position in the journal after its latest new name.
+    /// The position in the journal after its latest new name. 0 after a rename, which no sync of the node makes durable.
     pub(super) linked_position: u64,
-    /// The time of its first sync.
-    pub(super) first_sync: Option<Duration>,
+    /// Whether a program has synced this very node.
+    pub(super) was_synced: bool,
     /// The end of the journal at its last sync.
     pub(super) synced_position: u64,
 }
@@ -101,7 +101,7 @@ impl Node {
             handles: Arc::default(),
             journal_position: 0,
             linked_position: 0,
-            first_sync: None,
+            was_synced: false,
             synced_position: 0,
         }
     }

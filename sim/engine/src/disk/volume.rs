@@ -55,8 +55,8 @@ pub(super) struct Entry {
 pub struct MissingFolderSync {
     /// The synced file.
     pub file: PathBuf,
-    /// The folder that was not synced after it got the file, or a parent of the file.
-    pub folder: PathBuf,
+    /// The folders that were not synced after they got a new name on that path, the innermost first.
+    pub folders: Vec<PathBuf>,
 }
 
 impl Volume {
@@ -109,6 +109,8 @@ impl Volume {
         if entry.from.is_none() {
             node.journal_position = position;
             node.linked_position = position;
+        } else if entry.to.is_some() {
+            node.linked_position = 0;
         }
         self.journal.push_back(entry);
         self.count_unsynced(0);
@@ -152,7 +154,7 @@ impl Volume {
         if let Ok(file) = node.file_mut() {
             file.sync();
         }
-        node.first_sync.get_or_insert(self.now);
+        node.was_synced = true;
         node.synced_position = end;
         let position = node.journal_position;
         self.commit(position);
@@ -170,19 +172,19 @@ impl Volume {
         self.unsynced = 0;
     }
 
-    /// Looks for a file that was synced before this time, although a new name on its path was not.
+    /// Looks for a synced file with a name on its path that was created before this time, and never synced.
     pub(super) fn missing_folder_sync(&self, before: Duration) -> Option<MissingFolderSync> {
         let paths = self.names.paths();
         let node = |path: &Path| self.names.node(paths[path]);
-        let is_synced_file = |node: &Node| node.file().is_ok() && node.first_sync.is_some_and(|time| time < before);
         let unsynced_folder = |path: &Path| {
-            let folder = path.parent()?;
+            let folder = path.parent().filter(|_| node(path).attributes.created < before)?;
             (node(folder).synced_position < node(path).linked_position).then(|| Path::new("/").join(folder))
         };
 
-        paths.keys().filter(|path| is_synced_file(node(path))).find_map(|file| {
-            let folder = file.ancestors().find_map(unsynced_folder)?;
-            Some(MissingFolderSync { file: Path::new("/").join(file), folder })
+        let mut synced_files = paths.keys().filter(|path| node(path).file().is_ok() && node(path).was_synced);
+        synced_files.find_map(|file| {
+            let folders: Vec<_> = file.ancestors().filter_map(unsynced_folder).collect();
+            (!folders.is_empty()).then(|| MissingFolderSync { file: Path::new("/").join(file), folders })
         })
     }
 

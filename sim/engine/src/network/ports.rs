@@ -29,6 +29,10 @@ pub(crate) struct Ports {
     pub(crate) processes: BTreeSet<HostId>,
     /// The hosts at which the forwarded port has led to a listener on loopback.
     pub(crate) reached_on_loopback: BTreeSet<HostId>,
+    /// The hosts at which it has led to different ports.
+    pub(crate) reached_at_new_port: BTreeSet<HostId>,
+    /// The port to which it has last led at each host, unless the host listens on the forwarded port itself.
+    forwarded_to: BTreeMap<HostId, u16>,
 }
 
 /// Identifies a socket that has a port.
@@ -112,6 +116,9 @@ impl Ports {
         }?;
         if bound.binding.ip.is_loopback() && !remote.ip().is_loopback() {
             self.reached_on_loopback.insert(to);
+        }
+        if id.port != remote.port() && self.forwarded_to.insert(to, id.port).is_some_and(|last| last != id.port) {
+            self.reached_at_new_port.insert(to);
         }
         Some(self.get(id))
     }

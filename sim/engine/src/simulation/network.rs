@@ -36,6 +36,12 @@ impl Simulation {
         self.world.network.ports(|ports| ports.reached_on_loopback.contains(&host))
     }
 
+    /// Whether the forwarded port has led to a listener whose port had changed, and which a real peer would have missed.
+    #[doc(hidden)]
+    pub fn was_reached_at_new_port(&self, host: u32) -> bool {
+        self.world.network.ports(|ports| ports.reached_at_new_port.contains(&host))
+    }
+
     /// Keeps back the datagrams of plain sockets, or sends them. Unlike QUIC, a program need not repeat its first one.
     #[doc(hidden)]
     pub fn hold_plain_datagrams(&self, is_holding: bool) {

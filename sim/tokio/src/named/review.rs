@@ -1,9 +1,6 @@
 //! Warns of the ways in which a run that has passed can hide a bug.
 
-use std::{
-    num::NonZeroU32,
-    sync::{PoisonError, atomic::Ordering},
-};
+use std::{num::NonZeroU32, sync::atomic::Ordering};
 
 use septa_sim_engine::Simulation;
 
@@ -22,21 +19,25 @@ pub(super) fn review_pass(simulation: &Simulation, common: &Common) {
 
     for (number, (name, is_host)) in (1..).filter_map(NonZeroU32::new).zip(&common.roster) {
         if *is_host {
-            review_address(simulation, common, number, name);
+            review_address(simulation, number, name);
             review_return(simulation, number, name);
         }
     }
 }
 
 /// A `.host` is found at `cx.address` even where the real program would not be.
-fn review_address(simulation: &Simulation, common: &Common, number: NonZeroU32, name: &str) {
+fn review_address(simulation: &Simulation, number: NonZeroU32, name: &str) {
     if simulation.was_reached_on_loopback(number.get()) {
         let advice = "Only a `.host` can be reached there; listen on 0.0.0.0, or make it a `Test::process`";
         hints::warn("loopback", format!("'{name}' listens on its loopback, and other hosts have dialed it. {advice}"));
     }
 
-    let is_looked_up = common.looked_up.lock().unwrap_or_else(PoisonError::into_inner).contains(name);
-    if is_looked_up && Profile::of(name).has_kept_unsaved_key.load(Ordering::Relaxed) {
+    if simulation.was_reached_at_new_port(number.get()) {
+        let advice = "Real peers would dial the old one; listen on a fixed port, or make it a `Test::process`";
+        hints::warn("port", format!("'{name}' was reached at a new port, as only a `.host` is. {advice}"));
+    }
+
+    if Profile::of(name).has_kept_unsaved_key.load(Ordering::Relaxed) {
         let advice = "A real program gets a new one from each `septa::start`; use `load_or_create_identity`, or make \
                       it a `Test::process`";
         hints::warn("key", format!("'{name}' has kept its key through a restart, as a `.host` does. {advice}"));
@@ -49,7 +50,8 @@ fn review_return(simulation: &Simulation, number: NonZeroU32, name: &str) {
     let is_node_running = simulation.tasks_of(number) > TASKS_WITHOUT_NODE;
     let has_left_node = is_node_running && profile.has_returned_with_node.load(Ordering::Relaxed);
     if has_left_node || profile.has_left_tasks.load(Ordering::Relaxed) {
-        let advice = "A real program would end there; await them, or make it a `Test::process`";
-        hints::warn("return", format!("'{name}' has returned, but its node or its tasks ran on. {advice}"));
+        let advice = "A real program would cut them off; await them, even if they were aborted, or make it a \
+                      `Test::process`";
+        hints::warn("return", format!("'{name}' has returned before its node or its tasks had ended. {advice}"));
     }
 }

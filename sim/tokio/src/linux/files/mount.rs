@@ -44,14 +44,11 @@ pub(in crate::platform) fn note_disk_fault() {
 /// Warns of a process that counts on the sync of a new file to keep its path.
 pub(crate) fn review_disks() {
     for (name, mount) in lock(&MOUNTS).iter() {
-        let Some(MissingFolderSync { file, folder }) = mount.disk.missing_folder_sync() else { continue };
-        let (missed, created) = match file.parent() == Some(&folder) {
-            true => ("its folder".to_owned(), "the file"),
-            false => (format!("{folder:?}, which holds a new parent folder of it"), "that parent"),
-        };
+        let Some(MissingFolderSync { file, folders }) = mount.disk.missing_folder_sync() else { continue };
         let warning = format!(
-            "'{name}' has synced the new file {file:?}, but not {missed}. The simulated disk keeps the name, as ext4 does, \
-             but POSIX lets a power loss remove it. Call `File::open({folder:?})?.sync_all()` after creating {created}"
+            "'{name}' has synced {file:?}, but not the folders {folders:?}, which hold new names on its path. The \
+             simulated disk keeps those names, as ext4 does, but POSIX lets a power loss remove them. Call \
+             `File::open(folder)?.sync_all()` for each, after creating the file"
         );
         hints::warn("folder", warning);
     }

@@ -62,8 +62,9 @@ fn a_host_that_is_reached_only_in_the_simulator() {
             pending().await
         });
         test.client("client", move |cx| async move {
-            cx.chaos().await;
             cx.node().connect_to(&cx.address(name)).await?;
+            cx.chaos().await;
+            septa_tokio::start().await?.connect_to(&cx.address(name)).await?;
             Ok(())
         })
     }
@@ -72,9 +73,20 @@ fn a_host_that_is_reached_only_in_the_simulator() {
         server("careful", true, "0.0.0.0:7000"),
         server("local", true, "127.0.0.1:7000"),
         server("keyless", false, "0.0.0.0:7000"),
+        server("wandering", true, "0.0.0.0:0"),
+        named("worker", |_| async {
+            let _node = septa_tokio::start().await?;
+            pending().await
+        }),
     ];
     let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
-    assert_begin(&warnings, &["'local' listens on its loopback", "'keyless' has kept its key"]);
+    let expected = [
+        "'local' listens on its loopback",
+        "'keyless' has kept its key",
+        "'wandering' was reached at a new port",
+        "'worker' has kept its key",
+    ];
+    assert_begin(&warnings, &expected);
 }
 
 #[test]
@@ -143,31 +155,49 @@ fn a_new_file_whose_folder_is_not_synced() {
         with_process(|_| store_files("/var/lib", "/var")),
     ];
     let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
-    assert_begin(&warnings, &["'app' has synced the new file \"/var/lib/0\", but not its folder"]);
+    assert_begin(&warnings, &[r#"'app' has synced "/var/lib/0", but not the folders ["/var/lib"]"#]);
 }
 
 #[test]
 fn a_new_folder_whose_parent_is_not_synced() {
-    fn store_file(synced_folders: &[&str]) -> io::Result<()> {
-        fs::create_dir_all("/var/lib/app/logs")?;
-        File::create("/var/lib/app/logs/0")?.sync_all()?;
+    /// Its file is always young, and has its name from a rename.
+    fn replace_file(synced_folders: &[&str]) -> io::Result<()> {
+        fs::create_dir_all("/var/lib/app/data")?;
         for folder in synced_folders {
             File::open(folder)?.sync_all()?;
         }
         loop {
-            thread::park();
+            File::create("/var/lib/app/data/new")?.sync_all()?;
+            fs::rename("/var/lib/app/data/new", "/var/lib/app/data/state")?;
+            thread::sleep(SECOND);
         }
     }
     if !has_trap() {
         return;
     }
 
-    let tests = [
-        with_process(|_| store_file(&["/var/lib/app/logs", "/var/lib/app", "/var/lib"])),
-        with_process(|_| store_file(&["/var/lib/app/logs", "/var/lib/app"])),
-    ];
+    let tests = [with_process(|_| replace_file(&["/var/lib/app", "/var/lib"])), with_process(|_| replace_file(&[]))];
     let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
-    assert_begin(&warnings, &["'app' has synced the new file \"/var/lib/app/logs/0\", but not \"/var/lib\", which"]);
+    let expected = r#"'app' has synced "/var/lib/app/data/state", but not the folders ["/var/lib/app", "/var/lib"]"#;
+    assert_begin(&warnings, &[expected]);
+}
+
+#[test]
+fn a_process_that_exits_without_a_folder_sync() {
+    fn store_file(name: &str, final_name: Option<&str>) -> io::Result<()> {
+        File::create(name)?.sync_all()?;
+        final_name.map_or(Ok(()), |final_name| fs::rename(name, final_name))
+    }
+    if !has_trap() {
+        return;
+    }
+
+    let tests = [
+        with_process(|_| store_file("/tmp/new", Some("/tmp/renamed"))),
+        with_process(|_| store_file("/tmp/created", None)),
+    ];
+    let Some(warnings) = warnings_of(&tests, "") else { return };
+    assert_begin(&warnings, &[r#"'app' has synced "/tmp/created", but not the folders ["/tmp"]"#]);
 }
 
 #[test]
