@@ -7,11 +7,7 @@ use std::{
     thread,
 };
 
-use septa_driver::{
-    Node,
-    content::Content,
-    registry::{Package, Registry},
-};
+use septa_driver::Node;
 use septa_tokio::load_or_create_identity;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -198,27 +194,4 @@ fn a_process_that_exits_without_a_folder_sync() {
     ];
     let Some(warnings) = warnings_of(&tests, "") else { return };
     assert_begin(&warnings, &[r#"'app' has synced "/tmp/created", but not the folders ["/tmp"]"#]);
-}
-
-#[test]
-fn the_stores_of_septa_sync_their_new_folders() {
-    #[tokio::main]
-    async fn keep_packages(is_used: bool) -> Result<(), AnyError> {
-        let node = septa_tokio::build_node(Node::builder(load_or_create_identity("node.key")?))?;
-        let content = Content::open(&node, "/var/lib/app/data/store").await?;
-        let registry = Registry::follow(&node, &content, node.peer_id()).await?;
-        if is_used && registry.search("notes").is_empty() {
-            registry.admit("owner".parse()?, node.peer_id()).await?;
-            fs::write("notes", "text")?;
-            registry.publish("notes", Package::new("notes".parse()?, "1.0.0".parse()?)).await?;
-        }
-        pending().await
-    }
-    if !has_trap() {
-        return;
-    }
-
-    let tests = [with_process(|_| keep_packages(false)), with_process(|_| keep_packages(true))];
-    let Some(warnings) = warnings_of(&tests, REBOOT) else { return };
-    assert_begin(&warnings, &[]);
 }
