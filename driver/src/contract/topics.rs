@@ -1,6 +1,9 @@
 //! Meshes and their topics.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use futures_util::future::{join, join_all, join3};
 use septa_core::Multiaddr;
@@ -63,6 +66,7 @@ macro_rules! mesh_contract {
                 a_validator_can_use_the_mesh_and_panic
                 cancelled_calls_lose_and_repeat_nothing
                 a_shutdown_of_the_node_wakes_every_caller
+                a_shutdown_reports_a_message_without_a_verdict
             }
         }
     };
@@ -160,6 +164,29 @@ pub async fn cancelled_calls_lose_and_repeat_nothing(ends: &Ends) {
         }
     };
     join(receive, publish).await;
+    end(&[alice, bob]).await;
+}
+
+/// A message that the validator still has never reaches its topic.
+pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let is_called = Arc::new(AtomicBool::new(false));
+    let options = TopicOptions::new().async_validator({
+        let is_called = is_called.clone();
+        move |_| {
+            is_called.store(true, Ordering::Relaxed);
+            std::future::pending()
+        }
+    });
+    let (near, far) = (alice.mesh.subscribe("slow").unwrap(), bob.mesh.subscribe_with("slow", options).unwrap());
+    near.wait_for_peers(1).await.unwrap();
+    near.publish("unjudged").await.unwrap();
+    while !is_called.load(Ordering::Relaxed) {
+        ends.pause().await;
+    }
+
+    assert_eq!(bob.node.shutdown_checked(LONG).await.unwrap_err().unread, 1);
+    assert_eq!(far.next().await, None);
     end(&[alice, bob]).await;
 }
 

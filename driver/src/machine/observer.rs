@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use septa_core::{
     Instant,
-    machine::{Carrier, Protocol},
+    machine::{Carrier, Protocol, Transport},
 };
 
 use crate::waiters::Woken;
@@ -18,6 +18,9 @@ pub(crate) trait Observer<M: Protocol>: Send {
 
     /// Takes all events. A break stops the machine.
     fn after_turn(&mut self, carrier: &mut Carrier<M>, now: Instant, woken: &mut Woken) -> ControlFlow<()>;
+
+    /// Sees the machine after its last input, while it can still report to the node.
+    fn after_stop(&mut self, _: &mut M, _: Instant, _: &mut dyn Transport) {}
 
     /// Sees the machine once more when its task has ended, for whatever reason.
     fn after_end(&mut self, _: &mut Carrier<M>, _: &mut Woken) {}

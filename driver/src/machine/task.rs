@@ -165,6 +165,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let now = shared.runtime.now();
         if *should_stop {
             carrier.stop(now, transport);
+            if let Some(observer) = &mut self.observer {
+                observer.after_stop(carrier.machine_mut(), now, transport);
+            }
             return Poll::Ready(());
         }
 

@@ -9,7 +9,7 @@ use std::{
 
 use septa_core::{
     Instant,
-    machine::{Carrier, Protocol},
+    machine::{Carrier, Protocol, Transport},
 };
 use septa_mesh::topics::{Event, Mesh, Message, Notice, Queue, Ticket};
 
@@ -108,6 +108,10 @@ impl Observer<Mesh> for Dispatcher {
             carrier.close();
         }
         if Mesh::is_finished(carrier) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn after_stop(&mut self, mesh: &mut Mesh, now: Instant, transport: &mut dyn Transport) {
+        mesh.close_for_shutdown(now, transport);
     }
 }
 

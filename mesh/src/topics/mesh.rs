@@ -13,8 +13,9 @@ use core::{fmt, mem, net::SocketAddr, time::Duration};
 use septa_core::{
     Instant, PeerId, ProtocolId,
     group::{self, Gate, Group},
-    machine::{Carrier, Peer, Protocol},
+    machine::{Carrier, Peer, Protocol, Transport},
     metrics::{Metrics, Stopwatch},
+    node,
 };
 
 use super::{
@@ -259,6 +260,18 @@ impl Mesh {
     /// Works like [`wait_for_peers`](Self::wait_for_peers), without the event.
     pub fn has_peers(&self, topic: &str, count: usize) -> Result<bool, Closed> {
         if self.is_closed() { Err(Closed) } else { Ok(self.gossip().peers(topic).take(count).count() == count) }
+    }
+
+    /// Works like [`close`](Self::close), and reports each sender of messages that still wait for a validator.
+    pub fn close_for_shutdown(&mut self, now: Instant, transport: &mut dyn Transport) {
+        while self.dispatch() {}
+        let senders: BTreeSet<_> = self.topics.values().flat_map(|topic| topic.validation.senders(now)).collect();
+        self.close(now);
+
+        let Some(protocol) = self.protocols().first() else { return };
+        for peer in senders {
+            transport.report(node::Event::Unread { peer, protocol: protocol.clone() });
+        }
     }
 
     /// Works like [`diagnose`](Self::diagnose), with the problems of discovery and the number of dropped messages.

@@ -252,7 +252,7 @@ impl Companion<Mesh> for OnHost {
                     break;
                 }
             }
-            carrier.machine_mut().close(now);
+            carrier.machine_mut().close_for_shutdown(now, host);
         }
 
         if carrier.machine().is_closed() {

@@ -321,6 +321,32 @@ fn a_shutdown_does_not_leave_other_topics_behind_the_pause_for_a_validator() {
 }
 
 #[test]
+fn a_shutdown_reports_each_sender_of_messages_without_a_verdict() {
+    // The validator gets one message of host 1. Those of host 2 wait for their turn.
+    for (judged, mut expected) in [(0, vec![peer(1), peer(2)]), (1, vec![peer(2)]), (3, vec![])] {
+        let mut all = Meshes::star(3, TopicOptions::new().validate(1));
+        for (sender, count) in [(1, 1), (2, 2)] {
+            all.publish(sender, count, 1);
+            all.wait(SECOND / 10);
+        }
+        for _ in 0..judged {
+            let (tickets, (mesh, now)) = (all.tickets(), all.mesh(0));
+            assert!(mesh.judge(now, tickets[0], Verdict::Accept));
+            all.wait(SECOND / 10);
+        }
+
+        all.net.hosts[0].shutdown(all.net.now);
+        all.wait(SECOND);
+        let reported = all.net.events[0].iter().filter_map(|event| match event {
+            host::Event::Node(node::Event::Unread { peer, .. }) => Some(*peer),
+            _ => None,
+        });
+        expected.sort();
+        assert_eq!(Vec::from_iter(reported), expected);
+    }
+}
+
+#[test]
 fn a_new_subscription_gets_no_message_that_an_earlier_validator_has_judged() {
     let mut all = Meshes::star(2, TopicOptions::new().validate(2));
     all.publish(1, 2, 1);

@@ -190,7 +190,9 @@ impl Files {
         let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !self.exists(folder);
         let missing: Vec<_> = path.ancestors().take_while(is_missing).collect();
         self.create_dir_all(path)?;
-        missing.into_iter().for_each(|folder| self.sync_name(folder));
+        for folder in missing {
+            self.sync_name(folder);
+        }
         Ok(())
     }
 
