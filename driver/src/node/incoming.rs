@@ -56,7 +56,8 @@ impl IncomingStreams {
     /// works on a stream, as in `join!`, or merely holds it. With this, finish or drop the streams that you are done with.
     ///
     /// It also makes a shutdown wait for an upload that pauses. Only a stream from which you have read nothing since your
-    /// last write is then idle after 2 s. So end the reader of a one-way feed at [`Node::shutting_down`].
+    /// last write is then idle after 2 s. So end the reader of a one-way feed at
+    /// [`Node::shutting_down`](super::Node::shutting_down).
     #[must_use]
     pub fn with_draining(mut self) -> Self {
         self.is_drained = true;
