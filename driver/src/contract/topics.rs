@@ -178,7 +178,8 @@ pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
             std::future::pending()
         }
     });
-    let (near, far) = (alice.mesh.subscribe("slow").unwrap(), bob.mesh.subscribe_with("slow", options).unwrap());
+    let near = alice.mesh.subscribe("slow").unwrap();
+    let far = bob.mesh.subscribe_with("slow", options).unwrap();
     near.wait_for_peers(1).await.unwrap();
     near.publish("unjudged").await.unwrap();
     while !is_called.load(Ordering::Relaxed) {
