@@ -175,10 +175,11 @@ impl Services {
         }
     }
 
-    /// Pushes this node's description, once the minimum interval since the last push is over. False if there will be
-    /// no push: the connection is not open, or the peer does not support it.
+    /// Pushes this node's description. False if there will be no push: the connection is not open, or the peer does not
+    /// support it.
     ///
-    /// A failed push is repeated with backoff, at most eight times.
+    /// A push waits for the minimum interval since the last one, and for the end of the peer's queries. A failed push is
+    /// repeated with backoff, at most eight times.
     pub fn push(&mut self, connection: &Connection) -> bool {
         // A peer whose connection is not open yet gets the new state when it asks.
         if !connection.is_open() {
@@ -242,7 +243,8 @@ impl Services {
     #[inline]
     pub fn poll_timeout(&self) -> Option<Instant> {
         // Called for every message, and usually there is no task.
-        self.work.as_ref().map_or(self.push.poll_due(), |work| earlier(self.push.poll_due(), work.poll_timeout()))
+        let Some(work) = &self.work else { return self.push.poll_due() };
+        earlier(self.push.poll_due().filter(|_| !self.is_answering()), work.poll_timeout())
     }
 
     /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
@@ -251,7 +253,7 @@ impl Services {
         while let Some((&id, _)) = self.work.iter().flat_map(|work| &work.tasks).find(is_due) {
             self.advance(connection, now, id);
         }
-        if self.push.start(now) {
+        if !self.is_answering() && self.push.start(now) {
             self.open_or_fail(connection, now, Task::Push(Tell::default()));
         }
         if self.work.as_ref().and_then(|work| work.identify_at).is_some_and(|at| at <= now) {
@@ -277,6 +279,14 @@ impl Services {
             remote.mark_observation_stale();
             self.identify(connection, now);
         }
+    }
+
+    /// Whether the peer has yet to end a query. A push waits for that.
+    ///
+    /// go-libp2p ends a query after it has stored the answer. It reads a push concurrently, so an older answer could
+    /// replace it, and the peer would keep outdated addresses and protocols until the next change.
+    fn is_answering(&self) -> bool {
+        self.tasks().any(|task| matches!(task, Task::Answer(_)))
     }
 
     fn cancel_retry(&mut self) {
