@@ -22,6 +22,8 @@ const ALONE: u64 = 60_000;
 const ALONE_TAKES: Duration = Duration::from_secs(5);
 /// How long the cluster rests at the end.
 const REST: Duration = Duration::from_secs(60);
+/// Time for a dial to find that another peer has the address.
+const FUTILE_DIAL: Duration = Duration::from_secs(10);
 
 impl Cluster<'_> {
     /// Checks liveness with [`reconnect`](Self::reconnect), [`quiesce`](Self::quiesce) and
@@ -77,6 +79,9 @@ impl Cluster<'_> {
             .eventually("no unwanted connection remains", Duration::from_secs(60), || self.nothing_else_is_left())?;
         // Long enough for a forgotten timer to fire.
         self.run.simulation.run_for(REST)?;
+        if self.shared.options.seeks_peers {
+            self.run.eventually("a dial for a departed peer ends", FUTILE_DIAL, || self.nothing_else_is_left())?;
+        }
         let left = self.nothing_else_is_left();
         left.map_err(|why| Failed::Unmet { wish: "no unwanted connection is made".to_owned(), why })?;
         self.all_are_settled()

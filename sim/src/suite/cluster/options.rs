@@ -46,6 +46,8 @@ pub(in crate::suite) struct Options {
     pub(in crate::suite) lasting_streams: usize,
     /// The number of connections that each node keeps to peers outside the cluster.
     pub(in crate::suite) extra_connections: usize,
+    /// Whether nodes want more peers than they have partners, so that they never stop dialing those that have departed.
+    pub(in crate::suite) seeks_peers: bool,
 }
 
 pub(in crate::suite) type OnStart = Arc<dyn Fn(Member) + Send + Sync>;
@@ -71,6 +73,7 @@ impl Options {
             on_event: Arc::new(|_, _| {}),
             lasting_streams: 0,
             extra_connections: 0,
+            seeks_peers: false,
         }
     }
 

@@ -126,6 +126,8 @@ fn start<'r>(run: &'r Run<'r>, config: Config) -> (Arc<Workload>, Cluster<'r>) {
     options.exchange_bytes = 1000;
     // Gossipsub has one stream each way.
     options.lasting_streams = 2;
+    // A mesh wants four peers, and the ring gives it two.
+    options.seeks_peers = true;
     let begun = workload.clone();
     options.on_start = Arc::new(move |member| begun.begin(&member));
     run.simulation.set_max_steps(100_000_000);
