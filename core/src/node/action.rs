@@ -229,7 +229,7 @@ pub enum Event {
     /// left or replaced its stream. Not reported for a [best-effort](crate::machine::Protocol::is_best_effort) machine.
     ///
     /// For every machine, it reports the messages for which the deadline of a shutdown has left no time. For a topic,
-    /// it reports those that still wait for the validator at a shutdown.
+    /// it reports those that get no verdict from the validator during a shutdown, or have none when the mesh ends.
     ///
     /// It also reports an inbound stream that is dropped with unread data, if its sender has left or if it was finished
     /// without a response. Call `stop` or `reset` first to discard data on purpose. One event can stand for several

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     mesh::{Closed, Mesh, Problem, PublishError, SubscribeError, Topic, TopicOptions, Verdict, gossip},
-    node::Node,
+    node::{Event, EventFilter, EventKind, Node},
     runtime::Runtime,
 };
 
@@ -67,6 +67,7 @@ macro_rules! mesh_contract {
                 cancelled_calls_lose_and_repeat_nothing
                 a_shutdown_of_the_node_wakes_every_caller
                 a_shutdown_reports_a_message_without_a_verdict
+                the_end_of_a_mesh_reports_a_message_without_a_verdict
             }
         }
     };
@@ -167,9 +168,8 @@ pub async fn cancelled_calls_lose_and_repeat_nothing(ends: &Ends) {
     end(&[alice, bob]).await;
 }
 
-/// A message that the validator still has never reaches its topic.
-pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
-    let [alice, bob] = pair(ends).await;
+/// Returns Bob's topic once its validator has a message of Alice, which it never judges.
+async fn topic_with_unjudged_message(ends: &Ends, alice: &Member, bob: &Member) -> Topic {
     let is_called = Arc::new(AtomicBool::new(false));
     let options = TopicOptions::new().async_validator({
         let is_called = is_called.clone();
@@ -182,12 +182,30 @@ pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
     let far = bob.mesh.subscribe_with("slow", options).unwrap();
     near.wait_for_peers(1).await.unwrap();
     near.publish("unjudged").await.unwrap();
-    while !is_called.load(Ordering::Relaxed) {
-        ends.pause().await;
-    }
+    ends.eventually(|| is_called.load(Ordering::Relaxed)).await;
+    far
+}
+
+/// A message that the validator still has never reaches its topic.
+pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let topic = topic_with_unjudged_message(ends, &alice, &bob).await;
 
     assert_eq!(bob.node.shutdown_checked(LONG).await.unwrap_err().unread, 1);
-    assert_eq!(far.next().await, None);
+    assert_eq!(topic.next().await, None);
+    end(&[alice, bob]).await;
+}
+
+/// The node runs on, so the report is an event.
+pub async fn the_end_of_a_mesh_reports_a_message_without_a_verdict(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let mut events = bob.node.subscribe(EventFilter::new().kind(EventKind::Unread));
+    let topic = topic_with_unjudged_message(ends, &alice, &bob).await;
+
+    bob.mesh.shutdown().await;
+    assert_eq!(topic.next().await, None);
+    let event = events.next().await;
+    assert!(matches!(event, Some(Event::Unread { peer, .. }) if peer == alice.node.peer_id()), "{event:?}");
     end(&[alice, bob]).await;
 }
 

@@ -133,7 +133,8 @@ impl Mesh {
     /// another mesh can be built on the node. Dropping the future does not undo it.
     /// [`Node::shutdown`](crate::Node::shutdown) needs no such call before it, and waits until its own deadline.
     ///
-    /// Messages without a subscriber wait up to 2 s for peers that have just connected.
+    /// Messages without a subscriber wait up to 2 s for peers that have just connected. Received messages that still
+    /// wait for a validator are dropped, and [reported](crate::node::Event::Unread).
     pub async fn shutdown(&self) {
         self.0.close();
         self.0.discovery.stop().await;

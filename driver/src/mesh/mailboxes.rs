@@ -111,7 +111,8 @@ impl Observer<Mesh> for Dispatcher {
     }
 
     fn after_stop(&mut self, mesh: &mut Mesh, now: Instant, transport: &mut dyn Transport) {
-        mesh.close_for_shutdown(now, transport);
+        mesh.close(now);
+        mesh.report_unjudged(transport);
     }
 }
 

@@ -40,7 +40,8 @@ impl fmt::Display for ShutdownError {
             parts.push(format!("further losses: {}", self.omitted));
         }
         if self.unread > 0 {
-            let advice = "go on accepting and reading during the shutdown, or give it more time";
+            let advice = "go on accepting and reading during the shutdown, or give it more time \
+                          (it does not wait for the validator of a topic)";
             parts.push(format!("data of peers was dropped unread; {advice}"));
         }
         parts.extend(self.storage.iter().map(ToString::to_string));

@@ -35,8 +35,9 @@ impl Protocol for Mesh {
         self.is_leaving && !self.is_closed()
     }
 
-    fn handle_shutdown(&mut self, _: Instant) {
+    fn handle_shutdown(&mut self, now: Instant) {
         self.is_leaving = true;
+        self.gate.inner_mut().keep_unjudged_senders(now);
         // Messages of other topics would stay unread behind a pause.
         self.resume();
     }

@@ -202,6 +202,8 @@ impl Mesh {
     /// [`Event::Closed`] follows once this node's messages have left, or none has for 2 s. Then stop the mesh, which
     /// [reports](septa_core::node::Event::Undelivered) the rest. A shutdown of the host does all of this itself.
     ///
+    /// Messages that still wait for a validator are dropped, and [reported](septa_core::node::Event::Unread).
+    ///
     /// No topic is left: a PRUNE would keep a restarted node out of its peers' meshes.
     pub fn close(&mut self, now: Instant) {
         if self.is_closed() {
@@ -211,6 +213,7 @@ impl Mesh {
         while self.dispatch() {}
         self.resume();
         self.state = State::Lingering(now.saturating_add(LINGER));
+        self.gate.inner_mut().drop_unjudged(now);
         for topic in self.topics.values_mut() {
             topic.messages.close();
             topic.backpressure.set(now, false);
@@ -262,14 +265,11 @@ impl Mesh {
         if self.is_closed() { Err(Closed) } else { Ok(self.gossip().peers(topic).take(count).count() == count) }
     }
 
-    /// Works like [`close`](Self::close), and reports each sender of messages that still wait for a validator.
-    pub fn close_for_shutdown(&mut self, now: Instant, transport: &mut dyn Transport) {
-        while self.dispatch() {}
-        let senders: BTreeSet<_> = self.topics.values().flat_map(|topic| topic.validation.senders(now)).collect();
-        self.close(now);
-
-        let Some(protocol) = self.protocols().first() else { return };
-        for peer in senders {
+    /// Reports each sender of messages that got no verdict during a shutdown, or had none when the mesh was closed.
+    pub fn report_unjudged(&mut self, transport: &mut dyn Transport) {
+        while let Some(peer) = self.gate.inner_mut().next_unjudged_sender()
+            && let Some(protocol) = self.protocols().first()
+        {
             transport.report(node::Event::Unread { peer, protocol: protocol.clone() });
         }
     }

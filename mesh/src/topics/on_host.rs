@@ -252,10 +252,11 @@ impl Companion<Mesh> for OnHost {
                     break;
                 }
             }
-            carrier.machine_mut().close_for_shutdown(now, host);
+            carrier.machine_mut().close(now);
         }
 
         if carrier.machine().is_closed() {
+            carrier.machine_mut().report_unjudged(host);
             carrier.close();
         }
 
@@ -278,6 +279,7 @@ impl Companion<Mesh> for OnHost {
 
     fn stop(&mut self, now: Instant, mesh: &mut Mesh, host: &mut Host) {
         mesh.close(now);
+        mesh.report_unjudged(host);
         if let Some(discovery) = &mut mesh.discovery {
             discovery.stop(now, host);
         }

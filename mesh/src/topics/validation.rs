@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use septa_core::{Instant, PeerId};
+use septa_core::Instant;
 
 use super::Message;
 use crate::gossip::{Gossip, Ticket, Verdict};
@@ -19,9 +19,9 @@ pub(super) struct Validation {
     timeout: Duration,
     /// Each with its arrival, the oldest first. Gossip limits their number and bytes.
     backlog: VecDeque<(Ticket, Message, Instant)>,
-    /// The sender and the deadline of each message that the validator has. A call keeps its place after its deadline,
-    /// or a validator that hangs would take another thread for each message.
-    calls: BTreeMap<Ticket, (PeerId, Instant)>,
+    /// The deadlines of the messages that the validator has. A call keeps its place after its deadline, or a validator
+    /// that hangs would take another thread for each message.
+    calls: BTreeMap<Ticket, Instant>,
     pub(super) too_slow: u64,
     pub(super) panics: u64,
 }
@@ -40,12 +40,6 @@ impl Validation {
         self.backlog.len()
     }
 
-    /// The sender of each message that a verdict could still deliver.
-    pub(super) fn senders(&self, now: Instant) -> impl Iterator<Item = PeerId> {
-        let in_time = self.calls.values().filter(move |(_, deadline)| now < *deadline).map(|(sender, _)| *sender);
-        in_time.chain(self.backlog.iter().map(|(_, message, _)| message.via))
-    }
-
     /// Returns the next message for the validator, with its deadline.
     pub(super) fn begin_call(&mut self) -> Option<(Ticket, Message, Instant)> {
         if self.calls.len() >= self.max_calls {
@@ -53,13 +47,13 @@ impl Validation {
         }
         let (ticket, message, since) = self.backlog.pop_front()?;
         let deadline = since.saturating_add(self.timeout);
-        self.calls.insert(ticket, (message.via, deadline));
+        self.calls.insert(ticket, deadline);
         Some((ticket, message, deadline))
     }
 
     /// Returns false if the validator does not have this ticket.
     pub(super) fn end_call(&mut self, now: Instant, ticket: Ticket) -> bool {
-        let Some((_, deadline)) = self.calls.remove(&ticket) else { return false };
+        let Some(deadline) = self.calls.remove(&ticket) else { return false };
         self.too_slow = self.too_slow.saturating_add(u64::from(deadline <= now));
         true
     }

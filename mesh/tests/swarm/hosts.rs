@@ -3,8 +3,9 @@
 use std::{iter, mem, sync::Arc, time::Duration};
 
 use septa_core::{
-    Instant, connection,
+    Instant, PeerId, connection,
     host::{self, Running},
+    machine::Protocol,
     node::{self, Component, Scope},
     protocol::identify::Info,
     testing::{
@@ -103,6 +104,15 @@ impl Meshes {
     fn tickets(&mut self) -> Vec<Ticket> {
         let ticket = |event| if let Event::Validate { ticket, .. } = event { Some(ticket) } else { None };
         mem::take(&mut self.events[0]).into_iter().filter_map(ticket).collect()
+    }
+
+    /// The peers whose messages host 0 has reported as unread.
+    fn unread_senders(&self) -> Vec<PeerId> {
+        let senders = self.net.events[0].iter().filter_map(|event| match event {
+            host::Event::Node(node::Event::Unread { peer, .. }) => Some(*peer),
+            _ => None,
+        });
+        senders.collect()
     }
 
     fn problems(&mut self, number: usize) -> Vec<Problem> {
@@ -337,13 +347,46 @@ fn a_shutdown_reports_each_sender_of_messages_without_a_verdict() {
 
         all.net.hosts[0].shutdown(all.net.now);
         all.wait(SECOND);
-        let reported = all.net.events[0].iter().filter_map(|event| match event {
-            host::Event::Node(node::Event::Unread { peer, .. }) => Some(*peer),
-            _ => None,
-        });
         expected.sort();
-        assert_eq!(Vec::from_iter(reported), expected);
+        assert_eq!(all.unread_senders(), expected);
     }
+}
+
+#[test]
+fn closing_or_stopping_a_mesh_reports_the_sender_of_messages_without_a_verdict() {
+    for is_stopped in [false, true] {
+        let mut all = Meshes::star(2, TopicOptions::new().validate(1));
+        all.publish(1, 2, 1);
+        all.wait(SECOND / 10);
+
+        if is_stopped {
+            all.net.hosts[0].stop(all.net.now, all.meshes[0]);
+        } else {
+            let (mesh, now) = all.mesh(0);
+            mesh.close(now);
+            mesh.unsubscribe(now, NEWS);
+        }
+        all.net.run(SECOND, |_| false);
+        assert_eq!(all.unread_senders(), [peer(1)]);
+    }
+}
+
+#[test]
+fn a_shutdown_reports_only_the_messages_that_expire_after_its_start() {
+    let mut all = Meshes::star(3, TopicOptions::new().validate(2));
+    let timeout = gossip::Config::default().validation_timeout;
+    all.publish(1, 1, 1);
+    all.wait(timeout + SECOND);
+    all.publish(2, 1, 1);
+    all.wait(SECOND);
+
+    // As on an async node, where the mesh runs on until the shutdown has delivered everything.
+    let (mesh, now) = all.mesh(0);
+    mesh.handle_shutdown(now);
+    all.wait(timeout);
+    all.net.hosts[0].shutdown(all.net.now);
+    all.wait(SECOND);
+    assert_eq!(all.unread_senders(), [peer(2)]);
 }
 
 #[test]

@@ -22,6 +22,10 @@ impl Gossip {
 
     pub(super) fn report_loss(&mut self, key: TopicKey, peer: PeerId, cause: Loss) {
         let Some(topic) = self.topics.get_mut(&key) else { return };
+        if let (Loss::SlowValidator, Some(senders)) = (cause, &mut self.unjudged_senders) {
+            senders.insert(peer);
+        }
+
         topic.dropped.count(super::metrics::label(cause));
         let latest = Losses { cause, count: 1, last_peer: peer, last_at: self.now };
         if let Some(known) = topic.losses.iter_mut().find(|known| known.cause == cause) {

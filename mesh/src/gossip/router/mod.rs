@@ -22,7 +22,7 @@ mod verdict;
 
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     vec::Vec,
 };
@@ -101,6 +101,8 @@ pub struct Gossip {
     seen: Seen,
     replays: Replays,
     pending: Pending,
+    /// The senders of messages that were dropped without a verdict. `None` until the mesh begins to end.
+    unjudged_senders: Option<BTreeSet<PeerId>>,
     cache: Cache,
     history_length: u64,
     history_gossip: u64,
@@ -174,6 +176,7 @@ impl Gossip {
             seen: Seen::default(),
             replays: Replays::new(&config),
             pending: Pending::default(),
+            unjudged_senders: None,
             cache: Cache::default(),
             history_length: HISTORY_LENGTH as u64,
             history_gossip: HISTORY_GOSSIP as u64,

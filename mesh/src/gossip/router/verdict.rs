@@ -2,7 +2,7 @@
 
 use core::mem;
 
-use septa_core::Instant;
+use septa_core::{Instant, PeerId};
 
 use super::{Gossip, count};
 use crate::gossip::{
@@ -60,6 +60,28 @@ impl Gossip {
         if let Some(verified) = self.end_ticket(ticket) {
             self.refuse(&verified, Loss::SlowValidator);
         }
+    }
+
+    /// From now on, keeps the senders of messages that get no verdict in time.
+    pub(crate) fn keep_unjudged_senders(&mut self, now: Instant) {
+        self.advance(now);
+        self.expire_tickets();
+        self.unjudged_senders.get_or_insert_default();
+    }
+
+    /// Drops all messages that wait for a verdict, and keeps their senders.
+    pub(crate) fn drop_unjudged(&mut self, now: Instant) {
+        self.keep_unjudged_senders(now);
+        while let Some((ticket, _)) = self.pending.first()
+            && let Some(verified) = self.end_ticket(ticket)
+        {
+            count(&mut self.stats.refused, 1);
+            self.unjudged_senders.get_or_insert_default().insert(verified.message.via);
+        }
+    }
+
+    pub(crate) fn next_unjudged_sender(&mut self) -> Option<PeerId> {
+        self.unjudged_senders.as_mut()?.pop_first()
     }
 
     pub(super) fn revise(&mut self, key: IdKey, copy: FirstCopy) {
