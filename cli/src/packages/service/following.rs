@@ -7,10 +7,7 @@ use septa_driver::registry::Registry;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use super::{
-    Job, Service, crates,
-    reaching::{followers, while_followed},
-};
+use super::{Job, Service, crates, reaching::followers};
 use crate::{
     failure::Failure,
     output::warn,
@@ -124,7 +121,7 @@ impl Job<'_> {
             let _ = timeout(search_timeout, service.dial(&registry)).await;
         }
         service.reach(&registry, Instant::now(), search_timeout).await.map_err(|cause| unreached(&cause))?;
-        if !while_followed(&service.node, &registry, limit, registry.synced()).await {
+        if !self.while_followed(&registry, registry.synced()).await {
             return Err(unreached("its catalogue did not arrive"));
         }
         if service.options.is_temporary {

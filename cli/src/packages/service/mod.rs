@@ -33,6 +33,7 @@ use crate::failure::Failure;
 use book::Book;
 pub(crate) use installing::REPAIR_HINT;
 pub(super) use installing::not_fetched;
+use reaching::LastSeen;
 pub(crate) use start::Options;
 
 /// Maximum number of subscriptions at once. Leaves places on the control socket for other commands.
@@ -58,6 +59,7 @@ struct Job<'a> {
     service: &'a Service,
     call: &'a Call,
     events: &'a Events,
+    last_seen: LastSeen,
 }
 
 impl Service {
@@ -69,7 +71,7 @@ impl Service {
         if call.swarm.is_some() && call.swarm != self.options.swarm() {
             return Err(Failure::new("the running node does not use this --swarm-key", "restart it with the same one"));
         }
-        let job = Job { service: self, call, events };
+        let job = Job { service: self, call, events, last_seen: LastSeen::default() };
         let mut response = match &call.action {
             Action::Publish(publication) => job.publish(publication).await,
             Action::Yank(package, version) => job.yank(&package.0, &version.0).await,

@@ -9,12 +9,7 @@ use septa_driver::registry::{
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::{
-    Job, choose_among, crates,
-    effects::Snapshot,
-    reaching::{Flow, while_followed},
-    reading::listed,
-};
+use super::{Job, choose_among, crates, effects::Snapshot, reaching::Flow, reading::listed};
 use crate::{
     failure::Failure,
     packages::{Publication, Text},
@@ -86,16 +81,19 @@ impl Job<'_> {
                 Failure::new(what, format!("{MIRROR_HINT}, and repeat this command"))
             });
         }
-        let is_announced = while_followed(&self.service.node, registry, limit, registry.announced()).await;
-        if wanted.is_none() {
-            if is_announced && self.is_copied(registry, release, 1, MIRROR_TIMEOUT).await {
-                return Ok(1);
-            }
-            let when = if self.service.options.is_temporary { "septa node runs here" } else { "it is awake" };
-            self.events
-                .warn(format!("only this machine has {release}, and serves it only while {when}; {MIRROR_HINT}"))
-                .await;
+        if wanted == Some(0) {
+            self.announce(registry).await;
+            return Ok(0);
         }
+
+        let is_announced = self.while_followed(registry, registry.announced()).await;
+        if is_announced && self.is_copied(registry, release, 1, MIRROR_TIMEOUT).await {
+            return Ok(1);
+        }
+        let when = if self.service.options.is_temporary { "septa node runs here" } else { "it is awake" };
+        self.events
+            .warn(format!("only this machine has {release}, and serves it only while {when}; {MIRROR_HINT}"))
+            .await;
         Ok(0)
     }
 
@@ -193,7 +191,7 @@ impl Job<'_> {
     }
 
     pub(super) async fn announce(&self, registry: &Registry) -> Value {
-        let is_announced = while_followed(&self.service.node, registry, self.call.timeout, registry.announced()).await;
+        let is_announced = self.while_followed(registry, registry.announced()).await;
         if !is_announced && self.service.options.is_temporary {
             self.events.warn("no other node has heard of this yet; run septa node until one connects".to_owned()).await;
         }

@@ -1,6 +1,11 @@
 //! Finds the other followers of a registry, and catches up with them.
 
-use std::{collections::BTreeMap, mem, sync::Weak, time::Duration};
+use std::{
+    collections::BTreeMap,
+    mem,
+    sync::{Mutex, PoisonError, Weak},
+    time::Duration,
+};
 
 use futures_util::{
     FutureExt, StreamExt,
@@ -135,40 +140,62 @@ impl<'a> Flow<'a> {
     }
 }
 
-/// Runs `work` until the last follower has left, or no bytes have flowed for `limit`. True if it has succeeded.
-pub(super) async fn while_followed<E>(
-    node: &Node,
-    registry: &Registry,
-    limit: Duration,
-    work: impl Future<Output = Result<(), E>>,
-) -> bool {
-    let alone = async {
-        let mut last_seen = registry.followers();
-        while !last_seen.is_empty() {
-            sleep(POLL).await;
-            match registry.followers() {
-                // A follower is not listed for a moment when its connection is replaced.
-                none if none.is_empty() => last_seen.retain(|peer| node.connection(peer).is_some()),
-                current => last_seen = current,
-            }
+/// The followers of each registry that a call has last seen, by the registry's owner.
+///
+/// A follower is not listed for a moment when its connection is replaced. That can also be between two steps of a call.
+#[derive(Default)]
+pub(super) struct LastSeen(Mutex<BTreeMap<PeerId, Vec<PeerId>>>);
+
+impl LastSeen {
+    /// Whether a registry has followers: those `listed` now, or else the last ones while they are connected.
+    fn has_followers(&self, owner: PeerId, listed: Vec<PeerId>, is_connected: impl Fn(&PeerId) -> bool) -> bool {
+        let mut registries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let followers = registries.entry(owner).or_default();
+        if listed.is_empty() {
+            followers.retain(is_connected);
+        } else {
+            *followers = listed;
         }
-    };
-    let stalled = async {
-        let mut flow = Flow::new(node, registry);
-        sleep(limit).await;
-        while flow.has_moved() {
-            sleep(limit).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        outcome = work => outcome.is_ok(),
-        () = stalled => false,
-        () = alone => false,
+        !followers.is_empty()
     }
 }
 
 impl Job<'_> {
+    /// Runs `work` until the last follower has left, or no bytes have flowed for the call's timeout. True if it has
+    /// succeeded.
+    pub(super) async fn while_followed<E>(
+        &self,
+        registry: &Registry,
+        work: impl Future<Output = Result<(), E>>,
+    ) -> bool {
+        let node = &self.service.node;
+        let limit = self.call.timeout;
+        let is_connected = |peer: &PeerId| node.connection(peer).is_some();
+        let has_followers = || self.last_seen.has_followers(registry.owner(), registry.followers(), is_connected);
+
+        // Noted even if `work` is done at once, for the next step of the call.
+        let mut is_followed = has_followers();
+        let alone = async {
+            while is_followed {
+                sleep(POLL).await;
+                is_followed = has_followers();
+            }
+        };
+        let stalled = async {
+            let mut flow = Flow::new(node, registry);
+            sleep(limit).await;
+            while flow.has_moved() {
+                sleep(limit).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            outcome = work => outcome.is_ok(),
+            () = stalled => false,
+            () = alone => false,
+        }
+    }
+
     /// Returns the call's registries, with the news of the followers that can be reached.
     pub(super) async fn current_registries(&self) -> Result<Vec<Registry>, Failure> {
         let registries = self.registries()?;
@@ -179,7 +206,7 @@ impl Job<'_> {
     pub(super) async fn catch_up(&self, registry: &Registry) {
         let (owner, limit) = (registry.owner(), self.call.timeout);
         let cause = match self.service.reach(registry, self.service.started, SEARCH.min(limit)).await {
-            Ok(()) if while_followed(&self.service.node, registry, limit, registry.synced()).await => return,
+            Ok(()) if self.while_followed(registry, registry.synced()).await => return,
             Ok(()) => "its catalogue did not arrive".to_owned(),
             Err(cause) => cause,
         };
@@ -189,5 +216,25 @@ impl Job<'_> {
                 .warn(format!("no other node of the registry {owner} was reached ({cause}); news may be missing"))
                 .await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use septa_core::testing::identity;
+
+    use super::LastSeen;
+
+    #[test]
+    fn an_unlisted_follower_counts_for_its_registry_until_it_disconnects() {
+        let [owner, other_owner, follower] = [1, 2, 3].map(|seed| identity(seed).peer_id());
+        let last_seen = LastSeen::default();
+        assert!(last_seen.has_followers(owner, vec![follower], |_| true));
+
+        assert!(last_seen.has_followers(owner, Vec::new(), |_| true));
+        assert!(!last_seen.has_followers(other_owner, Vec::new(), |_| true));
+
+        assert!(!last_seen.has_followers(owner, Vec::new(), |_| false));
+        assert!(!last_seen.has_followers(owner, Vec::new(), |_| true));
     }
 }

@@ -180,3 +180,10 @@ fn a_fresh_clone_needs_only_get_and_hears_of_a_yank() {
     carol.obeys(&mirror.replace("ADDRESS", &bob.address));
     assert_eq!(carol.list("get"), ["alice/tool@1.0.0"]);
 }
+
+#[test]
+fn a_publication_without_copies_warns_if_no_node_has_heard_of_it() {
+    let alice = Person::new("alice");
+    alice.write("tool/data", "text");
+    alice.warns("publish ./tool --version 1.0.0 --copies 0", "no other node has heard of this yet");
+}
