@@ -342,7 +342,7 @@ impl Connection {
     fn record_loss(&mut self, reason: &CloseReason) {
         let Phase::Open(streams) = &mut self.phase else { return };
         streams.confirm_read_uploads();
-        let outstanding = streams.outstanding().max(streams.outstanding_responses());
+        let outstanding = streams.outstanding_of_application();
         let is_lost = match reason {
             // Peers usually close right after the last data that they expect, before a ping could confirm it.
             CloseReason::Local | CloseReason::Remote { .. } | CloseReason::Eof => {

@@ -8,7 +8,6 @@ use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
     node::{Event, UndeliveredCause},
-    yamux::Outstanding,
 };
 
 const ABANDONED: &str = "the path fell silent, and a new connection has replaced it";
@@ -91,8 +90,8 @@ impl Connection {
     /// Pings if data of the application is unconfirmed. QUIC acknowledges all data by itself.
     fn confirm_now(&mut self) {
         let Phase::Open(streams) = &mut self.phase else { return };
-        let outstanding = streams.outstanding().max(streams.outstanding_responses());
-        if outstanding != Outstanding::Nothing
+        // This includes unfinished streams, because the close at the deadline reports them, too.
+        if streams.may_have_undelivered(usize::MAX)
             && let Some(session) = streams.session.yamux_mut()
         {
             session.confirm();

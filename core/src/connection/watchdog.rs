@@ -160,7 +160,7 @@ impl Connection {
         if !streams.session.yamux().is_some_and(|session| session.can_confirm()) {
             return;
         }
-        let outstanding = streams.outstanding().max(streams.outstanding_responses());
+        let outstanding = streams.outstanding_of_application();
         if outstanding != Outstanding::Unconfirmed {
             return;
         }

@@ -1,8 +1,11 @@
 //! Meshes and their topics.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
 
 use futures_util::future::{join, join_all, join3};
@@ -68,6 +71,7 @@ macro_rules! mesh_contract {
                 a_shutdown_of_the_node_wakes_every_caller
                 a_shutdown_reports_a_message_without_a_verdict
                 the_end_of_a_mesh_reports_a_message_without_a_verdict
+                a_subscriber_that_shuts_down_at_once_has_nothing_undelivered
             }
         }
     };
@@ -206,6 +210,20 @@ pub async fn the_end_of_a_mesh_reports_a_message_without_a_verdict(ends: &Ends) 
     assert_eq!(topic.next().await, None);
     let event = events.next().await;
     assert!(matches!(event, Some(Event::Unread { peer, .. }) if peer == alice.node.peer_id()), "{event:?}");
+    end(&[alice, bob]).await;
+}
+
+/// The deadline cuts off a subscription that the peer has not confirmed, which is no data of the application.
+pub async fn a_subscriber_that_shuts_down_at_once_has_nothing_undelivered(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let near = alice.mesh.subscribe("late").unwrap();
+    let _far = bob.mesh.subscribe("late").unwrap();
+    near.wait_for_peers(1).await.unwrap();
+
+    // On a busy machine, the shutdown can fail for unread input.
+    if let Err(error) = bob.node.shutdown_checked(Duration::ZERO).await {
+        assert_eq!(error.undelivered, []);
+    }
     end(&[alice, bob]).await;
 }
 

@@ -1,6 +1,6 @@
 //! Topics and discovery on a `Host`, as an embedder runs them.
 
-use std::{iter, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, iter, mem, sync::Arc, time::Duration};
 
 use septa_core::{
     Instant, PeerId, connection,
@@ -113,6 +113,15 @@ impl Meshes {
             _ => None,
         });
         senders.collect()
+    }
+
+    /// The peers for which host 0 has reported data as undelivered.
+    fn undelivered_to(&self) -> BTreeSet<PeerId> {
+        let receivers = self.net.events[0].iter().filter_map(|event| match event {
+            host::Event::Node(node::Event::Undelivered(report)) => report.peer,
+            _ => None,
+        });
+        receivers.collect()
     }
 
     fn problems(&mut self, number: usize) -> Vec<Problem> {
@@ -245,6 +254,28 @@ fn a_peer_that_does_not_read_delays_the_end_by_two_seconds() {
     let mesh = all.meshes[1];
     assert!(all.net.run(5 * SECOND, |net| iter::from_fn(|| net.hosts[1].next_event(mesh)).any(|e| e == Event::Closed)));
     assert_eq!(all.net.now.saturating_duration_since(closed_at), 2 * SECOND);
+}
+
+#[test]
+fn a_shutdown_that_one_peer_holds_up_reports_only_that_peer() {
+    let mut all = Meshes::star(3, TopicOptions::new());
+
+    // Host 2 takes no events from here on, so the messages for it stay at host 0.
+    let readers = [0, 1].map(|number| (number, all.meshes[number]));
+    let take_events = |net: &mut Net| {
+        for (number, mesh) in readers {
+            while net.hosts[number].next_event(mesh).is_some() {}
+        }
+        false
+    };
+    for len in [1, 1, 50_000, 50_000, 50_000, 50_000] {
+        all.publish(0, 100, len);
+        all.net.run(SECOND, take_events);
+    }
+
+    all.net.hosts[0].shutdown_within(all.net.now, SECOND / 2);
+    all.net.run(SECOND, take_events);
+    assert_eq!(all.undelivered_to(), BTreeSet::from([peer(2)]));
 }
 
 #[test]

@@ -60,6 +60,13 @@ impl Entry {
         self.best_effort_from.unwrap_or(self.traffic.sent)
     }
 
+    /// Whether the output is only subscriptions, control messages and forwarded messages.
+    ///
+    /// A close waits for those, but their loss is no loss of the application.
+    fn is_foreign_gossip(&self) -> bool {
+        self.purpose == Purpose::Gossip && self.tracked_len() == 0
+    }
+
     /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
     pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
         // Gossip also carries messages outside its backlog that a close should wait for.
@@ -104,18 +111,26 @@ impl Entry {
 
     /// Lets the session report the loss of a finished stream's output.
     pub(super) fn track(&self, id: StreamId, session: &mut Mux) {
-        // Subscriptions and forwarded messages are no loss of the application, as when a failover ends their stream.
-        let is_foreign_gossip = self.purpose == Purpose::Gossip && self.tracked_len() == 0;
-        if self.finished && !is_foreign_gossip {
+        if self.finished && !self.is_foreign_gossip() {
             session.track(id, self.current_purpose(id, session));
         }
     }
 }
 
 impl Streams {
-    /// The state of the application's output: of finished streams, and during a close of all. Excludes streams that
-    /// delay the close, whose owners report for themselves. Looks at every stream.
+    /// The state of the output that a close waits for. Looks at every stream.
     pub(in crate::connection) fn outstanding(&self) -> Outstanding {
+        self.outstanding_of(|_| true)
+    }
+
+    /// The state of the output whose loss is reported. Looks at every stream.
+    pub(in crate::connection) fn outstanding_of_application(&self) -> Outstanding {
+        self.outstanding_of(|entry| !entry.is_foreign_gossip()).max(self.outstanding_responses())
+    }
+
+    /// The state of the output of finished streams, and during a close of all. Excludes streams that delay the close,
+    /// whose owners report for themselves.
+    fn outstanding_of(&self, is_included: fn(&Entry) -> bool) -> Outstanding {
         let of_entry = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
             Purpose::Untracked => Outstanding::Nothing,
             _ if entry.delays_close && !entry.released => Outstanding::Nothing,
@@ -123,7 +138,8 @@ impl Streams {
             purpose if entry.finished || self.draining.is_some() => self.session.outstanding(id, purpose),
             _ => Outstanding::Nothing,
         };
-        let live = self.entries.iter().map(|(id, entry)| of_entry(*id, entry));
+        let included = self.entries.iter().filter(|(_, entry)| is_included(entry));
+        let live = included.map(|(id, entry)| of_entry(*id, entry));
         live.fold(self.session.outstanding_of_released(), Ord::max)
     }
 
@@ -131,6 +147,7 @@ impl Streams {
     pub(in crate::connection) fn may_have_undelivered(&self, max_streams: usize) -> bool {
         let is_outstanding = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
             Purpose::Untracked => false,
+            _ if entry.is_foreign_gossip() => false,
             purpose => entry.finish_when_agreed || self.session.outstanding(id, purpose) != Outstanding::Nothing,
         };
         self.session.stream_count() > max_streams
@@ -139,7 +156,7 @@ impl Streams {
     }
 
     /// The state of the responses on streams that stay open. Looks at every stream.
-    pub(in crate::connection) fn outstanding_responses(&self) -> Outstanding {
+    fn outstanding_responses(&self) -> Outstanding {
         let streams = self.entries.iter().filter(|(_, entry)| entry.carries_responses);
         let states =
             streams.map(|(id, entry)| self.session.outstanding(*id, entry.current_purpose(*id, &self.session)));

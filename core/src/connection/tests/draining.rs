@@ -201,6 +201,25 @@ fn a_finished_stream_is_reported_if_the_peer_or_the_line_ends_it_early() {
 }
 
 #[test]
+fn a_close_that_is_cut_off_reports_gossip_only_if_the_application_has_published() {
+    const GOSSIP: ProtocolId = ProtocolId::from_static("/meshsub/1.1.0");
+
+    for (has_published, loss) in [(false, None), (true, Some(UndeliveredCause::NotTaken))] {
+        let config = Config { protocols: [GOSSIP].into_iter().collect(), ..Config::default() };
+        let mut pair = Pair::open(PairConfig { dialer: config.clone(), listener: config, ..PairConfig::default() });
+        let id = pair.dialer.connection.open(pair.now, &[GOSSIP]).unwrap();
+        pair.settle();
+
+        let connection = &mut pair.dialer.connection;
+        connection.stream(id).set_best_effort(!has_published);
+        assert_eq!(connection.stream(id).write(b"rpc"), Ok(3));
+        connection.close(pair.now, 0);
+        connection.cut_off(pair.now);
+        assert_eq!(*connection.any_streams().unwrap().session.loss(), loss);
+    }
+}
+
+#[test]
 fn a_retiring_connection_waits_for_a_slow_reader() {
     for end in End::BOTH {
         let mut upload = Upload::new(600_000, FAST, 2000).released();
