@@ -58,7 +58,8 @@ impl Gossip {
         if recipients.is_empty()
             && self.subscribers(topic_key).iter().all(|slot| self.is_below(slot, Threshold::Publish))
         {
-            count(&mut self.stats.dropped, self.held.push(&self.config, message));
+            let displaced = self.held.push(&self.config, message, self.cache.first());
+            count(&mut self.stats.dropped, displaced);
             return Ok(0);
         }
 

@@ -126,6 +126,9 @@ impl Gossip {
                 Queued { envelope: cached.envelope.clone(), serial, purpose: Purpose::Answer, since: self.now };
             let is_queued = self.enqueue(slot, &answer);
             count(&mut self.stats.answered, is_queued.into());
+            if is_queued {
+                self.held.handle_served(serial);
+            }
             self.infer_subscription(answer.envelope.topic, slot);
         }
     }

@@ -101,6 +101,10 @@ impl Cache {
         self.size
     }
 
+    pub(crate) fn first(&self) -> Serial {
+        self.first
+    }
+
     pub(crate) fn get(&mut self, serial: Option<Serial>) -> Option<&mut Cached> {
         self.entries.get_mut(position(self.first, serial?)?)
     }

@@ -1,10 +1,14 @@
 //! Own messages that were published to no peer, and wait for subscribers.
 
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::{
+    collections::{BTreeSet, VecDeque},
+    vec::Vec,
+};
 
 use septa_core::Instant;
 
 use super::{
+    cache::Serial,
     keys::TopicKey,
     peer_set::{PeerSet, Slot},
     queue::{Load, Queued},
@@ -15,8 +19,10 @@ use crate::gossip::Config;
 pub(crate) struct Held {
     messages: VecDeque<Entry>,
     load: Load,
-    /// Messages that made room for others before any peer got them. Counted until a later one expires.
+    /// Messages that made room for others, and that no peer got. Counted until a later one expires.
     displaced: usize,
+    /// Those of them that the cache may still have, so that a peer can ask for them. The cache's limit bounds them.
+    cached: BTreeSet<Serial>,
 }
 
 struct Entry {
@@ -38,14 +44,21 @@ impl Held {
     }
 
     /// Adds a message. Returns how many of the oldest were dropped for it.
-    pub(crate) fn push(&mut self, config: &Config, message: Queued) -> usize {
+    ///
+    /// `first_cached` is the oldest message in the cache.
+    pub(crate) fn push(&mut self, config: &Config, message: Queued, first_cached: Serial) -> usize {
         let before = self.messages.len();
         while !self.load.admits(config, message.len()) {
-            if self.pop_oldest().is_some_and(|oldest| !oldest.is_released) {
+            if let Some(oldest) = self.pop_oldest().filter(|oldest| !oldest.is_released) {
                 self.displaced = self.displaced.saturating_add(1);
+                self.cached.extend(oldest.message.serial);
             }
         }
         let dropped = before.saturating_sub(self.messages.len());
+
+        while self.cached.first().is_some_and(|serial| *serial < first_cached) {
+            self.cached.pop_first();
+        }
 
         self.load.add(message.len());
         self.messages.push_back(Entry { message, told: PeerSet::default(), is_released: false });
@@ -64,6 +77,15 @@ impl Held {
         released
     }
 
+    /// Notes that a peer gets a message from the cache, which may be a displaced one.
+    pub(crate) fn handle_served(&mut self, serial: Option<Serial>) {
+        if let Some(serial) = serial
+            && self.cached.remove(&serial)
+        {
+            self.displaced = self.displaced.saturating_sub(1);
+        }
+    }
+
     pub(crate) fn forget(&mut self, slot: Slot) {
         for entry in &mut self.messages {
             entry.told.remove(slot);
@@ -74,6 +96,7 @@ impl Held {
         while self.messages.front().is_some_and(|first| first.message.since.saturating_add(config.hold_time) < now) {
             self.pop_oldest();
             self.displaced = 0;
+            self.cached.clear();
         }
     }
 

@@ -72,6 +72,26 @@ fn messages_to_nobody_have_the_limits_of_a_queue() {
 }
 
 #[test]
+fn a_displaced_message_counts_as_unsent_until_a_peer_has_asked_for_it() {
+    // The smaller cache no longer has the displaced messages.
+    for (max_cache_bytes, unsent) in [(1 << 20, 90), (1 << 16, 100)] {
+        let mut s = joined(Config { max_cache_bytes, ..unsigned() }, 0);
+        for number in 0..612 {
+            assert_eq!(s.publish(number, 8), Ok(0));
+        }
+        assert_eq!(s.node.backlog(None), 612);
+
+        s.join(0);
+        assert_eq!(s.node.backlog(None), 100);
+        s.send(0, rpc().iwant((0..10).map(|number| content_id(&wire::unsigned(NEWS, &payload(number, 8))))));
+        assert_eq!(s.node.backlog(None), unsent);
+
+        s.wait(12 * SECOND);
+        assert_eq!(s.node.backlog(None), 0);
+    }
+}
+
+#[test]
 fn without_flooding_a_message_goes_to_the_mesh_or_else_to_the_fanout() {
     let mut s = joined(Config { flood_publish: false, ..Config::default() }, 2);
     for (peer, told) in [(0, 1), (1, 2)] {
