@@ -351,11 +351,12 @@ impl From<RespondError> for Error {
 impl From<SubscribeError> for Error {
     fn from(error: SubscribeError) -> Self {
         match error {
-            SubscribeError::Refused(gossip::SubscribeError::TooManyTopics { .. }) => ErrorKind::Limit,
-            SubscribeError::Closed => ErrorKind::Denied,
-            _ => ErrorKind::Invalid,
+            SubscribeError::Refused(gossip::SubscribeError::TooManyTopics { limit }) => {
+                ErrorKind::Limit.because(format_args!("a node can join at most {limit} topics; leave one first"))
+            }
+            SubscribeError::Closed => ErrorKind::Denied.because(error),
+            _ => ErrorKind::Invalid.because(error),
         }
-        .because(error)
     }
 }
 
@@ -363,6 +364,11 @@ impl From<PublishError> for Error {
     fn from(error: PublishError) -> Self {
         match error {
             PublishError::Refused(gossip::PublishError::QueuesFull) => ErrorKind::Blocked.into(),
+            // The error names Rust's `max_message_len`. The setting of that name here does not apply to topics.
+            PublishError::Refused(gossip::PublishError::TooLong { len, limit }) => {
+                let cause = format!("the message has {len} bytes, and a topic takes at most {limit}; split it");
+                ErrorKind::Invalid.because(cause)
+            }
             PublishError::Closed => ErrorKind::Ended.because(error),
             _ => ErrorKind::Invalid.because(error),
         }

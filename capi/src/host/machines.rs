@@ -6,7 +6,7 @@ use super::{
     HAS_MACHINES, MAX_PROTOCOLS, Running,
     mailboxes::{Key, Kind},
 };
-use crate::{ErrorKind, Output, Result};
+use crate::{ErrorKind, Event, Output, Result};
 
 /// The progress of a shutdown.
 pub(super) enum Phase {
@@ -61,6 +61,9 @@ impl Running {
             if let Some(output) = self.pending.pop_front() {
                 if self.is_outdated(&output) {
                     continue;
+                }
+                if let Output::Event(Event::Stopped) = output {
+                    self.phase = Phase::Stopped;
                 }
                 return Some(output);
             }

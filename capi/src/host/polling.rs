@@ -7,7 +7,7 @@ use septa_core::{
     node::{self, Component},
 };
 
-use super::{HAS_MACHINES, Host, InfoField, Running, machines::Phase};
+use super::{HAS_MACHINES, Host, InfoField, Running};
 use crate::{Error, ErrorKind, Event, MIN_BUFFER, Output, Result};
 
 impl Host {
@@ -127,8 +127,9 @@ impl Host {
                 return None;
             }
             host::Event::ShutDown => {
-                running.phase = Phase::Stopped;
-                Event::Stopped
+                running.report_last_lags();
+                running.pending.push_back(Output::Event(Event::Stopped));
+                return None;
             }
             _ => return None,
         })

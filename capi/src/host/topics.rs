@@ -5,6 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use septa_core::{Multiaddr, PeerId, host};
 use septa_mesh::{
+    gossip::Loss,
     mdns::Interface,
     topics::{Event, Mesh, Notice, RecvError},
 };
@@ -115,19 +116,33 @@ impl Running {
         loop {
             match self.core[mesh].try_next(&name) {
                 Ok(next) => return Ok(next.map(|next| message(next.from, next.data))),
-                Err(error @ RecvError::Lagged(count)) => {
-                    let error = ErrorKind::Lost.because(format_args!("topic {name:?}: {error}")).with_messages(count);
-                    self.pending.extend(self.mailboxes.dropped(&Key::Topic(name.clone()), error));
-                }
+                Err(RecvError::Lagged(count)) => self.report_lag(name.clone(), count),
                 Err(error) => return Err(ErrorKind::Ended.because(error)),
             }
         }
     }
 
+    /// Reports the messages that full queues have lost since they were last read. No event can follow a later read.
+    pub(super) fn report_last_lags(&mut self) {
+        let Some(mesh) = self.mesh else { return };
+        for (name, count) in self.core[mesh].take_lags() {
+            self.report_lag(name, count);
+        }
+    }
+
+    fn report_lag(&mut self, name: Arc<str>, count: u64) {
+        let cause = RecvError::Lagged(count);
+        let error = ErrorKind::Lost.because(format_args!("topic {name:?}: {cause}")).with_messages(count);
+        self.pending.extend(self.mailboxes.dropped(&Key::Topic(name), error));
+    }
+
     /// `buffer` receives the packet of an [`Output::Multicast`].
     pub(super) fn handle_mesh(&mut self, mesh: host::Running<Mesh>, event: Event, buffer: &mut [u8]) -> Option<Output> {
         match event {
-            Event::Readable(name) => return self.mailboxes.receivable(&Key::Topic(name)),
+            // Each message has its own event, but the program can have taken them all after the first.
+            Event::Readable(name) if self.core[mesh].has_unread(&name) => {
+                return self.mailboxes.receivable(&Key::Topic(name));
+            }
             Event::Writable(name) | Event::Peers(name) => return self.mailboxes.sendable(&Key::Topic(name), None),
             Event::Scan => {
                 let interfaces = self.discovery.interfaces.as_deref().unwrap_or_default();
@@ -145,8 +160,9 @@ impl Running {
                     self.core[mesh].handle_socket_error(self.now, interface, cause);
                 }
             },
-            Event::Notice(ref notice @ Notice::LossBegan(ref name, ..)) => {
-                return self.mailboxes.dropped(&Key::Topic(name.clone()), ErrorKind::Lost.because(notice));
+            Event::Notice(ref notice @ Notice::LossBegan(ref name, cause, _)) => {
+                let error = ErrorKind::Lost.because(without_settings(notice, cause));
+                return self.mailboxes.dropped(&Key::Topic(name.clone()), error);
             }
             _ => {}
         }
@@ -157,6 +173,36 @@ impl Running {
         match (self.kind(handle), self.mesh) {
             (Some(Kind::Topic(name)), Some(mesh)) => Ok((&mut self.core[mesh], name)),
             _ => Err(unknown("topic")),
+        }
+    }
+}
+
+/// Returns the text of a notice, but leaves out advice that names settings of gossipsub. Only Rust has those.
+fn without_settings(notice: &Notice, cause: Loss) -> String {
+    let text = notice.to_string();
+    let names_settings = cause.to_string().contains('`');
+    match text.rsplit_once("; ") {
+        Some((problem, advice)) if names_settings && advice.contains('`') => problem.to_owned(),
+        _ => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use septa_core::testing::identity;
+
+    use super::*;
+
+    #[test]
+    fn a_loss_keeps_its_cause_and_topic_but_names_no_setting() {
+        for (cause, end) in [
+            (Loss::QueueFull, "the peer reads too slowly"),
+            (Loss::ConnectionLost, "more than was kept for it"),
+            (Loss::TooLong, "too long"),
+            (Loss::Invalid, "the signature or the author is invalid"),
+        ] {
+            let text = without_settings(&Notice::LossBegan("a; `b`".into(), cause, identity(1).peer_id()), cause);
+            assert!(text.contains("\"a; `b`\"") && text.ends_with(end), "{text}");
         }
     }
 }

@@ -74,6 +74,35 @@ fn a_topic_that_is_not_read_reports_its_loss() {
 }
 
 #[test]
+fn a_shutdown_reports_the_loss_of_a_topic_that_was_not_read_again() {
+    let mut pair = Pair::joined(&[]);
+    let writer = pair.a.host.subscribe(0, "news").unwrap();
+    let reader = pair.b.host.subscribe(0, "news").unwrap();
+    pair.settle();
+    for number in 0..169 {
+        assert_eq!(pair.a.host.publish(0, writer, &vec![number; 50_000]), Ok(1));
+        pair.settle();
+    }
+
+    pair.b.host.shutdown(0).unwrap();
+    pair.settle();
+    take!(pair.b, Event::Stopped => ());
+    assert!(matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2")));
+    assert_eq!(from_fn(|| pair.b.host.receive(reader).ok()).count(), 167);
+}
+
+#[test]
+fn the_errors_of_topics_name_no_setting_that_only_rust_has() {
+    let mut pair = Pair::joined(&[]);
+    let topics = Vec::from_iter((0..100).map(|number| pair.a.host.subscribe(0, &number.to_string()).unwrap()));
+    let too_many = pair.a.host.subscribe(0, "news").unwrap_err();
+    let too_long = pair.a.host.publish(0, topics[0], &[0; 56_001]).unwrap_err();
+
+    assert_eq!(too_many.to_string(), "a node can join at most 100 topics; leave one first");
+    assert_eq!(too_long.to_string(), "the message has 56001 bytes, and a topic takes at most 56000; split it");
+}
+
+#[test]
 fn a_shutdown_sends_the_first_message_of_a_channel() {
     let mut pair = Pair::joined(&[]);
     let (writer, reader) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());

@@ -21,6 +21,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("raise max_connections", "try again later"),
     ("raise `max_seen` if this rate is expected", "send less"),
     (", or raise `max_queue_messages`, `max_queue_bytes` and, for long messages, `max_cache_bytes`", ""),
+    ("; `max_queue_messages` and `max_queue_bytes` limit that", ""),
     (", or raise `max_message_len` on all peers", ""),
     (", or raise `max_message_len` if all peers read them", ""),
     (", or switch `replay_window` off", ""),
@@ -64,8 +65,9 @@ mod tests {
 
     #[test]
     fn lost_messages_name_no_setting_of_the_library() {
-        use Loss::{QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward};
-        for text in [QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward].map(advice) {
+        use Loss::{ConnectionLost, QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward};
+        let causes = [ConnectionLost, QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward];
+        for text in causes.map(advice) {
             assert!(!text.contains('`'), "{text}");
         }
     }

@@ -301,6 +301,21 @@ impl Mesh {
     }
 }
 
+/// For the language bindings, which turn the state of a queue into events.
+#[doc(hidden)]
+impl Mesh {
+    /// Whether a message of this topic is queued.
+    pub fn has_unread(&self, topic: &str) -> bool {
+        self.topics.get(topic).is_some_and(|topic| !topic.messages.is_empty())
+    }
+
+    /// Takes the counts that [`try_next`](Self::try_next) would return as [`RecvError::Lagged`], with their topics.
+    pub fn take_lags(&mut self) -> Vec<(Arc<str>, u64)> {
+        let lags = self.topics.iter_mut().map(|(name, topic)| (name.clone(), topic.messages.take_unreported()));
+        lags.filter(|(_, count)| *count > 0).collect()
+    }
+}
+
 impl Mesh {
     pub(super) fn next_event(&mut self) -> Option<Event> {
         while self.events.is_empty() && (self.begin_call() || self.dispatch()) {}

@@ -49,11 +49,20 @@ impl<T> Queue<T> {
     /// # Errors
     /// Items were dropped before it, or the queue is closed and empty.
     pub fn try_next(&mut self) -> Result<Option<T>, RecvError> {
-        match mem::take(&mut self.unreported) {
+        match self.take_unreported() {
             0 if self.is_closed && self.items.is_empty() => Err(RecvError::Closed),
             0 => Ok(self.pop()),
             count => Err(RecvError::Lagged(count)),
         }
+    }
+
+    /// Returns how many items were dropped since a reader was last told.
+    pub(super) fn take_unreported(&mut self) -> u64 {
+        mem::take(&mut self.unreported)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
     }
 
     /// Ends the queue after the items that it holds.
