@@ -1,6 +1,7 @@
 """Channels, topics and requests."""
 
 import asyncio
+import re
 import socket
 import time
 from collections.abc import AsyncIterator
@@ -157,6 +158,58 @@ async def test_a_publisher_waits_and_a_slow_reader_is_told_of_its_loss() -> None
         await settle(near, far.peer_id)
     lost = [int(event.reason.split()[-1]) for event in seen if isinstance(event, events.Dropped)]
     assert len(numbers) + sum(lost) == 250 > len(numbers)
+
+
+def queued_messages(node: septa.Node) -> int:
+    """Return the number of unread messages of the node's only topic."""
+    (count,) = re.findall(r'^septa_topic_queued_messages{.*direction="in".*} (\d+)$', node.metrics(), re.MULTILINE)
+    return int(count)
+
+
+async def test_a_burst_does_not_pile_up_before_a_prompt_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+    # A busy machine must not make the reader count as slow.
+    monkeypatch.setattr("septa._pacer.MAX_BUSY_SECONDS", 60)
+    count = 200
+
+    async def longest_queue(node: septa.Node, topic: septa.Topic) -> int:
+        lengths = []
+        for _ in range(count):
+            await topic.recv()
+            lengths.append(queued_messages(node))
+        return max(lengths)
+
+    async with septa.Node() as far, septa.Node(listen=None) as near:
+        reading = asyncio.create_task(longest_queue(far, far.subscribe("news")))
+        writer = near.subscribe("news")
+        await near.connect(far.addresses[0])
+        await writer.wait_for_peers(1)
+
+        # The whole burst is waiting when the reader's node next looks at its socket.
+        server: Any = far
+        (accepted,) = server._mailboxes._driver.sockets.by_handle.values()
+        accepted._transport.pause_reading()
+        for _ in range(count):
+            await writer.publish(b"price")
+        accepted._transport.resume_reading()
+
+        assert await reading <= 64
+
+
+async def test_a_reader_that_has_fallen_behind_catches_up_in_one_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("septa._pacer.MAX_BUSY_SECONDS", 60)
+    async with septa.Node() as far, septa.Node(bootstrap=far.addresses) as near:
+        reader = far.subscribe("news")
+        writer = near.subscribe("news")
+        await writer.wait_for_peers(1)
+        for _ in range(100):
+            await writer.publish(b"price")
+        await until(lambda: queued_messages(far) == 100)
+
+        has_turned = asyncio.Event()
+        asyncio.get_running_loop().call_soon(has_turned.set)
+        for _ in range(100):
+            await reader.recv()
+        assert not has_turned.is_set()
 
 
 async def test_requests_are_answered_in_any_order() -> None:

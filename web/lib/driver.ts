@@ -1,8 +1,9 @@
 // The event loop of a host: polls it after each call, runs its timer, and wakes the calls that wait.
 
 import { errorOf, hasCode, SeptaError } from './errors.js'
+import { restartPace } from './pace.js'
 import { Sockets } from './sockets.js'
-import { startTimer } from './timers.js'
+import { postTask, startTimer } from './timers.js'
 import { type Argument, BLOCKED, Wasm } from './wasm.js'
 
 /** Longer delays overflow `setTimeout`, which then fires at once. */
@@ -14,6 +15,8 @@ interface Waiting {
   promise: Promise<string[]>
   resolve(details: string[]): void
   reject(error: unknown): void
+  /** Whether the calls run before the host takes in more. One poll could overflow the queue of a topic. */
+  interruptsPoll: boolean
 }
 
 export class Driver {
@@ -25,6 +28,7 @@ export class Driver {
   readonly #waiting = new Map<string, Waiting>()
   #end: SeptaError | undefined
   #isPollDue = false
+  #isPollHeld = false
   #cancelTimer: (() => void) | undefined
   #timerAt = Infinity
 
@@ -76,16 +80,18 @@ export class Driver {
   }
 
   /** Returns the details of the next event of this kind and subject. */
-  wait(kind: string, subject: string | bigint = ''): Promise<string[]> {
+  wait(kind: string, subject: string | bigint = '', { interruptsPoll = false } = {}): Promise<string[]> {
     if (this.#end) return Promise.reject(this.#end)
-    const waiting = this.#waiting.get(`${kind} ${subject}`) ?? ({} as Waiting)
+    const waiting = this.#waiting.get(`${kind} ${subject}`) ?? ({ interruptsPoll } as Waiting)
     waiting.promise ??= new Promise((resolve, reject) => Object.assign(waiting, { resolve, reject }))
     this.#waiting.set(`${kind} ${subject}`, waiting)
     return waiting.promise
   }
 
   wake(kind: string, subject: string | bigint, ...details: string[]): void {
-    this.#take(`${kind} ${subject}`)?.resolve(details)
+    const waiting = this.#take(`${kind} ${subject}`)
+    waiting?.resolve(details)
+    if (waiting?.interruptsPoll) this.#holdPoll()
     for (const listener of this.#listeners.get(kind) ?? []) listener(String(subject), ...details)
   }
 
@@ -112,13 +118,23 @@ export class Driver {
     void Promise.resolve().then(() => this.#poll())
   }
 
+  /** Puts off all polls until the next turn of the event loop. */
+  #holdPoll(): void {
+    this.#isPollHeld = true
+    restartPace()
+    postTask(() => {
+      this.#isPollHeld = false
+      this.#pollSoon()
+    })
+  }
+
   #poll(): void {
     try {
-      while (!this.#end && this.call('poll') !== BLOCKED) {
+      while (!this.#end && !this.#isPollHeld && this.call('poll') !== BLOCKED) {
         const [kind, subject = '', ...details] = this.wasm.fields()
         if (kind) this.wake(kind, subject, ...details)
       }
-      if (!this.#end) this.setTimer(this.call('timeout'))
+      if (!this.#end && !this.#isPollHeld) this.setTimer(this.call('timeout'))
     } catch (error) {
       if (error !== this.#end) throw error
     } finally {

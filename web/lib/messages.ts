@@ -12,14 +12,14 @@ export interface Message {
 }
 
 /** Returns the next message, and the handle for the response if it is a request. */
-export async function receive(driver: Driver, handle: bigint): Promise<[Message, bigint]> {
+export async function receive(driver: Driver, handle: bigint, { isTopic = false } = {}): Promise<[Message, bigint]> {
   for (;;) {
     const length = driver.callEvenIfClosed('receive', handle)
     if (length !== BLOCKED) {
       const [peer = '', request = 0] = driver.wasm.fields()
       return [{ peer, data: driver.wasm.data(length).slice() }, BigInt(request)]
     }
-    await driver.wait('readable', handle)
+    await driver.wait('readable', handle, { interruptsPoll: isTopic })
   }
 }
 

@@ -14,11 +14,16 @@ export function pace(): Promise<void> | undefined {
   return pause
 }
 
+/** Gives the calls a new share of time. The caller must make sure that the event loop takes a turn after them. */
+export function restartPace(): void {
+  resumedAt = performance.now()
+}
+
 /** Uses no timer, because those of a hidden tab run once a second. */
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
     postTask(() => {
-      resumedAt = performance.now()
+      restartPace()
       pause = undefined
       resolve()
     })

@@ -10,7 +10,7 @@ import { BLOCKED } from './wasm.js'
  * Messages that reach all subscribers of this name, by gossipsub.
  *
  * Publishers do not wait for a slow reader: beyond 1,024 unread messages or 8 MiB the oldest are lost, and the node's
- * event `dropped` reports it.
+ * event `dropped` reports it at the next read, or when the node closes.
  */
 export class Topic {
   readonly name: string
@@ -53,7 +53,7 @@ export class Topic {
   /** Returns the next message of another node. */
   async receive(): Promise<Message> {
     await pace()
-    return (await receive(this.#driver, this.#open()))[0]
+    return (await receive(this.#driver, this.#open(), { isTopic: true }))[0]
   }
 
   /** Yields messages until the topic is closed, or the node is closed and none is left. */

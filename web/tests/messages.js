@@ -84,3 +84,57 @@ test('leaving a topic ends its loop, and it can be joined again', async () => {
     data: new Uint8Array([0, 255]),
   })
 })
+
+test('a prompt reader of a topic gets its turn before a burst can pile up', async () => {
+  const count = 300
+  const { near, far } = await relayed(page, other)
+
+  const reader = await near.evaluateHandle(async (node) => {
+    // The subscription shows which socket the node has.
+    const { promise, resolve } = Promise.withResolvers()
+    const send = WebSocket.prototype.send
+    WebSocket.prototype.send = function (/** @type {Uint8Array<ArrayBuffer>} */ data) {
+      resolve(this)
+      send.call(this, data)
+    }
+    const topic = node.subscribe('news')
+
+    const reader = { socket: await promise, received: 0 }
+    const read = async () => {
+      for await (const _ of topic) reader.received++
+    }
+    void read()
+    return reader
+  })
+  await far.evaluate((node) => node.subscribe('news').waitForPeers())
+  await near.evaluate((node) => node.subscribe('news').waitForPeers())
+
+  // Keeps the input from the node, to pass it on all at once.
+  const input = await reader.evaluateHandle(({ socket }) => {
+    const input = { events: /** @type {MessageEvent[]} */ ([]), length: 0, listener: socket.onmessage }
+    socket.onmessage = (/** @type {MessageEvent} */ event) => {
+      input.events.push(event)
+      input.length += event.data.byteLength
+    }
+    return input
+  })
+  await far.evaluate(async (node, count) => {
+    for (let number = 0; number < count; number++) await node.subscribe('news').publish('price')
+  }, count)
+  // A message takes 110 to 300 bytes, so these are more than 100.
+  await page.waitForFunction((input) => input.length > 32_000, input)
+
+  const inFirstTurn = await reader.evaluate(async (reader, input) => {
+    // A busy machine must not make the reader count as slow.
+    const now = performance.now()
+    performance.now = () => now
+
+    reader.socket.onmessage = input.listener
+    for (const event of input.events) input.listener(event)
+    // These waits let the reader run, but not the event loop.
+    for (let step = 0; step < 10_000; step++) await null
+    return reader.received
+  }, input)
+  assert.ok(inFirstTurn > 1 && inFirstTurn <= 64, `${inFirstTurn} messages in one turn`)
+  await page.waitForFunction(({ reader, count }) => reader.received === count, { reader, count })
+})

@@ -14,6 +14,8 @@ T = TypeVar("T")
 
 # The most calls on messages in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 32
+# The same for receiving from topics. It exceeds a topic's queue, because publishers do not wait for the reader.
+TOPIC_READS_PER_TURN = 2048
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +35,23 @@ class Mailboxes:
         self._waiters: dict[Hashable, dict[asyncio.Future[None], None]] = {}
         self._driver: Driver | None = None
         self._pacer: Pacer | None = None
+        self._topic_pacer: Pacer | None = None
 
     def start(self, driver: Driver) -> None:
         """Note that the node has started."""
         self._driver = driver
         self._pacer = Pacer(driver, CALLS_PER_TURN)
+        self._topic_pacer = Pacer(driver, TOPIC_READS_PER_TURN)
 
     async def pace(self) -> None:
         """Let the event loop take a turn if one is due."""
         if self._pacer and self._pacer.is_due():
             await self._pacer.pause()
+
+    async def pace_topic_reader(self) -> None:
+        """Work like `pace`, before a message of a topic is taken."""
+        if self._topic_pacer and self._topic_pacer.is_due():
+            await self._topic_pacer.pause()
 
     def read_first(self) -> None:
         """Call `Driver.read_first`, if the node has started."""
@@ -65,6 +74,10 @@ class Mailboxes:
     async def retry(self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Return the first result of `attempt` that is not None. Nothing is lost if this is cancelled."""
         await self.pace()
+        return await self.retry_unpaced(key, attempt)
+
+    async def retry_unpaced(self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
+        """Work like `retry`, for a caller that has paced itself."""
         while (result := attempt(self.command())) is None:
             await self.wait(key)
         return result
@@ -86,6 +99,12 @@ class Mailboxes:
         for future in self._waiters.get(key, ()):
             if not future.done():
                 future.set_result(None)
+
+    def wake_topic_readers(self, handle: int) -> None:
+        """Let the waiting readers of a topic run before the host takes in more. One poll could overflow its queue."""
+        if self._driver and handle in self._waiters:
+            self.wake(handle)
+            self._driver.yield_to_tasks()
 
     def wake_all(self) -> None:
         """Wake every task."""
@@ -109,8 +128,9 @@ class Receiver:
 
         Once the node closes, this returns the messages that have arrived, and then raises ClosedError.
         """
+        await self._pace()
         try:
-            sender, data, _ = await self._mailboxes.retry(self._handle, self._take)
+            sender, data, _ = await self._mailboxes.retry_unpaced(self._handle, self._take)
         except ClosedError:
             # The host can need a poll to reach further messages.
             await asyncio.sleep(0)
@@ -130,6 +150,9 @@ class Receiver:
 
     def __repr__(self) -> str:
         return f"<septa.{type(self).__name__} {self._name!r}>"
+
+    async def _pace(self) -> None:
+        await self._mailboxes.pace()
 
     def _take(self, host: Host) -> tuple[str, bytes, int] | None:
         return host.receive(self._open_handle())

@@ -65,6 +65,8 @@ class Named:
                 with suppress(ClosedError):
                     self._mailboxes.command()
                     self._requests[handle]._start_handlers()
+            case events.Receivable(handle) if any(topic._handle == handle for topic in self._topics.values()):
+                self._mailboxes.wake_topic_readers(handle)
             case events.Receivable(handle):
                 self._mailboxes.wake(handle)
             case events.Sendable(handle, peer):
