@@ -52,7 +52,8 @@ class Driver:
         self._timer: asyncio.TimerHandle | None = None
         self._deadline = math.inf
         self._polled_at = self.loop.time()
-        self._is_held = False
+        self._is_catching_up = False
+        self._is_yielding = False
 
     def poll_soon(self) -> None:
         """Poll before the loop next waits. Must follow every call of the host; many calls share one poll."""
@@ -62,12 +63,14 @@ class Driver:
 
     def read_first(self) -> None:
         """After a pause, read the sockets before the next poll, so that it uses no connection that has ended."""
-        if self.loop.time() - self._polled_at >= MIN_PAUSE:
-            self._hold(READ_TURNS)
+        if not self._is_catching_up and self.loop.time() - self._polled_at >= MIN_PAUSE:
+            self._is_catching_up = True
+            self.loop.call_soon(self._catch_up, READ_TURNS)
 
     def yield_to_tasks(self) -> None:
-        """Interrupt the poll until the tasks that it has woken have run."""
-        self._hold(0)
+        """Interrupt the poll, and put off all others, until the tasks that it has woken have run."""
+        self._is_yielding = True
+        self.loop.call_soon(self._resume)
 
     async def negotiated(self, stream: int) -> Error | None:
         """Wait until the peer answers a stream that was just opened, or until it ends. Return a refusal."""
@@ -97,21 +100,19 @@ class Driver:
             for loss in self.host._abandon():
                 self._on_event(loss)
 
-    def _hold(self, turns: int) -> None:
-        """Put off all polls until the next turn of the loop, and for `turns` more."""
-        if not self._is_held:
-            self._is_held = True
-            self.loop.call_soon(self._release, turns)
-
-    def _release(self, turns: int) -> None:
+    def _catch_up(self, turns: int) -> None:
         if turns:
-            self.loop.call_soon(self._release, turns - 1)
+            self.loop.call_soon(self._catch_up, turns - 1)
         else:
-            self._is_held = False
+            self._is_catching_up = False
             self._poll()
 
+    def _resume(self) -> None:
+        self._is_yielding = False
+        self._poll()
+
     def _poll(self) -> None:
-        if self.sockets.aborted or self._is_held:
+        if self.sockets.aborted or self._is_catching_up or self._is_yielding:
             return
         self._polled_at = self.loop.time()
         self._will_poll = True
@@ -159,7 +160,7 @@ class Driver:
         self._poll()
 
     def _drain(self, ready: list[Wakeup]) -> None:
-        while not self._is_held and (event := self.host.poll()) is not None:
+        while not self._is_yielding and (event := self.host.poll()) is not None:
             if type(event) is Send:
                 self.sockets.by_handle[event.socket].send(event.data)
             elif type(event) is Readable:
