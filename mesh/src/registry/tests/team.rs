@@ -77,8 +77,11 @@ pub(super) fn available(catalogue: &Catalogue) -> String {
     text(all.into_iter().filter(|release| !catalogue.is_yanked(&release.name, &release.version)))
 }
 
+/// Answers the node's current comparison. A long history can have started many, and only the latest counts.
 pub(super) fn sync(node: &mut Follower, peer: Script) {
-    (0..4).for_each(|round| peer.send(node, START, &Message::Compared { round }).unwrap());
+    for round in 0..100 {
+        peer.send(node, START, &Message::Compared { round }).unwrap();
+    }
     assert!(node.is_synced());
 }
 
