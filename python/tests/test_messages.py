@@ -166,9 +166,15 @@ def queued_messages(node: septa.Node) -> int:
     return int(count)
 
 
-async def test_a_burst_does_not_pile_up_before_a_prompt_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_interrupted", [False, True])
+async def test_a_burst_does_not_pile_up_before_a_prompt_reader(
+    monkeypatch: pytest.MonkeyPatch, is_interrupted: bool
+) -> None:
     # A busy machine must not make the reader count as slow.
     monkeypatch.setattr("septa._pacer.MAX_BUSY_SECONDS", 60)
+    if is_interrupted:
+        # The reader then pauses once in each batch, as it does after the system has stalled it.
+        monkeypatch.setattr("septa._mailboxes.TOPIC_READS_PER_TURN", 20)
     count = 200
 
     async def longest_queue(node: septa.Node, topic: septa.Topic) -> int:

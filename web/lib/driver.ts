@@ -118,14 +118,15 @@ export class Driver {
     void Promise.resolve().then(() => this.#poll())
   }
 
-  /** Puts off all polls until the next turn of the event loop. */
+  /** Puts off all polls for two turns of the event loop, so that a call that a short stall has made pause can finish. */
   #holdPoll(): void {
     this.#isPollHeld = true
     restartPace()
-    postTask(() => {
+    const release = (): void => {
       this.#isPollHeld = false
       this.#pollSoon()
-    })
+    }
+    postTask(() => postTask(release))
   }
 
   #poll(): void {

@@ -70,7 +70,8 @@ class Driver:
     def yield_to_tasks(self) -> None:
         """Interrupt the poll, and put off all others, until the tasks that it has woken have run."""
         self._is_yielding = True
-        self.loop.call_soon(self._resume)
+        # With two turns, a task that a short stall of the process has made pause can still finish.
+        self.loop.call_soon(self.loop.call_soon, self._resume)
 
     async def negotiated(self, stream: int) -> Error | None:
         """Wait until the peer answers a stream that was just opened, or until it ends. Return a refusal."""
