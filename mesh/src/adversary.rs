@@ -13,6 +13,7 @@ use core::{convert::Infallible, fmt, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Identity, Instant, ProtocolId,
+    connection::Tracking,
     crypto::RustCrypto,
     machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
 };
@@ -130,6 +131,10 @@ impl Protocol for Adversary {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Gossip
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

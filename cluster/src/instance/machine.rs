@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
+    connection::Tracking,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
     metrics::Metrics,
     node::{Dialed, FailedAttempt},
@@ -24,6 +25,10 @@ impl Protocol for Instance {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {

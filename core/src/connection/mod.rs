@@ -32,6 +32,7 @@ mod stream;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod tracking;
 mod transmit;
 mod watchdog;
 mod websocket;
@@ -60,6 +61,7 @@ pub use security::Security;
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
 pub use stream::Stream;
 pub use streams::MAX_ANSWER_DELAY;
+pub use tracking::Tracking;
 
 use crate::{
     ExpectedPeer, Instant, Link, ProtocolId, ProtocolSet, Role, Seed,
@@ -351,8 +353,7 @@ impl Connection {
             return Err(OpenError::NotReady);
         }
 
-        let purpose = protocols.first().map(|protocol| streams::purpose_of(protocol, false)).unwrap_or_default();
-        let opened = streams.open(negotiation, purpose, &mut cx);
+        let opened = streams.open(negotiation, yamux::Purpose::Unsolicited, &mut cx);
         match opened {
             Err(yamux::OpenError::Blocked) => streams.opening.arm(),
             Err(yamux::OpenError::IdsExhausted) => self.report_lack_of_ids(),

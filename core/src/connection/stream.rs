@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{
-    Connection, ReadError, WriteError, codes,
+    Connection, ReadError, Tracking, WriteError, codes,
     event::Wake,
     mux::Mux,
     phase::Phase,
@@ -168,7 +168,7 @@ impl Stream<'_> {
         self.connection.streams().is_some_and(|streams| streams.is_unhandled(self.id))
     }
 
-    /// Makes the stream [best-effort](Self::set_best_effort), unless earlier output is still queued.
+    /// Makes the stream [best-effort](Tracking::BestEffort), unless earlier output is still queued.
     #[doc(hidden)]
     pub fn excuse_output(&mut self) {
         if let Phase::Open(streams) = &mut self.connection.phase {
@@ -192,11 +192,11 @@ impl Stream<'_> {
         }
     }
 
-    /// Sets whether the owner of a stream recovers by itself if the next writes are lost. If so, that is not reported.
+    /// Declares how the connection treats a loss of the stream's data.
     #[doc(hidden)]
-    pub fn set_best_effort(&mut self, is_best_effort: bool) {
+    pub fn set_tracking(&mut self, tracking: Tracking) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.best_effort_from = is_best_effort.then(|| entry.tracked_len());
+            entry.set_tracking(tracking);
         }
     }
 

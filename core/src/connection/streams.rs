@@ -26,7 +26,6 @@ use deferring::Deferred;
 use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
-pub(super) use outstanding::purpose_of;
 use receipts::LastReleased;
 pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::{Event, Host, Output, StreamId};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
-    connection::{Priority, ReadError, WriteError},
+    connection::{Priority, ReadError, Tracking, WriteError},
     machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
     node::{self, DialError, DialFailure, DialId, Endpoints, MessageCounts, Scope},
     services::Services,
@@ -184,9 +184,9 @@ impl Transport for Host {
         }
     }
 
-    fn set_best_effort(&mut self, stream: StreamId, is_best_effort: bool) {
+    fn set_tracking(&mut self, stream: StreamId, tracking: Tracking) {
         if let Some(mut stream) = self.stream(stream) {
-            stream.set_best_effort(is_best_effort);
+            stream.set_tracking(tracking);
         }
     }
 

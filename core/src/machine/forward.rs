@@ -19,6 +19,7 @@ macro_rules! forward_protocol {
             self.$inner.note_failed_dial(attempt);
         }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
+        $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
         $crate::forward_protocol!(@get $inner inbound_limits -> $crate::machine::InboundLimits);
 

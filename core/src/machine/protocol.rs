@@ -3,7 +3,7 @@
 use super::{InboundLimits, Limits, Wish};
 use crate::{
     Instant, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
-    connection::Priority,
+    connection::{Priority, Tracking},
     metrics::Metrics,
     node::{Dialed, FailedAttempt, Path, Scope},
     protocol::identify::RemoteInfo,
@@ -86,6 +86,12 @@ pub trait Protocol {
     /// the responses that the machine has put off.
     fn is_best_effort(&self) -> bool {
         false
+    }
+
+    /// How connections treat the machine's streams. Septa's own best-effort machines declare more than that they are.
+    #[doc(hidden)]
+    fn tracking(&self) -> Tracking {
+        if self.is_best_effort() { Tracking::BestEffort } else { Tracking::Reported }
     }
 
     /// Returns the next request to the node.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
-    connection::{Priority, ReadError, RefuseReason, WriteError},
+    connection::{Priority, ReadError, RefuseReason, Tracking, WriteError},
     node::{DialError, DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope},
     stream_id::StreamId,
     yamux::MemoryPool,
@@ -193,9 +193,9 @@ pub trait Transport {
     /// Sets a stream's share of the bandwidth.
     fn set_priority(&mut self, stream: StreamId, priority: Priority);
 
-    /// Sets whether the owner of a stream recovers from lost output by itself. If so, no loss is reported.
+    /// Calls [`Stream::set_tracking`](crate::connection::Stream::set_tracking).
     #[doc(hidden)]
-    fn set_best_effort(&mut self, _stream: StreamId, _is_best_effort: bool) {}
+    fn set_tracking(&mut self, _stream: StreamId, _tracking: Tracking) {}
 
     /// Calls [`Stream::use_own_timeout`](crate::connection::Stream::use_own_timeout).
     #[doc(hidden)]

@@ -22,7 +22,7 @@ use crate::{
         rpc::{self, ClientStats, PART_LEN, answering::Mode, exchange::Requester},
     },
     collections::OrdMap,
-    connection::codes::stream::NO_ERROR,
+    connection::{Tracking, codes::stream::NO_ERROR},
     grace::Grace,
     machine::{Deadlines, Io, Obstacle, UniqueQueue},
     node::{self, MessageCounts},
@@ -294,7 +294,7 @@ impl Client {
                 peer.route.obstacle = Some(MAX_STREAMS);
                 return None;
             };
-            io.transport.set_best_effort(stream, true);
+            io.transport.set_tracking(stream, Tracking::BestEffort);
             io.transport.use_own_timeout(stream);
             let client = rpc::Client::new(&setup.options.config);
             let takes_contexts = versions.is_none().then_some(false);
@@ -355,7 +355,7 @@ impl Client {
                 return None;
             };
             // A request is sent again or fails with its own error, so the node has no loss to report.
-            io.transport.set_best_effort(stream, true);
+            io.transport.set_tracking(stream, Tracking::BestEffort);
             io.transport.use_own_timeout(stream);
 
             // Its length was checked, and its deadline is kept here.

@@ -23,7 +23,7 @@ pub use crate::protocol::identify::{Info, RemoteInfo};
 use crate::{
     Connection, Instant, ProtocolId, Role, Seed,
     collections::OrdMap,
-    connection::{self, OpenError, ReadError, RefuseReason, StreamId, WriteError, codes},
+    connection::{self, OpenError, ReadError, RefuseReason, StreamId, Tracking, WriteError, codes},
     protocol::{
         self,
         identify::{Listener, PushOutcome, PushSchedule, Received, Ticket},
@@ -318,6 +318,7 @@ impl Services {
     }
 
     fn begin(&mut self, connection: &mut Connection, now: Instant, id: StreamId, task: Task) {
+        connection.stream(id).set_tracking(Tracking::Untracked);
         match task {
             Task::Answer(_) | Task::Push(_) => self.report(Event::Describe(id)),
             // Nothing is sent. If the stream cannot be finished, reading it returns the error.

@@ -9,7 +9,7 @@ use super::Failure;
 use crate::{
     Connection, Instant,
     connection::{
-        Delivery, OpenError, ReadError, Stream, StreamId, WriteError,
+        Delivery, OpenError, ReadError, Stream, StreamId, Tracking, WriteError,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     entry_point::EntryPoint,
@@ -80,6 +80,9 @@ impl Measurement {
                 }
                 Err(error) => Poll::Ready(Err(Failure::Read(error))),
             };
+        }
+        if self.client.is_none() {
+            stream.set_tracking(Tracking::Untracked);
         }
         let Progress { uploaded, downloaded } = self.amounts;
         let client = self.client.get_or_insert_with(|| Client::new(uploaded, downloaded, now));

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_io::AsyncWrite;
 use septa_core::{
     ProtocolId,
-    connection::{self as core, Priority, ReadError, StreamId, WriteError},
+    connection::{self as core, Priority, ReadError, StreamId, Tracking, WriteError},
 };
 
 use super::{handle::Handle, inner::Inner, shared::Shared, work::User};
@@ -366,10 +366,10 @@ impl Stream {
         });
     }
 
-    pub(crate) fn set_best_effort(&self, is_best_effort: bool) {
+    pub(crate) fn set_tracking(&self, tracking: Tracking) {
         self.shared.with_lock(|inner| {
             if let Ok(core) = inner.core() {
-                core.stream(self.id).set_best_effort(is_best_effort);
+                core.stream(self.id).set_tracking(tracking);
             }
         });
     }

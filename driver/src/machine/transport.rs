@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
-    connection::{DenyReason, Priority, ReadError, WriteError},
+    connection::{DenyReason, Priority, ReadError, Tracking, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
     node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope},
@@ -287,9 +287,9 @@ impl Transport for NodeTransport {
         }
     }
 
-    fn set_best_effort(&mut self, id: StreamId, is_best_effort: bool) {
+    fn set_tracking(&mut self, id: StreamId, tracking: Tracking) {
         if let Ok((stream, _)) = self.stream(id) {
-            stream.set_best_effort(is_best_effort);
+            stream.set_tracking(tracking);
         }
     }
 

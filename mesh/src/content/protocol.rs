@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
+    connection::Tracking,
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     metrics::Metrics,
     node::Rate,
@@ -28,6 +29,10 @@ impl Protocol for Transfers {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {

@@ -13,6 +13,7 @@ use core::{
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    connection::Tracking,
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::{Component, Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
@@ -135,6 +136,10 @@ impl Protocol for Discovery {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {

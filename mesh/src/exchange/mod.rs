@@ -30,6 +30,7 @@ pub use client::MAX_DIALS_PER_ANSWER;
 use neighbour::Neighbour;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
+    connection::Tracking,
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::Rate,
     node::{Dialed, FailedAttempt, Scope},
@@ -148,6 +149,10 @@ impl Protocol for PeerExchange {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {

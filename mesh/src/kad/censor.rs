@@ -6,6 +6,7 @@ use core::{convert::Infallible, slice};
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
+    connection::Tracking,
     machine::{Exchange, Failure, Inquiry, Protocol, Question, Reply, Violation},
     node::Scope,
 };
@@ -33,6 +34,10 @@ impl Protocol for Censor {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 }
 

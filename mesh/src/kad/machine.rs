@@ -9,6 +9,7 @@ use core::{slice, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, Seed, SeedStream,
+    connection::Tracking,
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     metrics::{Histogram, Metrics, Tally},
     multiaddr::Transports,
@@ -298,6 +299,10 @@ impl Protocol for Kademlia {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn served(&self) -> &[ProtocolId] {

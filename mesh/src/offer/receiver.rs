@@ -9,6 +9,7 @@ use core::{convert::Infallible, mem, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId,
+    connection::Tracking,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::{DialFailure, Dialed, Scope},
 };
@@ -316,6 +317,10 @@ impl Protocol for Receiver {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     /// Nothing, so that every peer that refuses the code is a sender.

@@ -9,7 +9,7 @@ use core::{convert::Infallible, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
-    connection::Priority,
+    connection::{Priority, Tracking},
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
 };
 
@@ -242,6 +242,10 @@ impl Protocol for Sender {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {

@@ -2,7 +2,7 @@
 
 use septa_core::{
     Connection, Instant, Multiaddr,
-    connection::{ReadError, RefuseReason, Security, StreamId},
+    connection::{ReadError, RefuseReason, Security, StreamId, Tracking},
     node::{DialFailure, Node},
 };
 
@@ -84,6 +84,7 @@ impl DialBackRun {
             (_, None) => Some(DialBackOutcome::Unanswered),
             (State::Reached, Some(connection)) => {
                 let Ok(id) = connection.open(now, &[DIAL_BACK]) else { return Some(DialBackOutcome::Unanswered) };
+                connection.stream(id).set_tracking(Tracking::Untracked);
                 // A new stream has room for the message. If it has failed, reading it returns the error.
                 let _ = connection.stream(id).write(&self.request.message).and_then(|_| connection.stream(id).finish());
                 self.state = State::Sent(id);

@@ -5,6 +5,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId, Role,
+    connection::Tracking,
     machine::{
         Arrival, Dialogue, DialogueId, Failure, InboundLimits, Limits, Opening, Protocol, Step, Violation, Wish,
     },
@@ -138,6 +139,10 @@ impl Protocol for Nat {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn served(&self) -> &[ProtocolId] {

@@ -19,7 +19,7 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     channel::{Config, Epoch, Outbox, inboxes::InboxKey, transmit::Source},
     connection::{
-        ReadError, RefuseReason,
+        ReadError, RefuseReason, Tracking,
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Failure, Io, LONG_STREAM_WAIT, Redial},
@@ -380,7 +380,11 @@ impl Sender {
         self.is_served |= agreed != Err(Failure::Unsupported);
 
         match turn.setup.mode {
-            _ if turn.setup.is_acknowledged(&agreed?) => ready!(self.poll_session(turn, stream))?,
+            _ if turn.setup.is_acknowledged(&agreed?) => {
+                // This sender repeats or reports what is lost in either direction.
+                turn.io.transport.set_tracking(stream, Tracking::Untracked);
+                ready!(self.poll_session(turn, stream))?;
+            }
             // In version 1, a peer that accepts messages finishes its own half at once.
             Mode::Named => match ready!(turn.io.transport.poll_read(stream, 1)) {
                 Err(Failure::Closed) => self.end_session(turn, UndeliveredCause::Forgotten),

@@ -16,7 +16,10 @@ use crate::{
     ConnectionId, Instant, PeerId,
     channel::inboxes::{AddError, InboxKey, Inboxes, Opener, Readers, Stopped},
     collections::{OrdMap, OrdSet},
-    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::{
+        Tracking,
+        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    },
     machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
     node::MessageCounts,
     stream_id::StreamId,
@@ -176,6 +179,8 @@ impl Streams {
                 io.transport.set_priority(stream, setup.options.config.priority);
                 if matches!(io.transport.poll_protocol(stream), Poll::Ready(Ok(agreed)) if setup.is_acknowledged(&agreed))
                 {
+                    // The sender repeats or reports what is lost in either direction.
+                    io.transport.set_tracking(stream, Tracking::Untracked);
                     self.offer_session(io, inbox, stream);
                 } else if setup.mode == Mode::Named {
                     // This end sends nothing on the stream. Finishing tells the peer that messages are accepted.

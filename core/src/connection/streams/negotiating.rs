@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use super::{Context, Entry, EntryState, Stage, Streams, has_something_to_read, purpose_of};
+use super::{Context, Entry, EntryState, Stage, Streams, has_something_to_read};
 use crate::{
     ProtocolId,
     channel::handshake,
@@ -74,7 +74,6 @@ impl Streams {
             direction = direction,
             peer = or_unknown(cx.peer),
         );
-        entry.purpose = purpose_of(&protocol, entry.unaccepted);
         entry.state = EntryState::Agreed(protocol);
         entry.active_at = cx.now;
         self.deadlines.remove(entry.deadline, id);
@@ -95,6 +94,7 @@ impl Streams {
         }
 
         if entry.unaccepted {
+            entry.purpose = Purpose::Expected;
             if has_something_to_read(&mut self.session, id) {
                 entry.deadline = cx.answer_deadline();
                 self.deadlines.insert(entry.deadline, id);

@@ -2,29 +2,10 @@
 
 use super::{Entry, EntryState, Streams};
 use crate::{
-    ProtocolId,
-    connection::mux::Mux,
+    connection::{Tracking, mux::Mux},
     node::UndeliveredCause,
     yamux::{MAX_DISCARDED, Outstanding, Purpose, StreamId},
 };
-
-/// Prefixes of built-in protocols, which repeat or give up their own messages. A relayed connection confirms its data
-/// from end to end. A best-effort machine marks its streams, so its protocol can have any name.
-const SERVICES: [&str; 9] = [
-    "/ipfs/",
-    "/libp2p/",
-    "/perf/",
-    "/septa/cluster/",
-    "/septa/content/",
-    "/septa/handshake/",
-    "/septa/offer/",
-    "/septa/peers/",
-    "/septa/registry/",
-];
-const GOSSIP: [&str; 2] = ["/meshsub/", "/floodsub/"];
-/// Precedes the name of a protocol that is closed to all but a group.
-const GROUP: &str = "/septa/group/1.0.0";
-const CHANNEL: &str = "/septa/channel/";
 
 /// Up to this many bytes of output, any response shows that they have arrived. More can still be on a slow line.
 const MAX_ANSWERED_LEN: u64 = 4 * 1024;
@@ -32,29 +13,16 @@ const MAX_ANSWERED_LEN: u64 = 4 * 1024;
 /// ends without a reset.
 const MAX_DISCARDED_DOWNLOAD: u64 = 64 * 1024;
 
-/// The purpose of a new stream.
-pub(in crate::connection) fn purpose_of(protocol: &ProtocolId, is_inbound: bool) -> Purpose {
-    // `trim_start_matches` would prepare a substring search, which is a tenth of the cost of a stream.
-    let mut name = protocol.as_str();
-    while let Some(inner) = name.strip_prefix(GROUP) {
-        name = inner;
-    }
-
-    let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-    // From version 2 on, the sender of a channel repeats or reports what is lost in either direction.
-    let is_acknowledged = name.starts_with(CHANNEL) && !name.strip_suffix("/zstd").unwrap_or(name).ends_with("/1.0.0");
-    if is_among(&SERVICES) || is_acknowledged {
-        Purpose::Untracked
-    } else if is_among(&GOSSIP) {
-        Purpose::Gossip
-    } else if is_inbound {
-        Purpose::Expected
-    } else {
-        Purpose::Unsolicited
-    }
-}
-
 impl Entry {
+    pub(in crate::connection) fn set_tracking(&mut self, tracking: Tracking) {
+        self.best_effort_from = (tracking != Tracking::Reported).then(|| self.tracked_len());
+        match tracking {
+            Tracking::Reported | Tracking::BestEffort => {}
+            Tracking::Gossip => self.purpose = Purpose::Gossip,
+            Tracking::Untracked => self.purpose = Purpose::Untracked,
+        }
+    }
+
     /// The length of the output without its best-effort tail.
     pub(in crate::connection) fn tracked_len(&self) -> u64 {
         self.best_effort_from.unwrap_or(self.traffic.sent)

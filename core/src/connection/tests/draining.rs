@@ -22,10 +22,18 @@ struct Upload {
 
 impl Upload {
     fn new(len: usize, line_rate: usize, read_rate: usize) -> Self {
-        let mut config = Config { protocols: [ECHO].into_iter().collect(), ..Config::default() };
+        Self::with_protocol(ECHO, len, line_rate, read_rate)
+    }
+
+    fn with_protocol(protocol: ProtocolId, len: usize, line_rate: usize, read_rate: usize) -> Self {
+        let mut config = Config { protocols: [protocol.clone()].into_iter().collect(), ..Config::default() };
         Arc::make_mut(&mut config.yamux).send_quota = 1 << 20;
         let mut pair = Pair::open(PairConfig { dialer: config.clone(), listener: config, ..PairConfig::default() });
-        let id = open_stream(&mut pair, End::Dialer);
+        let id = pair.dialer.connection.open(pair.now, &[protocol]).unwrap();
+        pair.settle();
+        assert_eq!(pair.listener.connection.accept(), Some(id));
+        pair.settle();
+
         assert_eq!(pair.dialer.connection.stream(id).write(&alloc::vec![7; len]), Ok(len));
         Self { pair, id, buffers: Default::default(), line_rate, read_rate, read: 0, has_read_end: false }
     }
@@ -123,6 +131,45 @@ fn a_close_waits_for_a_slow_line_and_for_a_slow_reader() {
 }
 
 #[test]
+fn the_name_of_a_protocol_does_not_decide_whether_its_data_matters() {
+    let names = [
+        "/ipfs/photos/1",
+        "/ipfs/kad/1.0.0",
+        "/libp2p/fetch/0.0.1",
+        "/perf/upload/1",
+        "/meshsub/1.1.0",
+        "/floodsub/1.0.0",
+        "/septa/content/mine",
+        "/septa/channel/photos/2.0.0",
+        "/septa/group/1.0.0/ipfs/photos/1",
+    ];
+    for protocol in names.map(ProtocolId::from_static) {
+        let mut upload = Upload::with_protocol(protocol.clone(), 400_000, FAST, 0).released();
+        upload.shut_down(30);
+        assert_eq!(upload.run(20), 20, "{protocol}");
+        upload.read_rate = FAST;
+        upload.run(10);
+        upload.assert_delivered(400_000);
+
+        let mut upload = Upload::with_protocol(protocol.clone(), 1000, FAST, 0).released();
+        upload.run(3);
+        upload.pair.listener.connection.stream(upload.id).release();
+        upload.run(3);
+        assert_eq!(upload.loss(), Some(UndeliveredCause::Broken), "{protocol} was dropped unread");
+    }
+}
+
+#[test]
+fn a_close_does_not_wait_for_a_stream_whose_owner_handles_its_losses() {
+    let mut upload = Upload::new(400_000, FAST, 0);
+    upload.stream().set_tracking(Tracking::Untracked);
+    upload = upload.released();
+    upload.shut_down(30);
+    assert!(upload.run(30) < 5);
+    assert_eq!(upload.loss(), None);
+}
+
+#[test]
 fn a_shutdown_waits_for_a_pausing_reader_until_its_deadline() {
     let mut upload = Upload::new(400_000, FAST, 0).released();
     upload.close(0);
@@ -202,16 +249,15 @@ fn a_finished_stream_is_reported_if_the_peer_or_the_line_ends_it_early() {
 
 #[test]
 fn a_close_that_is_cut_off_reports_gossip_only_if_the_application_has_published() {
-    const GOSSIP: ProtocolId = ProtocolId::from_static("/meshsub/1.1.0");
-
     for (has_published, loss) in [(false, None), (true, Some(UndeliveredCause::NotTaken))] {
-        let config = Config { protocols: [GOSSIP].into_iter().collect(), ..Config::default() };
-        let mut pair = Pair::open(PairConfig { dialer: config.clone(), listener: config, ..PairConfig::default() });
-        let id = pair.dialer.connection.open(pair.now, &[GOSSIP]).unwrap();
-        pair.settle();
+        let mut pair = open_pair();
+        let id = open_stream(&mut pair, End::Dialer);
 
         let connection = &mut pair.dialer.connection;
-        connection.stream(id).set_best_effort(!has_published);
+        connection.stream(id).set_tracking(Tracking::Gossip);
+        if has_published {
+            connection.stream(id).set_tracking(Tracking::Reported);
+        }
         assert_eq!(connection.stream(id).write(b"rpc"), Ok(3));
         connection.close(pair.now, 0);
         connection.cut_off(pair.now);

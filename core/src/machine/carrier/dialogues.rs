@@ -13,7 +13,10 @@ use super::{
 use crate::{
     Instant, PeerId, Role,
     collections::{OrdMap, OrdSet},
-    connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::{
+        Tracking,
+        codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    },
     machine::{Dialogue, DialogueId, Failure, Handover, Limits, Wish},
     node::UndeliveredCause,
     progress::Progress,
@@ -273,7 +276,7 @@ impl Dialogues {
                 self.end(cx, machine, id, turn.map(drop));
             }
             Ok(Turn::HandedOver) => {
-                cx.transport.set_best_effort(stream, false);
+                cx.transport.set_tracking(stream, Tracking::Reported);
                 cx.shared.handovers.push_back(Handover { dialogue: id, peer, stream });
                 self.end(cx, machine, id, Ok(()));
             }

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId,
     collections::OrdMap,
-    connection::Priority,
+    connection::{Priority, Tracking},
     machine::{
         Dialogue, DialogueId, Exchange, Failure, InboundLimits, Inquiry, Opening, Protocol, Reply, Step, Violation,
     },
@@ -92,6 +92,10 @@ impl<M: Exchange> Protocol for Adapter<'_, M> {
 
     fn is_best_effort(&self) -> bool {
         self.machine.is_best_effort()
+    }
+
+    fn tracking(&self) -> Tracking {
+        self.machine.tracking()
     }
 
     fn priority(&self) -> Priority {

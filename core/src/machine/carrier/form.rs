@@ -217,7 +217,7 @@ impl<E> Context<'_, E> {
     pub(super) fn configure(&mut self, stream: StreamId, machine: &impl Protocol) {
         self.transport.set_priority(stream, machine.priority());
         if machine.is_best_effort() {
-            self.transport.set_best_effort(stream, true);
+            self.transport.set_tracking(stream, machine.tracking());
         }
     }
 

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
+    connection::Tracking,
     machine::{Failure, Limits, Machine, Out, Peer},
     node::{Event, MessageCounts, UndeliveredCause},
     stream_id::StreamId,
@@ -265,7 +266,8 @@ impl Lane {
         *batched = queued.saturating_sub(machine.backlog(Some(self.peer)));
         // The loss of a backlog is reported even for a best-effort machine.
         if was_backlog != (*batched > 0) && machine.is_best_effort() {
-            cx.transport.set_best_effort(*stream, *batched == 0);
+            let tracking = if *batched == 0 { machine.tracking() } else { Tracking::Reported };
+            cx.transport.set_tracking(*stream, tracking);
         }
         if has_more && queued == 0 && (self.is_closing || cx.shared.closed_at.is_some()) && !machine.is_best_effort() {
             self.last_batches = self.last_batches.saturating_add(1);

@@ -291,6 +291,7 @@ impl Lanes {
 
     /// Takes a stream that the peer has opened. It replaces an earlier one on its connection.
     fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId, stream: StreamId) {
+        cx.transport.set_tracking(stream, machine.tracking());
         let known = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer));
         let Some(lane) = known.filter(|lane| lane.connection == stream.connection) else {
             self.parked_until.set(stream.connection, cx.after(PARKING_TIMEOUT));

@@ -7,6 +7,7 @@ use super::{Client, Outbound};
 use crate::{
     PeerId,
     channel::rpc::{self, PART_LEN},
+    connection::Tracking,
     machine::Io,
     multiaddr::Protocol,
     requests::{
@@ -29,7 +30,7 @@ impl Client {
         let Some(stream) = io.open((id, exchange.connection), slice::from_ref(protocol), setup.options.priority) else {
             return;
         };
-        io.transport.set_best_effort(stream, true);
+        io.transport.set_tracking(stream, Tracking::BestEffort);
 
         let client = rpc::Client::new(&setup.options.config).with_parts(setup.max_response_len);
         let shared = Multiplexed { sharing: Some(Sharing::default()), ..Multiplexed::new(client, Some(false)) };

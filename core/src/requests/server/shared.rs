@@ -7,7 +7,7 @@ use super::{Inbound, Server};
 use crate::{
     Instant, PeerId,
     channel::{rpc::answering::Ending, transmit::Source},
-    connection::codes::stream::NOT_HANDLED,
+    connection::{Tracking, codes::stream::NOT_HANDLED},
     grace::Grace,
     machine::{Io, report_loss},
     node::UndeliveredCause,
@@ -32,7 +32,7 @@ pub(super) struct Shared {
 
 impl Server {
     pub(super) fn accept_shared(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
-        io.transport.set_best_effort(stream, true);
+        io.transport.set_tracking(stream, Tracking::BestEffort);
         // Rates can make a request wait in its stream, which would hold up the others.
         let is_taken = self.limits.is_none() && !self.scheduler.is_closed();
         if !is_taken || io.transport.poll_write_slice(stream, READY) != Poll::Ready(Ok(READY.len())) {

@@ -31,6 +31,7 @@ use core::{fmt, mem, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
+    connection::Tracking,
     crypto::Provider,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
     metrics::Metrics,
@@ -273,6 +274,10 @@ impl Protocol for Gossip {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Gossip
     }
 
     fn limits(&self) -> Limits {

@@ -6,6 +6,7 @@ use core::mem;
 use bytes::Bytes;
 use septa_core::{
     Instant, ProtocolId,
+    connection::Tracking,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
     metrics::Metrics,
 };
@@ -98,6 +99,10 @@ impl Protocol for Follower {
 
     fn is_best_effort(&self) -> bool {
         true
+    }
+
+    fn tracking(&self) -> Tracking {
+        Tracking::Untracked
     }
 
     fn limits(&self) -> Limits {
