@@ -35,6 +35,12 @@ func sink(stream network.Stream) error {
 	return err
 }
 
+// lateSink begins to read long after the data has arrived.
+func lateSink(stream network.Stream) error {
+	time.Sleep(3 * time.Second)
+	return sink(stream)
+}
+
 func sendAndClose(ctx context.Context, node host.Host, id peer.ID, number string) error {
 	length, err := strconv.Atoi(number)
 	if err != nil {

@@ -58,6 +58,7 @@ func serve(node host.Host) {
 		return err
 	})
 	handle("sink", sink)
+	handle("late", lateSink)
 	handle("unread", func(network.Stream) error { return nil })
 }
 

@@ -48,6 +48,12 @@ async function collect (source) {
 /** @type {PromiseWithResolvers<number | string>} */
 const sunk = Promise.withResolvers()
 
+/** @param {Duplex} stream */
+async function sink (stream) {
+  sunk.resolve(await collect(stream.source).then(all => all.equals(pattern(all.length)) ? all.length : 'changed', String))
+  await stream.close()
+}
+
 /** @type {Record<string, (stream: Duplex) => Promise<void>>} */
 export const handlers = {
   [protocol('echo')]: stream => stream.sink(stream.source),
@@ -56,9 +62,10 @@ export const handlers = {
     await stream.source[Symbol.asyncIterator]().next()
     await stream.sink([pattern(REPLY_LENGTH)])
   },
-  [protocol('sink')]: async stream => {
-    sunk.resolve(await collect(stream.source).then(all => all.equals(pattern(all.length)) ? all.length : 'changed', String))
-    await stream.close()
+  [protocol('sink')]: sink,
+  [protocol('late')]: async stream => {
+    await new Promise(resolve => setTimeout(resolve, 3000))
+    await sink(stream)
   },
   [protocol('unread')]: stream => stream.close()
 }

@@ -24,6 +24,9 @@ from gossip import Gossip
 REPLY_LENGTH = 5000
 CHUNK = 64 * 1024
 
+# Passes the outcome of a stream of the protocol `late` to the command `sunk`.
+REPORT_SUNK, SUNK = trio.open_memory_channel[str](1)
+
 
 def protocol(name: str) -> TProtocol:
     return TProtocol(f"/septa-interop/{name}/1.0.0")
@@ -58,6 +61,16 @@ async def whole(stream: INetStream) -> None:
 async def reply(stream: INetStream) -> None:
     await stream.read(1)
     await stream.write(pattern(REPLY_LENGTH))
+
+
+async def late(stream: INetStream) -> None:
+    await trio.sleep(3)
+    try:
+        received = await read_all(stream)
+    except StreamError as error:
+        await REPORT_SUNK.send(f"cut: {error!r}")
+        raise
+    await REPORT_SUNK.send(str(len(received)) if received == pattern(len(received)) else "changed")
 
 
 async def unread(stream: INetStream) -> None:
@@ -142,6 +155,8 @@ async def command(host: IHost, ping: PingService, gossip: Gossip | None, words: 
             return ""
         case ["identify", peer]:
             return await identified(host, ID.from_string(peer))
+        case ["sunk"]:
+            return await SUNK.receive()
         case ["exchange", peer, name, length, streams, rounds]:
             return str(await exchange(host, ID.from_string(peer), name, int(length), int(streams), int(rounds)))
     if gossip:
@@ -163,7 +178,7 @@ def identity(key_type: str, seed: int) -> KeyPair:
 
 async def main(key_type: str, seed: str, port: str, mode: str = "", *options: str) -> None:
     host = new_host(key_pair=identity(key_type, int(seed)))
-    for handler in (echo, whole, reply, unread):
+    for handler in (echo, whole, reply, late, unread):
         host.set_stream_handler(protocol(handler.__name__), closing(handler))
     ping = PingService(host)
     gossip = Gossip(host, list(options)) if mode == "gossip" else None

@@ -18,5 +18,5 @@ mod websocket;
 pub use exchange::ECHO;
 pub use rsa_key::rsa_key;
 pub use rust_peer::{Event, RustPeer, RustPeerConfig, RustPeerError, WAIT};
-pub use serve::{FRAMES, Frames, PERF, RESET, SINK, frames};
+pub use serve::{FRAMES, Frames, LATE, PERF, RESET, SINK, frames};
 pub use tls::TlsConfig;

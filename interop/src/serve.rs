@@ -41,6 +41,9 @@ use crate::{
 /// last byte can still be checked for loss.
 pub const SINK: StreamProtocol = StreamProtocol::new("/septa-interop/sink/1.0.0");
 
+/// Works like [`SINK`], but begins to read after 3 s.
+pub const LATE: StreamProtocol = StreamProtocol::new("/septa-interop/late/1.0.0");
+
 /// Reads four bytes, then drops the stream.
 ///
 /// Yamux 0.14 then sends a Data frame with RST, no body and so no error code. Had the other side finished
@@ -56,7 +59,12 @@ pub const PERF: StreamProtocol = StreamProtocol::new("/perf/1.0.0");
 /// follows its length, an unsigned varint.
 pub const FRAMES: StreamProtocol = StreamProtocol::new("/septa-interop/frames/1.0.0");
 
-async fn serve(peer: PeerId, protocol: StreamProtocol, mut stream: Stream, events: EventLog) {
+async fn serve(peer: PeerId, mut protocol: StreamProtocol, mut stream: Stream, events: EventLog) {
+    if protocol == LATE {
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+        protocol = SINK;
+    }
+
     let mut bytes = 0;
     let result = if protocol == SINK {
         sink(&mut stream, &mut bytes, |bytes| {
@@ -222,10 +230,10 @@ pub(crate) struct Accept;
 
 impl UpgradeInfo for Accept {
     type Info = StreamProtocol;
-    type InfoIter = [StreamProtocol; 8];
+    type InfoIter = [StreamProtocol; 9];
 
     fn protocol_info(&self) -> Self::InfoIter {
-        [ECHO, SINK, RESET, PERF, FRAMES, WHOLE, REPLY, UNREAD]
+        [ECHO, SINK, LATE, RESET, PERF, FRAMES, WHOLE, REPLY, UNREAD]
     }
 }
 

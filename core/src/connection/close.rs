@@ -40,6 +40,10 @@ impl Connection {
     /// confirmed the application's data. That wait ends after 60 s without progress, and after 30 minutes. Then the
     /// transport is half-closed, and input is discarded until the peer closes, too, for at most the drain timeout.
     ///
+    /// Other implementations can drop the data that their application has not read. Where that is a risk, such a peer gets
+    /// 10 s more to end each finished stream, and the loss is reported if it does not. While it has not ended one, its
+    /// GoAway has code 0 unless `code` blames the peer, because js-libp2p drops unread data after any other.
+    ///
     /// With a code that blames the peer, reports a limit or names a better connection, the first wait also ends at the
     /// drain timeout. A second call changes nothing, except that such a code shortens the wait.
     ///
@@ -275,8 +279,7 @@ impl Connection {
         if let Phase::Open(streams) = &self.phase {
             // Without a code, our Reject was not sent in time.
             let code = streams.draining.unwrap_or(codes::connection::GATED);
-            // A peer need not end the streams that it has read.
-            let is_sent = streams.is_delivered();
+            let is_sent = streams.is_delivered() && !streams.endangers_reader();
             self.send_go_away(code, if is_sent { CloseReason::Local } else { CloseReason::DrainTimeout });
         }
     }
@@ -296,6 +299,16 @@ impl Connection {
             for receipt in self.receipts() {
                 self.sealed_output.extend_from_slice(receipt.frames().as_flattened());
             }
+            let mut code = code;
+            if let Phase::Open(streams) = &self.phase
+                && streams.draining.is_some()
+            {
+                for id in streams.cut_streams() {
+                    self.sealed_output.extend_from_slice(&yamux::reset_frame(id));
+                }
+                code = streams.go_away_code(code);
+            }
+
             let frame = yamux::go_away_frame(code, self.is_septa() && self.has_answered_all());
             self.sealed_output.extend_from_slice(&frame);
             self.linger(reason);
@@ -350,7 +363,9 @@ impl Connection {
             }
             _ => outstanding != Outstanding::Nothing,
         };
-        if is_lost || streams.has_unseen_rejection() {
+        let has_peer_closed = matches!(reason, CloseReason::Remote { .. } | CloseReason::Eof);
+        let is_unread = streams.draining.is_some() && !has_peer_closed && streams.endangers_reader();
+        if is_lost || is_unread || streams.has_unseen_rejection() {
             let deadline = streams.drain.as_ref().and_then(|drain| drain.deadline);
             *streams.session.loss() = Some(match reason {
                 _ if deadline.is_some_and(|deadline| deadline <= self.now) => UndeliveredCause::Stopped,

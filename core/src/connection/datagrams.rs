@@ -79,7 +79,7 @@ impl Connection {
                 // A close drops the frames that have not left, and the peer would be in doubt about refused streams.
                 refusals = session.poll_refusals(now, out);
                 session.check_flushed();
-                if refusals.is_none() && streams.is_flushed() {
+                if refusals.is_none() && streams.is_flushed() && !streams.awaits_reader() {
                     self.send_go_away(code, CloseReason::Local);
                 }
             }
@@ -214,6 +214,7 @@ impl Connection {
             security: Security::Quic(suite),
             takes_early_end,
             takes_receipts,
+            keeps_unread: takes_early_end,
             window: crate::yamux::INITIAL_WINDOW,
             is_twin: peer == self.credentials.peer_id() && !has_own_certificate,
         };

@@ -53,7 +53,8 @@ impl Connection {
     /// Whether data of the application is unconfirmed. True without a look if there are more than `max_streams`.
     pub(crate) fn may_have_undelivered(&self, max_streams: usize) -> bool {
         let has_unreported_loss = self.streams().is_some_and(|streams| streams.session.has_loss());
-        has_unreported_loss || matches!(&self.phase, Phase::Open(streams) if streams.may_have_undelivered(max_streams))
+        let Phase::Open(streams) = &self.phase else { return has_unreported_loss };
+        has_unreported_loss || streams.may_have_undelivered(max_streams) || streams.endangers_reader()
     }
 
     /// Extends the expired deadline of a request, or returns `None` if the request has timed out.

@@ -70,6 +70,7 @@ impl Mux {
         purpose(self: &Self, id: StreamId) -> Purpose;
         outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
         outstanding_of_released(self: &Self) -> Outstanding;
+        any_released(self: &Self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;
         stream_count(self: &Self) -> usize;
         has_events(self: &Self) -> bool;

@@ -75,6 +75,11 @@ pub(super) struct Secured {
     pub(super) takes_early_end: bool,
     /// Whether the peer understands receipts. Older releases would show their codes to the application.
     pub(super) takes_receipts: bool,
+    /// Whether the peer is known to keep unread data when the connection ends.
+    ///
+    /// Over Yamux, that holds for those that name their muxer in the handshake: Septa, go-libp2p and js-libp2p. The
+    /// agent of identify would tell less, because applications replace it.
+    pub(super) keeps_unread: bool,
     /// Whether the peer is another node with this end's identity.
     pub(super) is_twin: bool,
     /// The credit with which a Yamux stream starts, and the most plaintext in a record to the peer, in bytes.
@@ -231,6 +236,7 @@ impl Established {
                 security: Security::Noise,
                 takes_early_end,
                 takes_receipts,
+                keeps_unread: muxer.is_some(),
                 is_twin,
                 window,
             },
@@ -246,6 +252,7 @@ impl Established {
         let provider = local.credentials.provider();
         let takes_receipts = alpn.as_deref() == Some(ALPN_RECEIPTS);
         let takes_early_end = takes_receipts || alpn.as_deref() == Some(ALPN_EARLY_END);
+        let has_muxer = takes_early_end || alpn.as_deref() == Some(ALPN_YAMUX);
 
         Self {
             secured: Secured {
@@ -255,6 +262,7 @@ impl Established {
                 security: Security::Tls(suite),
                 takes_early_end,
                 takes_receipts,
+                keeps_unread: has_muxer,
                 window: INITIAL_WINDOW,
                 is_twin: peer == local.credentials.peer_id() && !has_own_certificate,
             },
@@ -263,7 +271,7 @@ impl Established {
                 tls::Sealer::new(provider.clone(), suite, sending),
                 tls::Opener::new(provider.clone(), suite, receiving, local.role),
             ),
-            has_muxer: takes_early_end || alpn.as_deref() == Some(ALPN_YAMUX),
+            has_muxer,
         }
     }
 }

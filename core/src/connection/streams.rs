@@ -10,6 +10,7 @@ mod expiry;
 mod handshake_progress;
 mod holding;
 mod internal;
+mod late_readers;
 mod negotiating;
 mod outstanding;
 mod receipts;
@@ -61,6 +62,8 @@ pub(super) struct Streams {
     takes_early_end: bool,
     /// Whether the peer understands receipts.
     takes_receipts: bool,
+    /// Whether the peer is known to keep unread data when the connection ends.
+    keeps_unread: bool,
     /// Inbound streams whose protocol is agreed and that the application has not accepted yet.
     /// Bounded by the session's stream limit.
     incoming: VecDeque<StreamId>,
@@ -132,6 +135,7 @@ impl Streams {
             entries: OrdMap::new(),
             takes_early_end,
             takes_receipts: secured.is_some_and(|secured| secured.takes_receipts),
+            keeps_unread: secured.is_some_and(|secured| secured.keeps_unread),
             incoming: VecDeque::new(),
             deferred: None,
             accepting: Wake::Armed,

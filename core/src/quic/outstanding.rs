@@ -3,7 +3,7 @@
 use super::{
     Session,
     receiving::QUEUE_LEN,
-    stream::{Input, Stream, to_wire},
+    stream::{Input, Output, Stream, to_wire},
 };
 use crate::yamux::{Outstanding, Purpose, StreamId};
 
@@ -64,6 +64,15 @@ impl Session {
     pub(crate) fn outstanding_of_released(&self) -> Outstanding {
         let released = self.streams.iter().filter(|(_, stream)| stream.released.is_some());
         released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).max().unwrap_or_default()
+    }
+
+    pub(crate) fn any_released(&self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool {
+        self.streams.iter().any(|(id, stream)| stream.released.is_some() && is_wanted(*id))
+    }
+
+    /// Whether the peer has said that it reads a stream no further.
+    pub(crate) fn is_stopped(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| matches!(stream.output, Output::Stopped(_)))
     }
 
     /// Whether written data is queued, or received data is unread on a stream whose peer can still send.

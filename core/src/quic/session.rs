@@ -295,6 +295,7 @@ impl Session {
         let mut stuck = Vec::new();
         for (id, stream) in &mut self.streams {
             let is_tracked = stream.has_tracked_queue();
+            let is_awaited = self.draining.is_some() && stream.purpose.is_of_application();
             let Some((sent, checks)) = &mut stream.released else { continue };
             // What the library holds is under way, however slow the line is.
             let has_moved = mem::replace(sent, stream.stats.bytes_sent) != *sent || stream.output == Output::Finished;
@@ -303,7 +304,7 @@ impl Session {
             if is_tracked && self.draining.is_none() && *checks >= LINGER_CHECKS + MAX_PAUSED_CHECKS {
                 self.loss = Some(UndeliveredCause::NotTaken);
                 stuck.push(*id);
-            } else if !is_tracked && *checks >= LINGER_CHECKS {
+            } else if !is_tracked && !is_awaited && *checks >= LINGER_CHECKS {
                 stuck.push(*id);
             }
             self.check_released_at = Some(self.now.saturating_add(self.config.linger_timeout));

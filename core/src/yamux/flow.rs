@@ -20,9 +20,11 @@ impl SendWindow {
 
     /// Applies a window update. Credit beyond 32 bits is a violation and changes nothing.
     ///
-    /// After our FIN, credit has no use, so even an overflow is ignored.
+    /// After our FIN, credit only shows that the remote reads, so an overflow is ignored.
     pub(super) fn grant(&mut self, delta: u32, fin_sent: bool) -> Result<(), Violation> {
-        if !fin_sent {
+        if fin_sent {
+            self.0 = self.0.saturating_add(delta);
+        } else {
             self.0 = self.0.checked_add(delta).ok_or(Violation::WindowOverflow)?;
         }
         Ok(())

@@ -108,6 +108,11 @@ pub(crate) fn go_away_frame(code: u32, has_answered_all: bool) -> [u8; HEADER_LE
     Header { flags, ..Header::go_away(code) }.encode()
 }
 
+/// Returns the reset of a stream, with code 0.
+pub(crate) fn reset_frame(id: StreamId) -> [u8; HEADER_LEN] {
+    Header::reset(id, 0).encode()
+}
+
 /// Decodes a header and encodes it again, for the fuzz target.
 #[cfg(feature = "testing")]
 pub(crate) fn recode_header(bytes: [u8; HEADER_LEN]) -> Result<[u8; HEADER_LEN], Violation> {

@@ -116,7 +116,8 @@ impl Lingering {
             }
 
             // A close has its own limits.
-            if live.has_tracked_queue() && (is_closing || stream.paused_checks < MAX_PAUSED_CHECKS) {
+            let is_awaited = is_closing && (live.has_tracked_queue() || live.purpose.is_of_application());
+            if is_awaited || (live.has_tracked_queue() && stream.paused_checks < MAX_PAUSED_CHECKS) {
                 stream.paused_checks = stream.paused_checks.saturating_add(1);
                 stream.due = now.saturating_add(timeout);
                 return true;

@@ -38,9 +38,9 @@ pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};
 pub use flood::FLOOD_INTERVAL;
 pub use header::HEADER_LEN;
-pub(crate) use header::go_away_frame;
 #[cfg(feature = "testing")]
 pub(crate) use header::recode_header;
+pub(crate) use header::{go_away_frame, reset_frame};
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
 pub(crate) use lingering::MAX_PAUSED_CHECKS;

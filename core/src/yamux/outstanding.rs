@@ -1,10 +1,13 @@
 //! Written data that the remote may not have yet. A graceful close waits for it, and its loss is reported.
 
 use super::{
-    Session, StreamId,
-    stream::{RecvHalf, Stream},
+    INITIAL_WINDOW, Session, StreamId,
+    stream::{Opening, RecvHalf, SendHalf, Stream},
 };
 use crate::connection::codes;
+
+/// Readers grant credit when they have read half of their window, which has at least its initial size.
+const GRANT_THRESHOLD: u32 = INITIAL_WINDOW / 2;
 
 /// How much the output of a stream matters to the application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -39,6 +42,11 @@ pub(crate) enum Outstanding {
 }
 
 impl Purpose {
+    /// Whether all of the stream is the application's.
+    pub(crate) fn is_of_application(self) -> bool {
+        matches!(self, Self::Expected | Self::Unsolicited)
+    }
+
     /// Whether output matters that is still queued.
     pub(crate) fn tracks_queue(self) -> bool {
         !matches!(self, Self::Untracked | Self::Answered)
@@ -63,6 +71,11 @@ impl Purpose {
 }
 
 impl Stream {
+    /// Whether this end has sent its FIN, and the remote has not.
+    pub(super) fn is_half_closed(&self) -> bool {
+        (self.send_half, self.recv_half) == (SendHalf::Finished, RecvHalf::Open)
+    }
+
     pub(super) fn has_tracked_queue(&self) -> bool {
         self.purpose.tracks_queue() && !self.send.is_empty()
     }
@@ -104,6 +117,34 @@ impl Session {
         let forgotten = if is_confirmed { Outstanding::Nothing } else { Outstanding::Unconfirmed };
         let released = self.streams.iter().filter(|(_, stream)| stream.released);
         released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).fold(forgotten, Ord::max)
+    }
+
+    pub(crate) fn any_released(&self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool {
+        self.streams.iter().any(|(id, stream)| stream.released && is_wanted(*id))
+    }
+
+    /// Whether the remote has yet to end a finished stream. Looks at every stream.
+    pub(crate) fn has_half_closed(&self) -> bool {
+        self.streams.values().any(|stream| stream.is_half_closed())
+    }
+
+    /// Whether the remote has yet to end a finished stream for which it may still grant credit. Looks at every stream.
+    pub(crate) fn awaits_reader(&self) -> bool {
+        let is_long = |stream: &Stream| stream.stats.bytes_sent >= u64::from(GRANT_THRESHOLD);
+        self.streams.values().any(|stream| stream.is_half_closed() && is_long(stream))
+    }
+
+    /// Whether a remote that had read all of a stream would have granted more credit.
+    pub(crate) fn is_credit_due(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.send_window.credit() <= GRANT_THRESHOLD)
+    }
+
+    /// The streams that the remote knows, and for which it has got neither a FIN nor a reset.
+    pub(crate) fn without_fin(&self) -> impl Iterator<Item = StreamId> {
+        let is_cut = |stream: &Stream| {
+            stream.opening != Opening::Unsent && stream.send_half != SendHalf::Finished && !stream.is_reset()
+        };
+        self.streams.iter().filter(move |(_, stream)| is_cut(stream)).map(|(id, _)| *id)
     }
 
     /// Whether [`confirm`](Self::confirm) would send a ping.

@@ -14,7 +14,7 @@ use super::{
     receipts::RemoteClose,
     receive::Parser,
     scheduler::{Popped, Ready, Ring, Streams},
-    stream::{RecvHalf, RingName, SendHalf},
+    stream::RingName,
 };
 use crate::{Instant, ProtocolId, Role, buf::SpareBlocks, node::UndeliveredCause, sync::Arc, time::earlier};
 
@@ -319,14 +319,6 @@ impl Session {
             && self.control.is_empty()
             && !matches!(self.own_go_away, OwnGoAway::Queued(_))
             && !self.streams.values().any(|stream| stream.is_unflushed())
-    }
-
-    /// Whether the remote has yet to end a finished stream for which it may still grant credit. Looks at every stream.
-    pub(crate) fn awaits_reader(&self) -> bool {
-        self.streams.values().any(|stream| {
-            (stream.send_half, stream.recv_half) == (SendHalf::Finished, RecvHalf::Open)
-                && stream.stats.bytes_sent >= u64::from(super::INITIAL_WINDOW / 2)
-        })
     }
 
     /// Bytes that the blocks of all queues occupy, by capacity. Looks at every stream.

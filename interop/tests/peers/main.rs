@@ -17,6 +17,7 @@ mod failover;
 mod gossip;
 mod ipns;
 mod kubo;
+mod late_readers;
 mod mdns;
 mod nat;
 mod netns;

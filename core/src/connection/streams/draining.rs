@@ -48,6 +48,7 @@ impl Streams {
         let progress = self.progress();
         let pause = self.allowed_pause();
         let awaits_reader = self.awaits_reader();
+        let endangers_reader = self.endangers_reader();
         let drain = self.drain.as_mut()?;
 
         if mem::replace(&mut drain.progress, progress) != progress {
@@ -63,7 +64,8 @@ impl Streams {
         let limit = match pause {
             Some(pause) if drain.deadline.is_some() => drain.progressed_at.saturating_add(pause),
             Some(pause) => drain.progressed_at.saturating_add(pause.min(MAX_PAUSE)),
-            None if awaits_reader && drain.deadline.or(drain.waited_at).is_some() => {
+            // A peer need not end the streams that it has read, so this wait is short even in a shutdown.
+            None if endangers_reader || (awaits_reader && drain.deadline.or(drain.waited_at).is_some()) => {
                 drain.progressed_at.saturating_add(MAX_DRAIN_TIMEOUT)
             }
             // The ends of the streams may still be in flight.
@@ -110,14 +112,5 @@ impl Streams {
     /// Whether the GoAway can be sent.
     pub(in crate::connection) fn is_drained(&self) -> bool {
         self.is_delivered() && !self.awaits_reader()
-    }
-
-    /// After a GoAway, a read of go-libp2p fails if it would grant credit, although the rest of the data has arrived.
-    /// Only Septa is known to read on.
-    ///
-    /// So another peer gets time to end each finished stream of 128 KiB or more: `drain_timeout` in a close, and 10 s
-    /// in a shutdown.
-    fn awaits_reader(&self) -> bool {
-        !self.takes_early_end && self.session.yamux().is_some_and(yamux::Session::awaits_reader)
     }
 }

@@ -154,7 +154,7 @@ impl Streams {
     fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
         let Some(entry) = self.entries.get(&id).filter(|entry| !entry.delays_close) else { return false };
         let purpose = entry.current_purpose(id, &self.session);
-        if !matches!(purpose, Purpose::Expected | Purpose::Unsolicited) {
+        if !purpose.is_of_application() {
             return false;
         }
         if self.session.outstanding(id, purpose) == Outstanding::Unsent {

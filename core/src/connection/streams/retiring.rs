@@ -6,7 +6,7 @@ use super::{Entry, EntryState, Streams};
 use crate::{
     Instant,
     connection::{mux::Mux, negotiation::BASIC},
-    yamux::{Purpose, StreamId},
+    yamux::StreamId,
 };
 
 /// Number of checks per [`retire_timeout`](crate::connection::Config::retire_timeout). An idle stream is therefore
@@ -72,8 +72,8 @@ impl Streams {
 
     /// Whether closing would cut off the application. Built-in protocols and channels continue on another connection.
     fn has_work(&self, id: StreamId, entry: &Entry) -> bool {
-        let is_of_application = matches!(entry.purpose, Purpose::Expected | Purpose::Unsolicited);
-        is_of_application && !entry.is_idle && (self.session.is_receiving(id) || self.session.is_sending(id))
+        let is_open = self.session.is_receiving(id) || self.session.is_sending(id);
+        entry.purpose.is_of_application() && !entry.is_idle && !is_basic(entry) && is_open
     }
 
     /// Whether written data waits for the line or the peer, or received data for the application.
@@ -86,12 +86,15 @@ impl Streams {
         }
     }
 
-    /// Bytes that the live streams have carried in either direction. Excludes ping and identify: peers ping on every
-    /// connection, for as long as it lasts.
+    /// Bytes that the live streams have carried in either direction.
     pub(in crate::connection) fn moved(&self) -> u64 {
-        let is_basic = |state: &EntryState| matches!(state, EntryState::Agreed(protocol) if BASIC.contains(protocol));
-        let counted = self.entries.iter().filter(|(_, entry)| !is_basic(&entry.state));
+        let counted = self.entries.iter().filter(|(_, entry)| !is_basic(entry));
         let stats = counted.filter_map(|(id, _)| self.session.stream_stats(*id));
         stats.fold(0, |sum: u64, stats| sum.saturating_add(stats.bytes_sent).saturating_add(stats.bytes_received))
     }
+}
+
+/// Whether a stream is of ping or identify. Peers ping on every connection, for as long as it lasts.
+fn is_basic(entry: &Entry) -> bool {
+    matches!(&entry.state, EntryState::Agreed(protocol) if BASIC.contains(protocol))
 }

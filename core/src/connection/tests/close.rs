@@ -35,11 +35,11 @@ fn a_close_flushes_what_was_written_and_then_says_goodbye() {
 
 #[test]
 fn a_close_lets_other_implementations_read_a_long_stream_first() {
-    for (len, is_septa, ends, millis) in [
-        (140_000, false, true, 300),
-        (140_000, false, false, 1000),
-        (130_000, false, false, 0),
-        (140_000, true, false, 0),
+    for (len, is_septa, ends, millis, reason) in [
+        (140_000, false, true, 300, CloseReason::Local),
+        (140_000, false, false, 11_000, CloseReason::DrainTimeout),
+        (130_000, false, false, 0, CloseReason::Local),
+        (140_000, true, false, 0, CloseReason::Local),
     ] {
         let mut pair = open_pair();
         if !is_septa {
@@ -56,7 +56,7 @@ fn a_close_lets_other_implementations_read_a_long_stream_first() {
         }
         run_to_the_end(&mut pair);
         assert_eq!(pair.now.saturating_duration_since(began).as_millis(), millis);
-        assert_eq!(pair.dialer.connection.close_reason(), Some(&CloseReason::Local));
+        assert_eq!(pair.dialer.connection.close_reason(), Some(&reason));
     }
 }
 

@@ -10,6 +10,7 @@ mod draining;
 mod failure;
 mod handshake;
 mod hostile;
+mod late_readers;
 mod providers;
 mod races;
 mod resources;

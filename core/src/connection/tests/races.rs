@@ -258,7 +258,7 @@ fn a_close_waits_for_an_end_of_stream_that_waits_for_its_answer() {
     assert_eq!(deadline, peer.now.saturating_add(Config::default().drain_timeout));
     peer.connection.handle_timeout(deadline);
     assert_eq!(peer.connection.close_reason(), Some(&CloseReason::DrainTimeout));
-    assert_eq!(peer.receive(), go_away(0));
+    assert_eq!(peer.receive(), [window_update(RST, 1), go_away(0)].concat());
 }
 
 #[test]
