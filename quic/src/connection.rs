@@ -405,6 +405,10 @@ pub(crate) fn reason_of(error: ConnectionError, starter: &Starter) -> CloseReaso
             (_, code @ 0x100..0x200) => CloseReason::Protocol(ProtocolError::Tls(Alert(code as u8).into())),
             (code, _) => CloseReason::Failed { cause: format!("the peer ended QUIC with an error: {code}") },
         },
+        // The token of a Retry packet is unknown to the peer's next process, which then names other connection IDs.
+        ConnectionError::TransportError(error) if error.reason == "CID authentication failure" => {
+            CloseReason::Failed { cause: "two processes have answered the handshake, as when the peer restarts".into() }
+        }
         ConnectionError::TransportError(error) => broken(&error.to_string()),
         ConnectionError::VersionMismatch => broken("the peer does not speak version 1"),
         ConnectionError::TimedOut => CloseReason::KeepAliveTimeout,

@@ -172,6 +172,31 @@ fn a_dialer_that_pauses_beyond_the_handshake_timeout_is_not_blamed() {
 }
 
 #[test]
+fn a_restart_at_any_point_of_a_handshake_blames_neither_end() {
+    let crowd = first_packets(MAX_UNPROVEN_PER_NETWORK as u8);
+    for (needs_retry, steps) in [false, true].into_iter().flat_map(|retry| (0..7).map(move |steps| (retry, steps))) {
+        let mut net = Net::new(2, &Config::default(), &real());
+        net.hosts[0] = host(0, 9, &Config::default(), &real());
+        if needs_retry {
+            net.in_flight.extend_from_slice(&crowd);
+        }
+        net.dial(0, 1);
+        for _ in 0..steps {
+            net.step();
+        }
+
+        net.hosts[1].shutdown_within(net.now, Duration::ZERO);
+        net.step();
+        net.hosts[1] = host(1, 9, &Config::default(), &real());
+        net.run(SECOND, |_| false);
+        for event in net.events.iter().flatten() {
+            let is_blame = matches!(event, Event::Node(node::Event::Closed { reason: CloseReason::Protocol(_), .. }));
+            assert!(!is_blame, "after {steps} steps: {event:?}");
+        }
+    }
+}
+
+#[test]
 fn a_damaged_first_packet_is_dropped_and_its_copy_starts_the_handshake() {
     let packet = first_packets(1).remove(0);
     let mut damaged = packet.clone();
