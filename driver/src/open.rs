@@ -29,7 +29,9 @@ impl Node {
     /// reports a refusal only to a later read.
     ///
     /// A peer that is shutting down or has no room for another stream is asked again for 10 s. A peer that is kept or
-    /// has been connected is dialed again for as long, so the call survives its restart.
+    /// has been connected is dialed again for as long, so the call survives its restart. Once a call has waited in vain
+    /// for a peer that is not kept, later ones fail with their own dial until it connects again.
+    /// [`open_with_wait_for_ready`](Self::open_with_wait_for_ready) chooses otherwise.
     ///
     /// While the connection has [`max_streams`](septa_core::connection::YamuxConfig::max_streams), calls wait in order
     /// until a stream ends. After 10 s the node reports [`LimitReached`](crate::node::Event::LimitReached). Drop the
@@ -38,6 +40,31 @@ impl Node {
     /// # Errors
     /// See [`OpenError`]. No data was sent.
     pub async fn open(&self, address: impl ToMultiaddr, protocol: impl AsRef<str>) -> Result<Stream, OpenError> {
+        self.open_with_choice(address, protocol, None).await
+    }
+
+    /// Works like [`open`](Self::open), and chooses whether to wait for a peer that is away or shutting down.
+    ///
+    /// With true, it dials until it succeeds, so give it a timeout of your own. With false, it fails with its own dial.
+    /// A cause that will not pass, such as a wrong key, ends it either way.
+    ///
+    /// # Errors
+    /// See [`OpenError`]. No data was sent.
+    pub async fn open_with_wait_for_ready(
+        &self,
+        address: impl ToMultiaddr,
+        protocol: impl AsRef<str>,
+        wait_for_ready: bool,
+    ) -> Result<Stream, OpenError> {
+        self.open_with_choice(address, protocol, Some(wait_for_ready)).await
+    }
+
+    async fn open_with_choice(
+        &self,
+        address: impl ToMultiaddr,
+        protocol: impl AsRef<str>,
+        wait_for_ready: Option<bool>,
+    ) -> Result<Stream, OpenError> {
         let protocol = ProtocolId::new(protocol.as_ref()).map_err(OpenError::InvalidProtocol)?;
         let parsed = address.to_multiaddr().map_err(OpenError::InvalidAddress)?;
         let peer = match parsed.peer_id() {
@@ -52,7 +79,13 @@ impl Node {
         let opener = started.get_or_init(|| HandleOwner::run(self, "opener", Opener::default()).ok());
         let opener = opener.as_ref().ok_or_else(|| unreachable(ShutDown.into()))?;
 
-        let id = opener.with_round(|opener, _| opener.open(peer, protocol));
+        let id = opener.with_round(|opener, _| {
+            let id = opener.open(peer, protocol);
+            if let Some(wait_for_ready) = wait_for_ready {
+                opener.set_wait_for_ready(id, wait_for_ready);
+            }
+            id
+        });
         let _call = Call { opener, id };
         let outcome = opener.wait(|_| opener.take_event(id).ok_or(id)).await;
         match outcome.result {

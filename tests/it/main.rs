@@ -12,4 +12,5 @@ mod readme;
 mod sockets;
 mod stalls;
 mod typed;
+mod waiting;
 mod yielding;

@@ -10,7 +10,7 @@ use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, Tracking, WriteError},
     machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
-    node::{self, DialError, DialFailure, DialId, Endpoints, MessageCounts, Scope},
+    node::{self, DialError, DialFailure, DialId, Endpoints, MessageCounts, Scope, Standing},
     services::Services,
     yamux::MemoryPool,
 };
@@ -113,8 +113,12 @@ impl Transport for Host {
         self.node().is_kept(peer)
     }
 
-    fn is_expected(&mut self, peer: &PeerId) -> bool {
-        self.node().is_expected(peer)
+    fn standing(&mut self, peer: &PeerId) -> Standing {
+        self.node().standing(peer)
+    }
+
+    fn stop_waiting_for(&mut self, peer: &PeerId) {
+        self.node_mut().stop_waiting_for(peer);
     }
 
     fn is_septa(&mut self, connection: ConnectionId) -> bool {

@@ -12,7 +12,7 @@ use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, Tracking, WriteError},
-    node::{DialError, DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope},
+    node::{DialError, DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope, Standing},
     stream_id::StreamId,
     yamux::MemoryPool,
 };
@@ -102,11 +102,15 @@ pub trait Transport {
         true
     }
 
-    /// Calls [`Node::is_expected`].
+    /// Calls [`Node::standing`].
     #[doc(hidden)]
-    fn is_expected(&mut self, _peer: &PeerId) -> bool {
-        false
+    fn standing(&mut self, _peer: &PeerId) -> Standing {
+        Standing::default()
     }
+
+    /// Calls [`Node::stop_waiting_for`].
+    #[doc(hidden)]
+    fn stop_waiting_for(&mut self, _peer: &PeerId) {}
 
     /// Calls [`Connection::is_septa`](crate::Connection::is_septa).
     #[doc(hidden)]

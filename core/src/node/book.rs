@@ -319,6 +319,24 @@ impl Book {
     pub(super) fn set_redialable(&mut self, peer: &PeerId, is_redialable: bool) {
         if let Some(entry) = self.peers.get_mut(peer) {
             entry.is_redialable = Some(is_redialable);
+            entry.is_given_up = false;
+        }
+    }
+
+    pub(super) fn give_up(&mut self, peer: &PeerId) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.is_given_up = true;
+        }
+    }
+
+    pub(super) fn standing(&self, peer: &PeerId) -> super::Standing {
+        let Some(entry) = self.peers.get(peer) else { return super::Standing::default() };
+        let is_dismissed = entry.is_redialable == Some(false);
+        super::Standing {
+            is_kept: entry.intent == Intent::Persistent && !is_dismissed,
+            has_connected: entry.is_redialable == Some(true),
+            is_dismissed,
+            is_given_up: entry.is_given_up,
         }
     }
 

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{
-    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, PeerState, Provenance, Stage,
+    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, PeerState, Provenance, Stage, Standing,
     book::AddrAdded,
     dial::race::Priority,
     peers::{
@@ -316,10 +316,16 @@ impl Node {
         }
     }
 
-    /// Whether a peer that is away is likely to return: it is kept or has been connected, and was not disconnected.
+    /// Returns what decides whether calls wait for a peer that is away.
     #[doc(hidden)]
-    pub fn is_expected(&self, id: &PeerId) -> bool {
-        self.book.is_redialable(id) || (self.book.intent(id) == Some(Intent::Persistent) && !self.book.is_dismissed(id))
+    pub fn standing(&self, id: &PeerId) -> Standing {
+        self.book.standing(id)
+    }
+
+    /// Notes that a call has waited for a peer in vain. That holds until the peer next connects.
+    #[doc(hidden)]
+    pub fn stop_waiting_for(&mut self, id: &PeerId) {
+        self.book.give_up(id);
     }
 
     /// Aborts dialing a peer.

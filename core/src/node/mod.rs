@@ -22,6 +22,7 @@ mod polling;
 mod report;
 mod reputation;
 mod shutdown;
+mod standing;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,7 @@ pub use reputation::{
 };
 #[doc(hidden)]
 pub use shutdown::{Shutdown, Stage};
+pub use standing::Standing;
 pub use store::{
     changes::Changes,
     snapshot::{KnownAddr, KnownPeer, Provenance, Snapshot},

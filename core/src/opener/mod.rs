@@ -25,10 +25,13 @@ use crate::{
 /// |---|---|
 /// | is not connected | dials it |
 /// | cannot be dialed | fails; if the peer is kept or has been connected, it dials again for 10 s |
+/// | is not kept, and has not connected since a call waited for it in vain | fails with its own dial |
 /// | is shutting down, or has no room for a stream | asks again for 10 s |
 /// | has `max_streams` open | waits its turn without a deadline; after 10 s the node reports `LimitReached` |
 /// | has lost the connection unnoticed | dials once more |
 /// | denies this node, has another key, or lacks the protocol | fails at once |
+///
+/// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses whether a call waits for a peer that is away.
 ///
 /// Its memory grows only with the application's calls.
 #[derive(Default)]
@@ -40,6 +43,8 @@ pub struct Opener {
     due_peers: UniqueQueue<PeerId>,
     due_streams: UniqueQueue<StreamId>,
     attempts: Deadlines<PeerId>,
+    /// The peers whose calls were cancelled after a failed dial, until the node knows it.
+    abandoned: UniqueQueue<PeerId>,
     outcomes: VecDeque<OpenOutcome>,
     last_id: u64,
     is_closed: bool,
@@ -77,8 +82,29 @@ impl Opener {
         id
     }
 
+    /// Chooses whether a call waits for a peer that is away or shutting down. Use it before the next poll.
+    ///
+    /// With true, the call dials until it succeeds or is cancelled. With false, it fails with its own dial. A cause that
+    /// will not pass, such as a wrong key, ends it either way. Does nothing if the call has ended.
+    pub fn set_wait_for_ready(&mut self, id: OpenId, wait_for_ready: bool) {
+        let Some(&(peer, stream)) = self.calls.get(&id) else { return };
+        let call = match stream {
+            Some(stream) => self.negotiating.get_mut(&stream).map(|call| &mut **call),
+            None => self.queues.get_mut(&peer).and_then(|queue| queue.call(id)),
+        };
+        if let Some(call) = call {
+            call.waiter.wait_for_ready = Some(wait_for_ready);
+            self.due_peers.push(peer);
+        }
+    }
+
     /// Gives up a call. If it has already ended, its outcome still comes.
     pub fn cancel(&mut self, id: OpenId) {
+        if let Some((peer, _)) = self.calls.get(&id)
+            && self.queues.get(peer).is_some_and(|queue| queue.has_waited(id))
+        {
+            self.abandoned.push(*peer);
+        }
         self.withdraw(id);
     }
 
@@ -203,7 +229,7 @@ impl Protocol for Opener {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0;
+        let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0 || self.abandoned.len() > 0;
         if is_due { Some(Instant::EPOCH) } else { self.attempts.next() }
     }
 }
@@ -239,6 +265,9 @@ impl Unmanaged for Opener {
     }
 
     fn drive(&mut self, io: &mut Io<'_>) {
+        while let Some(peer) = self.abandoned.pop() {
+            io.stop_waiting_if_absent(peer);
+        }
         while let Some(peer) = self.attempts.pop_due(io.now) {
             self.due_peers.push(peer);
         }

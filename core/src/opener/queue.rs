@@ -12,7 +12,7 @@ use crate::{
         codes::stream::{NOT_HANDLED, RESOURCE_LIMIT},
         open_retry_delay,
     },
-    machine::{Io, LONG_STREAM_WAIT, Obstacle, Route, Status, Unreached},
+    machine::{Decision, Defaults, Io, LONG_STREAM_WAIT, Obstacle, Route, Setback, Waiter},
     node::{Event, LimitName},
     stream_id::StreamId,
     time::earlier,
@@ -20,15 +20,14 @@ use crate::{
 
 /// How long a call waits for a peer that is shutting down or is expected back. As long as a typed request does.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a call waits for the cause of a dial's end. A scheduler can show the new status before the event.
-const EVENT_DELAY: Duration = Duration::from_millis(10);
+const DEFAULTS: Defaults =
+    Defaults { needs_known_peer: true, max_wait_if_kept: FOLLOW_TIMEOUT, max_wait: FOLLOW_TIMEOUT };
 
 pub(super) struct Call {
     pub(super) id: OpenId,
     pub(super) peer: PeerId,
     protocol: ProtocolId,
-    /// Since when the peer is away or shutting down.
-    away_since: Option<Instant>,
+    pub(super) waiter: Waiter,
     /// Since when the peer has no room.
     full_since: Option<Instant>,
     /// Whether a connection has ended under it, and the peer may have seen the stream.
@@ -37,7 +36,7 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn new(id: OpenId, peer: PeerId, protocol: ProtocolId) -> Self {
-        Self { id, peer, protocol, away_since: None, full_since: None, was_lost: false }
+        Self { id, peer, protocol, waiter: Waiter::default(), full_since: None, was_lost: false }
     }
 }
 
@@ -51,7 +50,6 @@ pub(super) struct Queue {
     refused: OrdMap<OpenId, Call>,
     retry_delay: Duration,
     retry_at: Option<Instant>,
-    gives_up_at: Option<Instant>,
     /// Since when the connection has had its maximum of streams.
     blocked_since: Option<Instant>,
     has_reported_wait: bool,
@@ -62,6 +60,16 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn push(&mut self, call: Call) {
         self.waiting.insert(call.id, call);
+    }
+
+    /// Returns a call that has no stream.
+    pub(super) fn call(&mut self, id: OpenId) -> Option<&mut Call> {
+        self.waiting.get_mut(&id).or_else(|| self.refused.get_mut(&id))
+    }
+
+    /// Whether a call waits although a dial has failed.
+    pub(super) fn has_waited(&self, id: OpenId) -> bool {
+        self.waiting.contains_key(&id) && self.route.redial.failure().is_some()
     }
 
     pub(super) fn remove(&mut self, id: OpenId) {
@@ -75,7 +83,6 @@ impl Queue {
 
     /// Returns the connection for the waiting calls, if there are any and it is ready for them.
     pub(super) fn connection(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<ConnectionId> {
-        self.gives_up_at = None;
         if self.retry_at.take_if(|at| *at <= io.now).is_some()
             && let Some((_, call)) = self.refused.pop_first()
         {
@@ -114,41 +121,28 @@ impl Queue {
 
     /// Returns the calls that wait no longer for a connection, and why.
     pub(super) fn give_up(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<(Vec<OpenId>, Cause)> {
-        self.waiting.first_key_value()?;
-        let (timeout, cause) = self.setback(io, peer)?;
+        let last = *self.waiting.keys().next_back()?;
+        let setback = self.route.setback(io, peer, last.0)?;
+        let cause = match (setback, self.route.redial.failure()) {
+            (Setback::Leaving, _) => Cause::Refused(RefuseReason::Reset(NOT_HANDLED)),
+            (_, Some(failure)) => Cause::Unreached(failure.clone()),
+            (_, None) => Cause::NotDialed,
+        };
+        if self.route.redial.final_cause().is_some() {
+            return Some((self.waiting.keys().copied().collect(), cause));
+        }
 
-        let mut overdue = Vec::new();
+        // The time of a call begins when it is first decided on, so none is left out.
+        self.route.waiting.begin_decisions(io.now);
+        let mut ended = Vec::new();
         for call in self.waiting.values_mut() {
-            let deadline = call.away_since.get_or_insert(io.now).saturating_add(timeout);
-            if deadline <= io.now {
-                overdue.push(call.id);
-            } else {
-                self.gives_up_at = earlier(self.gives_up_at, Some(deadline));
+            let decision = self.route.waiting.decide(io.now, setback, call.id.0, &mut call.waiter, DEFAULTS);
+            if decision != Decision::Wait {
+                Route::handle_failed_call(io, peer, setback, decision == Decision::GiveUp);
+                ended.push(call.id);
             }
         }
-        Some((overdue, cause))
-    }
-
-    /// Returns why there is no connection and how long calls wait for one. `None` while nothing has failed.
-    fn setback(&self, io: &mut Io<'_>, peer: PeerId) -> Option<(Duration, Cause)> {
-        let redial = &self.route.redial;
-        // A first dial usually fails for a wrong address, which its user wants to learn at once.
-        let is_expected = io.transport.is_expected(&peer);
-        match (io.transport.status(&peer), redial.failure()) {
-            (Status::Established { .. }, _) => {
-                let leaving = self.route.obstacle.filter(|obstacle| *obstacle == Obstacle::PeerLeaving);
-                leaving.map(|_| (FOLLOW_TIMEOUT, Cause::Refused(RefuseReason::Reset(NOT_HANDLED))))
-            }
-            (_, Some(failure)) => {
-                let can_pass = matches!(failure, Unreached::Failed { .. }) && redial.final_cause().is_none();
-                let timeout = if can_pass && is_expected { FOLLOW_TIMEOUT } else { Duration::ZERO };
-                Some((timeout, Cause::Unreached(failure.clone())))
-            }
-            (Status::Absent, None) if !self.route.is_dial_explicit => {
-                Some((if is_expected { FOLLOW_TIMEOUT } else { EVENT_DELAY }, Cause::NotDialed))
-            }
-            _ => None,
-        }
+        Some((ended, cause))
     }
 
     /// Decides on a call whose stream has failed. `Pending` means that it waits again, and `Ok` that it gets the stream.
@@ -190,6 +184,6 @@ impl Queue {
 
     /// When the queue needs a turn, if no event comes first.
     pub(super) fn next_attempt(&self, now: Instant) -> Option<Instant> {
-        earlier(self.route.next_attempt(now), earlier(self.retry_at, self.gives_up_at))
+        earlier(self.route.next_attempt(now), self.retry_at)
     }
 }

@@ -1,6 +1,7 @@
 //! The requests of this end from their start to their result, and what is counted about them.
 
 use alloc::collections::VecDeque;
+use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -14,7 +15,7 @@ use crate::{
     channel::rpc::RequestId,
     collections::OrdMap,
     grace::Grace,
-    machine::Deadlines,
+    machine::{Deadlines, Waiter},
     metrics::{Histogram, Metrics, Tally},
     stream_id::StreamId,
     trace::Span,
@@ -41,6 +42,9 @@ pub(super) struct Call {
     pub(super) body: Bytes,
     /// Whether the application has asked for a dial with it.
     pub(super) is_dial_explicit: bool,
+    pub(super) waiter: Waiter,
+    /// Its timeout, while that does not run because it awaits the first dial of its peer.
+    pub(super) suspended_timeout: Option<Duration>,
     /// While it is sent: its stream, and its number there if that is multiplexed.
     pub(super) sent: Option<(StreamId, Option<RequestId>)>,
     /// The limit at which it has waited, once it is too late to send it.

@@ -1,5 +1,6 @@
 //! The requesting side: lines requests up for each peer, opens their streams, and keeps their deadlines.
 
+mod absent;
 mod shared;
 
 use alloc::boxed::Box;
@@ -24,7 +25,7 @@ use crate::{
     collections::OrdMap,
     connection::{Tracking, codes::stream::NO_ERROR},
     grace::Grace,
-    machine::{Deadlines, Io, Obstacle, UniqueQueue},
+    machine::{Deadlines, Io, Obstacle, UniqueQueue, Waiter},
     node::{self, MessageCounts},
     stream_id::StreamId,
     time::earlier,
@@ -40,6 +41,8 @@ pub(super) struct Client {
     due_streams: UniqueQueue<StreamId>,
     /// When the peers with waiting requests are dialed or asked again.
     attempts: Deadlines<PeerId>,
+    /// The peers whose requests were cancelled after a failed dial, until the node knows it.
+    abandoned: UniqueQueue<PeerId>,
     demand: Demand,
     /// When each shared stream is next checked for use.
     periods: Deadlines<StreamId>,
@@ -76,6 +79,8 @@ impl Client {
             grace: Grace::default(),
             body,
             is_dial_explicit,
+            waiter: Waiter::default(),
+            suspended_timeout: None,
             sent: None,
             passed_over_at: None,
             span,
@@ -132,6 +137,10 @@ impl Client {
     /// Ends a request without a result, and tells the peer if it was sent.
     pub(super) fn cancel(&mut self, id: OutboundId) {
         if let Some(call) = self.calls.remove(id, Ok("cancelled")) {
+            let has_failed = |peer: &Peer| peer.route.redial.failure().is_some();
+            if call.sent.is_none() && self.peers.get(&call.peer).is_some_and(|peer| has_failed(peer)) {
+                self.abandoned.push(call.peer);
+            }
             self.withdraw(id, call, rpc::Client::cancel);
         }
     }
@@ -166,7 +175,7 @@ impl Client {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0;
+        let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0 || self.abandoned.len() > 0;
         if is_due {
             return Some(Instant::EPOCH);
         }
@@ -230,6 +239,9 @@ impl Client {
         while let Some(id) = self.calls.deadlines.pop_due(io.now) {
             self.expire(io, setup, id);
         }
+        while let Some(peer) = self.abandoned.pop() {
+            io.stop_waiting_if_absent(peer);
+        }
         while let Some(peer) = self.attempts.pop_due(io.now) {
             self.due_peers.push(peer);
         }
@@ -238,6 +250,7 @@ impl Client {
         }
         while let Some(peer) = self.due_peers.pop() {
             self.check_current(io, peer);
+            self.resume_timeouts(io, peer);
             if let Some(until) = self.peers.get(&peer).and_then(|to| to.held_until(io, peer)) {
                 self.attempts.set(peer, until);
                 continue;
@@ -246,28 +259,13 @@ impl Client {
                 Mode::Multiplexed => self.send_multiplexed(io, setup, peer),
                 Mode::Exchange => self.send_exchanges(io, setup, peer),
             };
-            self.wait_or_give_up(io.now, peer);
+            self.wait_or_give_up(io, setup, peer);
         }
         for _ in 0..self.due_streams.len() {
             if let Some(stream) = self.due_streams.pop() {
                 self.drive_stream(io, setup, stream);
             }
         }
-    }
-
-    /// Schedules the next attempt for a peer's waiting requests, or fails them if none would help.
-    fn wait_or_give_up(&mut self, now: Instant, id: PeerId) {
-        let Some(peer) = self.peers.get_mut(&id).filter(|peer| !peer.waiting.is_empty()) else { return };
-        let Some(cause) = peer.route.redial.final_cause().filter(|_| peer.current.is_none()) else {
-            return self.attempts.update(id, peer.route.next_attempt(now));
-        };
-
-        let error = RequestError::CannotConnect { peer: id, cause: Box::new(cause.clone()), is_in_doubt: false };
-        while let Some(call) = peer.waiting.pop_first() {
-            self.calls.finish(now, call, Err(error.clone()));
-        }
-        peer.route.redial.take_failure();
-        self.forget_if_idle(id);
     }
 
     /// Gives a peer's multiplexed stream no more requests if its connection will not last.
@@ -477,10 +475,18 @@ impl Client {
             (_, Some(peer)) if call.sent.is_none() => peer.error_of_waiting(call, io.transport.status(&call.peer)),
             _ => RequestError::TimedOut { peer: call.peer },
         };
+        let was_away = matches!(
+            error,
+            RequestError::NotConnected { .. }
+                | RequestError::Unreachable { .. }
+                | RequestError::PeerShuttingDown { .. }
+        );
         let Some(call) = self.calls.finish(io.now, id, Err(error)) else { return };
 
-        if let Some(peer) = self.peers.get_mut(&call.peer).filter(|_| call.sent.is_some()) {
-            peer.pass_over_late(&mut self.calls, io.now);
+        match self.peers.get_mut(&call.peer) {
+            Some(peer) if call.sent.is_some() => peer.pass_over_late(&mut self.calls, io.now),
+            _ if was_away => io.transport.stop_waiting_for(&call.peer),
+            _ => {}
         }
         self.withdraw(id, call, rpc::Client::time_out);
     }

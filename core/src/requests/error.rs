@@ -67,8 +67,8 @@ pub enum RequestError {
         /// The protocol.
         protocol: ProtocolId,
     },
-    /// The peer was not connected before the deadline. Nothing was sent.
-    #[error("{peer} was not connected before the deadline")]
+    /// The peer was not connected within the time for which the request has waited. Nothing was sent.
+    #[error("{peer} was not connected in time")]
     NotConnected {
         /// The peer.
         peer: PeerId,
@@ -137,7 +137,7 @@ pub enum RequestError {
         /// The cause, such as a missing field.
         error: FormatError,
     },
-    /// A typed request has dialed the peer in vain, and the peer was not connected before the deadline. Nothing was sent.
+    /// A typed request, or one that was told not to wait, has dialed the peer in vain. Nothing was sent.
     #[error("{cause}")]
     Unreachable {
         /// The peer.
@@ -165,7 +165,7 @@ pub enum RequestError {
         /// The limit, such as "this node's max_pending".
         limit: &'static str,
     },
-    /// The peer was still shutting down at the deadline. It has not handled the request.
+    /// The peer was still shutting down when the request stopped waiting. It has not handled the request.
     #[error("{peer} is shutting down, and has not handled the request")]
     #[non_exhaustive]
     PeerShuttingDown {

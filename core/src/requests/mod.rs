@@ -30,7 +30,12 @@ pub use event::{Event, InboundId, OutboundId, Request};
 pub use options::RequestOptions;
 pub use server::DROPPED;
 
-use self::{breaker::Breakers, client::Client, server::Server, setup::Setup};
+use self::{
+    breaker::Breakers,
+    client::Client,
+    server::Server,
+    setup::{Binding, Setup},
+};
 use crate::{
     Instant, PeerId, ProtocolId,
     channel::{
@@ -52,6 +57,10 @@ use crate::{
 ///
 /// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer or the
 /// loop's only socket is in use. It is sent again if the peer has certainly not handled it, as during a restart.
+///
+/// A peer that is not kept is waited for only once. After a request has waited in vain, later ones fail with their own
+/// dial until the peer connects again. A request without a deadline waits for such a peer for 10 s.
+/// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses otherwise.
 ///
 /// Late and duplicate responses are dropped and counted. An application that only sends requests need not take any:
 /// peers' requests then wait, within the limits, until the peers give up.
@@ -182,6 +191,25 @@ impl Requests {
         timeout: Duration,
     ) -> Result<OutboundId, RequestError> {
         self.client.request(&self.setup, peer, body.into_message().payload(), (now, timeout), true)
+    }
+
+    /// Chooses whether a request waits for a peer that is away or shutting down. Use it before the next poll.
+    ///
+    /// With true, the request waits until its deadline. With false, it fails with its own dial. A cause that will not
+    /// pass, such as a wrong key, ends it either way. Does nothing if the request has ended.
+    pub fn set_wait_for_ready(&mut self, id: OutboundId, wait_for_ready: bool) {
+        self.client.set_wait_for_ready(id, wait_for_ready);
+    }
+
+    /// Gives these requests the defaults of the language bindings.
+    ///
+    /// Their default timeout is 30 s, and [`connect_and_request`](Self::connect_and_request) fails with the first dial of
+    /// a peer that is neither kept nor has been connected. `times_first_dial` says whether that dial uses up the timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_binding(mut self, times_first_dial: bool) -> Self {
+        self.setup.binding = Some(Binding { times_first_dial });
+        self
     }
 
     /// Cancels a request, and tells the peer if it was sent. Does nothing if it has ended.

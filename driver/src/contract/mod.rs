@@ -129,6 +129,7 @@ macro_rules! contract {
                 calls_follow_their_peer_through_a_restart
                 a_request_dials_unless_its_peer_was_disconnected
                 a_lasting_cause_is_reported_at_once
+                a_departed_peer_is_waited_for_once
                 two_hundred_calls_run_at_once
             }
             requests {

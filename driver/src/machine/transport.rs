@@ -13,7 +13,7 @@ use septa_core::{
     connection::{DenyReason, Priority, ReadError, Tracking, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
-    node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope},
+    node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope, Standing},
     yamux::MemoryPool,
 };
 
@@ -191,8 +191,12 @@ impl Transport for NodeTransport {
         self.node.with_core(|core| core.is_kept(peer))
     }
 
-    fn is_expected(&mut self, peer: &PeerId) -> bool {
-        self.node.with_core(|core| core.is_expected(peer))
+    fn standing(&mut self, peer: &PeerId) -> Standing {
+        self.node.with_core(|core| core.standing(peer))
+    }
+
+    fn stop_waiting_for(&mut self, peer: &PeerId) {
+        let _ = self.node.command_for_machine(|core, _| core.stop_waiting_for(peer));
     }
 
     fn is_septa(&mut self, id: ConnectionId) -> bool {

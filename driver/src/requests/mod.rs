@@ -71,6 +71,10 @@ use crate::{
 /// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer. It is
 /// sent again if the peer has certainly not handled it, as during a restart.
 ///
+/// A peer that is not kept is waited for only once. After a request has waited in vain, later ones fail with their own
+/// dial until the peer connects again. A request without a deadline waits for such a peer for 10 s.
+/// [`with_wait_for_ready`](Self::with_wait_for_ready) chooses otherwise.
+///
 /// Late and duplicate responses are dropped and counted. An application that only sends requests need not call
 /// [`next`](Self::next): peers' requests then wait, within the limits, until the peers give up.
 ///
@@ -81,6 +85,7 @@ pub struct Requests {
     machine: Arc<HandleOwner<Machine>>,
     protocol: ProtocolId,
     node: Node,
+    wait_for_ready: Option<bool>,
 }
 
 impl Node {
@@ -127,7 +132,25 @@ impl Requests {
     fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
         let protocol = machine.protocol().clone();
         let machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
-        Ok(Self { machine: Arc::new(HandleOwner::run(node, "requests", machine)?), protocol, node: node.clone() })
+        let machine = Arc::new(HandleOwner::run(node, "requests", machine)?);
+        Ok(Self { machine, protocol, node: node.clone(), wait_for_ready: None })
+    }
+
+    /// Returns a clone whose requests do or do not wait for a peer that is away or shutting down.
+    ///
+    /// With true, each request waits until its deadline. With false, it fails with its own dial, so that you can ask
+    /// another peer. A cause that will not pass, such as a wrong key, ends it either way.
+    #[must_use]
+    pub fn with_wait_for_ready(&self, wait_for_ready: bool) -> Self {
+        Self { wait_for_ready: Some(wait_for_ready), ..self.clone() }
+    }
+
+    /// Passes this handle's choice on to a new request.
+    fn configure(&self, requests: &mut Machine, id: OutboundId) -> OutboundId {
+        if let Some(wait_for_ready) = self.wait_for_ready {
+            requests.set_wait_for_ready(id, wait_for_ready);
+        }
+        id
     }
 
     /// The protocol ID of the streams.
@@ -162,7 +185,10 @@ impl Requests {
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
-        let id = self.machine.with_round(|requests, now| requests.request(now, peer, body.payload(), timeout))?;
+        let id = self.machine.with_round(|requests, now| {
+            let id = requests.request(now, peer, body.payload(), timeout)?;
+            Ok::<_, RequestError>(self.configure(requests, id))
+        })?;
         self.response(id).await
     }
 

@@ -122,6 +122,15 @@ impl<Q, R> TypedRequests<Q, R> {
         Self { requests: self.requests.clone(), timeout, ..*self }
     }
 
+    /// Returns a clone whose requests do or do not wait for a peer that is away or shutting down.
+    ///
+    /// With true, each request waits until its timeout. With false, it fails with its own dial, so that you can ask
+    /// another peer. By default, a kept peer is always waited for, and any other [once](Requests).
+    #[must_use]
+    pub fn with_wait_for_ready(&self, wait_for_ready: bool) -> Self {
+        Self { requests: self.requests.with_wait_for_ready(wait_for_ready), ..*self }
+    }
+
     /// Returns a clone whose [`serve`](Self::serve) drops a handler when its caller gives up or disconnects.
     ///
     /// Use it unless a handler must run to its end. Otherwise, handlers that wait for ever, as in a long poll, use up
@@ -140,9 +149,9 @@ impl<Q, R> TypedRequests<Q, R> {
 impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
     /// Sends a request to a peer and waits for the response, for at most the [timeout](Self::with_timeout).
     ///
-    /// It dials the peer as often as needed, and is sent again if the peer has certainly not handled it, as during a
-    /// restart. It is never handled twice. The future borrows nothing, so it can be spawned. Dropping it cancels the
-    /// request.
+    /// It dials the peer as often as needed [while it waits](Self::with_wait_for_ready), and is sent again if the peer
+    /// has certainly not handled it, as during a restart. It is never handled twice. The future borrows nothing, so it
+    /// can be spawned. Dropping it cancels the request.
     ///
     /// # Errors
     /// See [`RequestError`], which tells whether the peer may have acted on the request.
@@ -156,9 +165,10 @@ impl<Q: Serialize, R: DeserializeOwned> TypedRequests<Q, R> {
         let body = format.encode(request).map_err(RequestError::Unencodable);
         async move {
             let body = body?;
-            let id = requests
-                .machine
-                .with_round_if_idle(|requests, now| requests.connect_and_request(now, peer, body, timeout))?;
+            let id = requests.machine.with_round_if_idle(|machine, now| {
+                let id = machine.connect_and_request(now, peer, body, timeout)?;
+                Ok::<_, RequestError>(requests.configure(machine, id))
+            })?;
             let response = requests.response(id).await?;
             decode(format, &response).map_err(|error| RequestError::Undecodable { peer, error })
         }

@@ -7,6 +7,7 @@ use crate::{
     testing::{default_provider, hosts::Net},
 };
 
+mod absent;
 mod ageing;
 mod bare;
 mod chaos;

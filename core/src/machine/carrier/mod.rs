@@ -15,6 +15,7 @@ mod redial;
 mod route;
 mod schedule;
 mod unmanaged;
+mod waiting;
 
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{fmt, mem};
@@ -39,6 +40,7 @@ pub(crate) use route::{Obstacle, Route};
 pub(crate) use schedule::{Deadlines, UniqueQueue};
 pub use unmanaged::AsUnmanaged;
 pub(crate) use unmanaged::{Io, LONG_STREAM_WAIT, Unmanaged};
+pub(crate) use waiting::{Decision, Defaults, Setback, Waiter};
 
 /// Maximum number of buffers of bulk responses that are kept for reuse.
 const MAX_BUFFERS: usize = 64;

@@ -32,6 +32,8 @@ pub(crate) struct Redial {
     is_dial_claimed: bool,
     /// Boxed, because a peer is usually connected.
     failure: Option<Box<Unreached>>,
+    /// Whether `failure` was set since the last call of [`take_new_failure`](Self::take_new_failure).
+    is_failure_new: bool,
 }
 
 /// Why a peer is not connected.
@@ -133,6 +135,12 @@ impl Redial {
         self.failure.as_deref()
     }
 
+    /// Returns that failure once.
+    pub(super) fn take_new_failure(&mut self) -> Option<&Unreached> {
+        let is_new = core::mem::take(&mut self.is_failure_new);
+        self.failure().filter(|_| is_new)
+    }
+
     /// The cause of that failure, if it will not pass by itself.
     pub(crate) fn final_cause(&self) -> Option<&DialFailure> {
         match self.failure()? {
@@ -153,6 +161,7 @@ impl Redial {
 
     fn fail(&mut self, failure: Unreached) {
         self.failure = Some(Box::new(failure));
+        self.is_failure_new = true;
     }
 
     fn begin_pause(&mut self, now: Instant, (first, longest): (Duration, Duration)) {

@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::{
     redial::{Redial, Unreached},
     unmanaged::Io,
+    waiting::{Setback, Waiting},
 };
 use crate::{ConnectionId, Instant, PeerId, time::earlier};
 
@@ -34,6 +35,7 @@ pub(crate) enum Obstacle {
 #[derive(Default)]
 pub(crate) struct Route {
     pub(crate) redial: Redial,
+    pub(crate) waiting: Waiting,
     /// Whether the application has asked for the next dial.
     pub(crate) is_dial_explicit: bool,
     pub(crate) obstacle: Option<Obstacle>,
@@ -42,13 +44,17 @@ pub(crate) struct Route {
     pause: Duration,
     /// When a call last found the peer shutting down, or not listening.
     away_at: Option<Instant>,
+    /// Whether the last look has found no connection.
+    is_absent: bool,
 }
 
 impl Route {
     /// Returns the connection for the next call. Without one, it dials if that is due.
     pub(crate) fn connection(&mut self, io: &mut Io<'_>, peer: PeerId) -> Option<ConnectionId> {
         let resumed = self.paused.take_if(|(_, until)| *until <= io.now).map(|(connection, _)| connection);
-        let Some(connection) = io.connection_to(peer) else {
+        let connection = io.connection_to(peer);
+        self.is_absent = connection.is_none();
+        let Some(connection) = connection else {
             if let Some(Unreached::Failed { .. }) = self.redial.failure() {
                 self.away_at = Some(io.now);
             }
@@ -70,11 +76,44 @@ impl Route {
         Some(connection)
     }
 
+    /// Whether the last look for a [connection](Self::connection) has found none.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.is_absent
+    }
+
+    /// Returns what keeps the calls up to `last_call` from the peer, after a look for a connection. `None` while nothing
+    /// has failed.
+    pub(crate) fn setback(&mut self, io: &mut Io<'_>, peer: PeerId, last_call: u64) -> Option<Setback> {
+        if !self.is_absent && self.obstacle != Some(Obstacle::PeerLeaving) {
+            return None;
+        }
+        let standing = io.transport.standing(&peer);
+        self.waiting.update(standing, last_call, self.redial.take_new_failure().map(setback_of));
+
+        if !self.is_absent {
+            Some(Setback::Leaving)
+        } else if standing.is_dismissed && !self.is_dial_explicit {
+            Some(Setback::Dismissed)
+        } else {
+            self.redial.failure().map(setback_of)
+        }
+    }
+
+    /// Handles a call that ends because of `setback`. Later calls may find a successor of the peer's process then.
+    pub(crate) fn handle_failed_call(io: &mut Io<'_>, peer: PeerId, setback: Setback, has_waited: bool) {
+        if has_waited {
+            io.transport.stop_waiting_for(&peer);
+        } else if setback == Setback::Leaving {
+            io.transport.dial_successor(io.now, peer);
+        }
+    }
+
     /// Handles a call that the peer has not handled, and that waits again.
     pub(crate) fn handle_turned_away(&mut self, now: Instant, connection: ConnectionId, obstacle: Obstacle) {
         self.obstacle = Some(obstacle);
         if obstacle == Obstacle::PeerLeaving {
             self.away_at = Some(now);
+            self.waiting.note_news();
         }
         if self.paused.is_none_or(|(paused, until)| paused != connection || until <= now) {
             self.pause = self.pause.saturating_mul(2).clamp(PAUSE.0, PAUSE.1);
@@ -100,6 +139,15 @@ impl Route {
     /// When [`connection`](Self::connection) is worth another call, if no event comes first.
     pub(crate) fn next_attempt(&self, now: Instant) -> Option<Instant> {
         let is_ahead = |at: &Instant| *at > now;
-        earlier(self.redial.next.filter(is_ahead), self.paused.map(|(_, until)| until).filter(is_ahead))
+        let resumes_at = self.paused.map(|(_, until)| until);
+        let retry_at = earlier(self.redial.next.filter(is_ahead), resumes_at.filter(is_ahead));
+        earlier(retry_at, self.waiting.gives_up_at.filter(is_ahead))
+    }
+}
+
+fn setback_of(failure: &Unreached) -> Setback {
+    match failure {
+        Unreached::NotDialed(_) => Setback::NotDialed,
+        Unreached::Failed { .. } | Unreached::Final(_) => Setback::DialFailed,
     }
 }

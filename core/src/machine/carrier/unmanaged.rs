@@ -108,6 +108,13 @@ impl Io<'_> {
         self.connection_to(peer).filter(|preferred| *preferred != current)
     }
 
+    /// Tells the node that a call has waited for a peer in vain, unless the peer has connected since.
+    pub(crate) fn stop_waiting_if_absent(&mut self, peer: PeerId) {
+        if !matches!(self.transport.status(&peer), Status::Established { .. }) {
+            self.transport.stop_waiting_for(&peer);
+        }
+    }
+
     /// Opens a stream. After `None`, [`Unmanaged::handle_change`] follows when it is worth another attempt.
     pub(crate) fn open(
         &mut self,

@@ -118,6 +118,8 @@ pub(super) struct Entry {
     pub(super) is_redialable: Option<bool>,
     /// The peer's last connection ended because the peer shut down. Not stored.
     pub(super) has_shut_down: bool,
+    /// A call has waited for the peer in vain since it last connected. Not stored.
+    pub(super) is_given_up: bool,
 }
 
 impl Entry {
@@ -131,6 +133,7 @@ impl Entry {
             backoff: None,
             is_redialable: None,
             has_shut_down: false,
+            is_given_up: false,
         }
     }
 

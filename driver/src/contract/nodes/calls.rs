@@ -136,6 +136,24 @@ pub fn a_request_dials_unless_its_peer_was_disconnected(ends: &Ends) {
     });
 }
 
+/// After one request has waited in vain, the next fails with its own dial, long before its deadline.
+pub fn a_departed_peer_is_waited_for_once(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.apart(Setup::default()).await;
+        let [near, far] = [&alice, &bob].map(|node| requests(node, Mode::Multiplexed));
+        alice.know(&bob, &bob.addr);
+        assert_eq!(join(near.request(&bob, b"job", LONG), echo_one(&far)).await.0.unwrap(), "job");
+        end([&bob]).await;
+        pair.eventually(|| alice.count("septa_connections", &[]) == 0).await;
+
+        assert!(near.request(&bob, b"job", MOMENT).await.unwrap_err().is_unhandled());
+        let began = pair.dialer.now();
+        assert!(near.request(&bob, b"job", LONG).await.unwrap_err().is_unhandled());
+        assert!(pair.dialer.now().saturating_duration_since(began) < LONG);
+        end([&alice]).await;
+    });
+}
+
 /// A wrong key, a denial and a ban end even a call without a deadline.
 pub fn a_lasting_cause_is_reported_at_once(ends: &Ends) {
     each_pair(ends, async |pair| {

@@ -1,0 +1,324 @@
+//! Whether requests and `open` wait for a peer that is away.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::delivery::SECOND;
+use crate::{
+    ProtocolId, connection,
+    host::{Event, Running},
+    node::{self, Intent},
+    opener::{OpenId, Opener},
+    requests::{self, OutboundId, RequestOptions, Requests},
+    testing::hosts::{Net, addr, peer},
+};
+
+const JOB: ProtocolId = ProtocolId::from_static("/job/1");
+const FEED: ProtocolId = ProtocolId::from_static("/feed/1");
+/// That of `open`, and so also of the requests here.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Enough for a refused dial, and too little for the pause before a second.
+const AT_ONCE: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Named,
+    Exchange,
+    /// A request of Python.
+    Binding,
+    Open,
+}
+
+const KINDS: [Kind; 4] = [Kind::Named, Kind::Exchange, Kind::Binding, Kind::Open];
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Call {
+    Request(OutboundId),
+    Open(OpenId),
+}
+
+/// A client, which is host 0, and its server.
+struct World {
+    net: Net,
+    kind: Kind,
+    requests: Running<Requests>,
+    opener: Running<Opener>,
+    server: Option<Running<Requests>>,
+    /// The calls that have ended, each with the code of its error.
+    ended: Vec<(Call, Result<(), &'static str>)>,
+    starts: u8,
+}
+
+fn hosts(seed: u8) -> Net {
+    let config = connection::Config { protocols: [FEED].into_iter().collect(), ..connection::Config::default() };
+    super::net(2, seed, &node::Config::default(), &config)
+}
+
+fn requests(kind: Kind, host: usize) -> Requests {
+    let options = RequestOptions::default();
+    match kind {
+        Kind::Exchange => Requests::exchanges(peer(host), JOB, options).unwrap(),
+        Kind::Binding => Requests::named(peer(host), "job", options).unwrap().for_binding(true),
+        Kind::Named | Kind::Open => Requests::named(peer(host), "job", options).unwrap(),
+    }
+}
+
+impl World {
+    /// The client knows the address of a server that has not started.
+    fn new(kind: Kind, intent: Intent) -> Self {
+        let mut net = hosts(1);
+        net.hosts.pop();
+        net.hosts[0].node_mut().add_peer(net.now, peer(1), &[addr(1)], intent).unwrap();
+        let requests = net.hosts[0].run(net.now, requests(kind, 0)).unwrap();
+        let opener = net.hosts[0].run(net.now, Opener::default()).unwrap();
+        Self { net, kind, requests, opener, server: None, ended: Vec::new(), starts: 1 }
+    }
+
+    /// The server has answered a call, and has then stopped.
+    fn after_departure(kind: Kind, intent: Intent) -> Self {
+        let mut world = Self::new(kind, intent);
+        world.start_server();
+        assert_eq!(world.call_and_wait(None).0, Ok(()));
+        world.stop_server();
+        world
+    }
+
+    fn start_server(&mut self) {
+        self.starts += 1;
+        self.net.hosts.extend(hosts(self.starts).hosts.pop());
+        self.server = Some(self.net.hosts[1].run(self.net.now, requests(self.kind, 1)).unwrap());
+    }
+
+    fn stop_server(&mut self) {
+        self.net.events[1].clear();
+        self.net.hosts[1].shutdown(self.net.now);
+        assert!(self.net.run(TIMEOUT, |net| net.events[1].contains(&Event::ShutDown)));
+        self.net.wait(SECOND);
+        self.net.hosts.pop();
+        self.server = None;
+    }
+
+    fn call(&mut self, wait_for_ready: Option<bool>, timeout: Duration) -> Call {
+        let host = &mut self.net.hosts[0];
+        if self.kind == Kind::Open {
+            let id = host[self.opener].open(peer(1), FEED);
+            if let Some(wait_for_ready) = wait_for_ready {
+                host[self.opener].set_wait_for_ready(id, wait_for_ready);
+            }
+            return Call::Open(id);
+        }
+
+        let id = host[self.requests].connect_and_request(self.net.now, peer(1), "job", timeout).unwrap();
+        if let Some(wait_for_ready) = wait_for_ready {
+            host[self.requests].set_wait_for_ready(id, wait_for_ready);
+        }
+        Call::Request(id)
+    }
+
+    fn cancel(&mut self, call: Call) {
+        match call {
+            Call::Request(id) => self.net.hosts[0][self.requests].cancel(id),
+            Call::Open(id) => self.net.hosts[0][self.opener].cancel(id),
+        }
+    }
+
+    /// Runs until `call` has ended, and returns its outcome. `None` if that takes longer than `limit`.
+    fn outcome(&mut self, call: Call, limit: Duration) -> Option<Result<(), &'static str>> {
+        let Self { net, requests, opener, server, ended, .. } = self;
+        net.run(limit, |net| {
+            if let Some(server) = *server
+                && let Some(request) = net.hosts[1][server].next_request()
+            {
+                net.hosts[1][server].respond(request.id, "done").unwrap();
+            }
+            while let Some(event) = net.hosts[0].next_event(*requests) {
+                if let requests::Event::Response { id, result } = event {
+                    assert!(result.as_ref().err().is_none_or(|error| error.is_unhandled()), "{result:?}");
+                    ended.push((Call::Request(id), result.map(drop).map_err(|error| error.code())));
+                }
+            }
+            while let Some(outcome) = net.hosts[0].next_event(*opener) {
+                ended.push((Call::Open(outcome.id), outcome.result.map(drop).map_err(|error| error.code())));
+            }
+            ended.iter().any(|(other, _)| *other == call)
+        });
+        ended.iter().find(|(other, _)| *other == call).map(|(_, result)| *result)
+    }
+
+    /// Returns the outcome of a call with the usual timeout, and the time that it took.
+    fn call_and_wait(&mut self, wait_for_ready: Option<bool>) -> (Result<(), &'static str>, Duration) {
+        let began = self.net.now;
+        let call = self.call(wait_for_ready, TIMEOUT);
+        let outcome = self.outcome(call, 2 * TIMEOUT).expect("the call ends");
+        (outcome, self.net.now.saturating_duration_since(began))
+    }
+
+    #[track_caller]
+    fn assert_waits_in_vain(&mut self) {
+        let (outcome, took) = self.call_and_wait(None);
+        assert!(outcome.is_err() && took >= TIMEOUT, "{:?}: {outcome:?} after {took:?}", self.kind);
+    }
+
+    #[track_caller]
+    fn assert_fails_at_once(&mut self, wait_for_ready: Option<bool>) {
+        let (outcome, took) = self.call_and_wait(wait_for_ready);
+        assert!(outcome.is_err() && took <= AT_ONCE, "{:?}: {outcome:?} after {took:?}", self.kind);
+    }
+}
+
+#[test]
+fn a_departed_peer_is_waited_for_once_until_it_connects_again() {
+    for kind in KINDS {
+        let mut world = World::after_departure(kind, Intent::Dormant);
+        for _ in 0..2 {
+            world.assert_waits_in_vain();
+            for _ in 0..3 {
+                world.assert_fails_at_once(None);
+            }
+
+            world.start_server();
+            assert_eq!(world.call_and_wait(None).0, Ok(()), "{kind:?}");
+            world.stop_server();
+        }
+    }
+}
+
+#[test]
+fn a_kept_peer_is_waited_for_each_time() {
+    for kind in KINDS {
+        let mut world = World::after_departure(kind, Intent::Persistent);
+        for _ in 0..3 {
+            world.assert_waits_in_vain();
+        }
+    }
+}
+
+#[test]
+fn a_peer_that_was_never_connected_is_waited_for_only_by_the_requests_of_rust_and_c() {
+    for kind in KINDS {
+        let mut world = World::new(kind, Intent::Dormant);
+        if matches!(kind, Kind::Named | Kind::Exchange) {
+            world.assert_waits_in_vain();
+        }
+        world.assert_fails_at_once(None);
+    }
+}
+
+#[test]
+fn a_call_that_is_told_not_to_wait_fails_with_its_own_dial() {
+    for kind in KINDS {
+        for intent in [Intent::Dormant, Intent::Persistent] {
+            let mut world = World::after_departure(kind, intent);
+            world.assert_fails_at_once(Some(false));
+            // It has not used up the wait of other calls.
+            world.assert_waits_in_vain();
+        }
+    }
+}
+
+#[test]
+fn a_call_that_is_told_to_wait_does_so_for_any_peer() {
+    for kind in KINDS {
+        let mut given_up = World::after_departure(kind, Intent::Dormant);
+        given_up.assert_waits_in_vain();
+        for mut world in [World::new(kind, Intent::Dormant), given_up] {
+            let call = world.call(Some(true), Duration::MAX);
+            assert_eq!(world.outcome(call, 100 * SECOND), None, "{kind:?}");
+            world.start_server();
+            assert_eq!(world.outcome(call, 2 * SECOND), Some(Ok(())), "{kind:?}");
+        }
+    }
+}
+
+#[test]
+fn a_request_without_a_deadline_waits_for_the_default_timeout_unless_its_peer_is_kept() {
+    for (kind, timeout) in [(Kind::Named, TIMEOUT), (Kind::Exchange, TIMEOUT), (Kind::Binding, 3 * TIMEOUT)] {
+        let mut world = World::after_departure(kind, Intent::Dormant);
+        let call = world.call(None, Duration::MAX);
+        assert_eq!(world.outcome(call, timeout - SECOND), None, "{kind:?}");
+        assert_eq!(world.outcome(call, 2 * SECOND), Some(Err("not_connected")), "{kind:?}");
+        world.assert_fails_at_once(None);
+
+        let mut world = World::after_departure(kind, Intent::Persistent);
+        let call = world.call(None, Duration::MAX);
+        assert_eq!(world.outcome(call, 100 * SECOND), None, "{kind:?}");
+    }
+}
+
+#[test]
+fn a_request_that_already_waits_keeps_its_time_when_another_gives_up() {
+    let mut world = World::after_departure(Kind::Named, Intent::Dormant);
+    let long = world.call(None, 6 * TIMEOUT);
+    world.assert_waits_in_vain();
+
+    let later = world.call(None, TIMEOUT);
+    assert_eq!(world.outcome(later, 2 * SECOND), Some(Err("not_connected")));
+    world.start_server();
+    assert_eq!(world.outcome(long, 2 * SECOND), Some(Ok(())));
+}
+
+#[test]
+fn a_call_that_its_caller_gives_up_has_waited_in_vain_for_all_kinds_of_calls() {
+    for (first, second) in [(Kind::Named, Kind::Open), (Kind::Open, Kind::Named), (Kind::Named, Kind::Named)] {
+        let mut world = World::after_departure(first, Intent::Dormant);
+        let call = world.call(None, TIMEOUT);
+        assert_eq!(world.outcome(call, SECOND), None);
+        world.cancel(call);
+
+        world.net.wait(Duration::ZERO);
+        world.kind = second;
+        world.assert_fails_at_once(None);
+    }
+}
+
+#[test]
+fn a_request_without_a_dial_of_its_own_does_not_fail_early() {
+    let mut world = World::new(Kind::Named, Intent::Dormant);
+    let node = world.net.hosts[0].node_mut();
+    node.remove_peer(world.net.now, peer(1));
+    node.add_peer(world.net.now, peer(1), &[], Intent::Dormant).unwrap();
+    world.assert_waits_in_vain();
+    world.assert_waits_in_vain();
+    world.assert_fails_at_once(Some(false));
+}
+
+#[test]
+fn a_call_that_is_told_not_to_wait_leaves_a_peer_that_is_shutting_down() {
+    for kind in KINDS {
+        let mut world = World::new(kind, Intent::Persistent);
+        world.start_server();
+        let server = world.server.take().unwrap();
+        world.net.hosts[0][world.requests].request(world.net.now, peer(1), "long job", 6 * TIMEOUT).unwrap();
+        assert!(world.net.run(TIMEOUT, |net| net.hosts[1][server].next_request().is_some()));
+
+        world.net.hosts[1].shutdown_within(world.net.now, 6 * TIMEOUT);
+        world.assert_fails_at_once(Some(false));
+    }
+}
+
+#[test]
+fn a_disconnect_ends_the_calls_that_need_a_known_peer() {
+    for kind in [Kind::Binding, Kind::Open] {
+        let mut world = World::after_departure(kind, Intent::Persistent);
+        let call = world.call(None, TIMEOUT);
+        assert_eq!(world.outcome(call, SECOND), None);
+        world.net.hosts[0].node_mut().disconnect(world.net.now, peer(1));
+        assert!(matches!(world.outcome(call, SECOND), Some(Err(_))), "{kind:?}");
+    }
+}
+
+#[test]
+fn the_first_dial_uses_up_the_timeout_only_in_a_binding_that_says_so() {
+    // A handshake takes longer than this, and a response does not.
+    let timeout = Duration::from_millis(25);
+    for (times_first_dial, outcome) in [(true, Err("not_connected")), (false, Ok(()))] {
+        let mut world = World::new(Kind::Binding, Intent::Dormant);
+        let host = &mut world.net.hosts[0];
+        host.stop(world.net.now, world.requests);
+        world.requests = host.run(world.net.now, requests(Kind::Named, 0).for_binding(times_first_dial)).unwrap();
+        world.start_server();
+
+        let call = world.call(None, timeout);
+        assert_eq!(world.outcome(call, SECOND), Some(outcome));
+    }
+}

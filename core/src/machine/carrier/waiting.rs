@@ -1,0 +1,144 @@
+//! Decides whether a call waits for a peer that is away. Requests and `open` share this rule.
+//!
+//! The caller can choose to wait or not. Without a choice:
+//!
+//! | the peer | a call |
+//! |---|---|
+//! | is kept | waits |
+//! | was waited for in vain, and has not connected since | fails with its own dial |
+//! | is any other | waits, but not for ever |
+
+use core::time::Duration;
+
+use crate::{Instant, node::Standing, time::earlier};
+
+/// What keeps the calls from their peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Setback {
+    /// The peer is shutting down.
+    Leaving,
+    /// The application has disconnected the peer, so nothing dials it.
+    Dismissed,
+    /// No dial could begin.
+    NotDialed,
+    /// Each address has failed.
+    DialFailed,
+}
+
+/// One call's part in the rule.
+#[derive(Default)]
+pub(crate) struct Waiter {
+    /// The caller's choice.
+    pub(crate) wait_for_ready: Option<bool>,
+    away_since: Option<Instant>,
+}
+
+/// How a kind of call waits if its caller has not chosen.
+#[derive(Clone, Copy)]
+pub(crate) struct Defaults {
+    /// Whether it waits only for a peer that can be dialed, and that is kept or has been connected.
+    ///
+    /// A first dial usually fails for a wrong address, which its user wants to learn at once.
+    pub(crate) needs_known_peer: bool,
+    /// The longest wait for a kept peer, unless the call's deadline comes first.
+    pub(crate) max_wait_if_kept: Duration,
+    /// The longest wait for any other peer, unless the call's deadline comes first.
+    pub(crate) max_wait: Duration,
+}
+
+/// What becomes of a call at a [`Setback`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Decision {
+    Wait,
+    /// It fails without having waited.
+    Fail,
+    /// It fails, and the node has to be told that it has waited in vain.
+    GiveUp,
+}
+
+/// The rule's state for one peer. Calls are named by numbers that rise with each.
+#[derive(Default)]
+pub(crate) struct Waiting {
+    standing: Standing,
+    /// The latest call at the last update.
+    last_call: u64,
+    /// The latest call that was made before any had waited in vain. Those keep their own time.
+    last_early_call: u64,
+    /// The latest call for which a dial has failed. A later one can bring a new address, or find the peer back.
+    last_failed_call: u64,
+    /// When the next waiting call has had its time.
+    pub(super) gives_up_at: Option<Instant>,
+    /// Whether a decision may have changed, for another reason than the time.
+    has_news: bool,
+}
+
+impl Waiting {
+    /// Takes the node's view of the peer, and the latest call. `failure` is a setback of dialing since the last update.
+    pub(super) fn update(&mut self, standing: Standing, last_call: u64, failure: Option<Setback>) {
+        match failure {
+            // Only the calls of the last update have certainly been made before that dial has ended.
+            Some(Setback::DialFailed) => self.last_failed_call = self.last_call,
+            Some(_) => self.last_failed_call = last_call,
+            None => {}
+        }
+        if !standing.is_given_up {
+            self.last_early_call = last_call;
+        }
+
+        self.has_news |= failure.is_some() || standing != self.standing;
+        self.standing = standing;
+        self.last_call = last_call;
+    }
+
+    /// Asks for new decisions.
+    pub(crate) fn note_news(&mut self) {
+        self.has_news = true;
+    }
+
+    /// Whether each waiting call needs a [decision](Self::decide) now. Saves a look at all calls for each new one.
+    pub(crate) fn begin_decisions(&mut self, now: Instant) -> bool {
+        let is_due = core::mem::take(&mut self.has_news) || self.gives_up_at.is_some_and(|at| at <= now);
+        if is_due {
+            self.gives_up_at = None;
+        }
+        is_due
+    }
+
+    /// Whether a call that needs a known peer waits beyond its own dial.
+    pub(crate) fn is_expected(&self, call: u64) -> bool {
+        let Standing { is_kept, has_connected, .. } = self.standing;
+        is_kept || (has_connected && call <= self.last_early_call)
+    }
+
+    /// Decides on the call with the number `call`.
+    pub(crate) fn decide(
+        &mut self,
+        now: Instant,
+        setback: Setback,
+        call: u64,
+        waiter: &mut Waiter,
+        defaults: Defaults,
+    ) -> Decision {
+        let is_reachable = matches!(setback, Setback::Leaving | Setback::DialFailed);
+        let waits = match waiter.wait_for_ready {
+            Some(true) => return Decision::Wait,
+            Some(false) => false,
+            None if defaults.needs_known_peer => is_reachable && self.is_expected(call),
+            // Without a dial, the peer can only come by itself. Failing at once would make a loop of retries spin.
+            None => !is_reachable || self.standing.is_kept || call <= self.last_early_call,
+        };
+        if !waits {
+            let has_own_failure =
+                matches!(setback, Setback::Leaving | Setback::Dismissed) || call <= self.last_failed_call;
+            return if has_own_failure { Decision::Fail } else { Decision::Wait };
+        }
+
+        let max_wait = if self.standing.is_kept { defaults.max_wait_if_kept } else { defaults.max_wait };
+        let limit = waiter.away_since.get_or_insert(now).saturating_add(max_wait);
+        if limit <= now {
+            return Decision::GiveUp;
+        }
+        self.gives_up_at = earlier(self.gives_up_at, Some(limit).filter(|limit| *limit != Instant::NEVER));
+        Decision::Wait
+    }
+}

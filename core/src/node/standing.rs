@@ -1,0 +1,13 @@
+//! What a node remembers about a peer for the calls that would wait for it.
+
+/// The facts that decide whether a call waits for a peer that is away. All are false for an unknown peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
+pub struct Standing {
+    pub(crate) is_kept: bool,
+    pub(crate) has_connected: bool,
+    /// Whether the application has disconnected it. It then counts neither as kept nor as having connected.
+    pub(crate) is_dismissed: bool,
+    /// Whether a call has waited for it in vain since it last connected.
+    pub(crate) is_given_up: bool,
+}
