@@ -47,6 +47,13 @@ pub unsafe extern "C" fn septa_connect_and_open(
     })
 }
 
+/// See [`Host::set_wait_for_ready`](crate::Host::set_wait_for_ready).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_wait_for_ready(host: *mut septa_host, call: u64, wait_for_ready: c_int) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_wait_for_ready(call, wait_for_ready != 0)) })
+}
+
 /// See [`Host::set_user`](crate::Host::set_user).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_set_user(host: *mut septa_host, stream: u64, user: *mut c_void) -> c_int {

@@ -52,6 +52,14 @@ impl Running {
         self.opening.as_ref().map_or(0, |opening| opening.handles.len())
     }
 
+    /// Passes a choice on to the call of a stream, if that is not open yet.
+    pub(super) fn set_wait_of_opening(&mut self, handle: u64, wait_for_ready: bool) {
+        let call = self.streams.get(&handle).and_then(|held| held.call);
+        if let (Some(call), Some(opening)) = (call, &self.opening) {
+            self.core[opening.opener].set_wait_for_ready(call, wait_for_ready);
+        }
+    }
+
     /// Gives up the call of a stream that is not open yet, if there is one.
     pub(super) fn cancel_opening(&mut self, handle: u64) {
         let call = self.streams.get_mut(&handle).and_then(|held| held.call.take());

@@ -70,16 +70,6 @@ impl Host {
         Ok(())
     }
 
-    /// Whether a request should wait for a peer that is away: it is kept or has been connected, and can be dialed.
-    ///
-    /// If not, a binding connects first, so that its program learns of a wrong address at once.
-    #[doc(hidden)]
-    pub fn is_expected(&mut self, peer: &str) -> Result<bool> {
-        let peer = parse_peer(peer)?;
-        let node = self.running()?.core.node();
-        Ok(node.is_expected(&peer) && node.book().dial_addrs(&peer).next().is_some())
-    }
-
     /// Disconnects a peer and denies it for `length`, or without one until [`unban`](Self::unban).
     pub fn ban(&mut self, now: u64, peer: &str, length: Option<Duration>) -> Result<()> {
         let (running, now) = self.at(now)?;

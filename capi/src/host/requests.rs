@@ -34,6 +34,8 @@ impl Host {
                 .because("a name of requests has 1 to 64 of A-Z, a-z, 0-9, '_' and '-', or begins with '/'"),
             error => ErrorKind::Invalid.because(error),
         })?;
+        // In a page, a timeout begins once a new peer is connected.
+        let requests = requests.for_binding(cfg!(not(target_os = "unknown")));
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 
@@ -50,6 +52,8 @@ impl Host {
     }
 
     /// Works like [`request`](Self::request), but also stores the address, and names the cause of failed dials.
+    ///
+    /// It fails with the first dial of a peer that is neither kept nor has been connected.
     #[doc(hidden)]
     pub fn connect_and_request(
         &mut self,
@@ -64,6 +68,20 @@ impl Host {
         let peer = running.remember(address)?;
         let id = running.core[requests].connect_and_request(now, peer, data, timeout)?;
         Ok(running.add_mailbox(Kind::Outbound(requests, id, peer)))
+    }
+
+    /// Chooses whether a call waits for a peer that is away or shutting down. Use it before the next poll.
+    ///
+    /// `call` is the handle of a [request](Self::request) or of [`connect_and_open`](Self::connect_and_open). With true,
+    /// it waits until its timeout, or until it is closed. With false, it fails with its own dial.
+    pub fn set_wait_for_ready(&mut self, call: u64, wait_for_ready: bool) -> Result<()> {
+        let running = self.running()?;
+        match running.kind(call) {
+            Some(Kind::Outbound(requests, id, _)) => running.core[requests].set_wait_for_ready(id, wait_for_ready),
+            _ if running.streams.contains_key(&call) => running.set_wait_of_opening(call, wait_for_ready),
+            _ => return Err(unknown("request or stream")),
+        }
+        Ok(())
     }
 
     /// Answers the request of a peer. Its handle is closed, even if this fails.

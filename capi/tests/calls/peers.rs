@@ -1,6 +1,6 @@
 //! Dialing, admission, ping, identify and the shutdown.
 
-use std::io;
+use std::{io, time::Duration};
 
 use septa_capi::{ErrorKind::*, Event, InfoField, MAX_LOOKUPS, parse_ip};
 
@@ -133,5 +133,34 @@ fn the_settings_of_keep_alive_decide_when_a_silent_peer_is_given_up() {
             pair.settle_at(second * SECOND);
         }
         assert_eq!(pair.b.events.iter().any(|event| matches!(event, Event::Closed { .. })), is_closed, "{settings:?}");
+    }
+}
+
+#[test]
+fn calls_that_are_told_not_to_wait_fail_with_their_dial_of_a_kept_peer() {
+    for wait_for_ready in [false, true] {
+        let mut pair = Pair::apart(&[]);
+        let address = pair.address();
+        let host = &mut pair.a.host;
+        let requests = host.requests(0, "job").unwrap();
+        host.keep(0, &address).unwrap();
+        let request = host.request(0, requests, &address, b"", Duration::from_secs(60)).unwrap();
+        let stream = host.connect_and_open(0, &address, "/echo/1", 0).unwrap();
+        for call in [request, stream] {
+            host.set_wait_for_ready(call, wait_for_ready).unwrap();
+        }
+        assert_fails(host.set_wait_for_ready(requests, true), Unknown, "request or stream");
+
+        pair.settle();
+        let socket = take!(pair.a, Event::Connect { socket, .. } => socket);
+        pair.a.host.failed(0, socket, &io::Error::other("no cable")).unwrap();
+        pair.settle();
+
+        let is_refused = pair.a.events.iter().any(|event| matches!(event, Event::StreamRefused { .. }));
+        assert_eq!(is_refused, !wait_for_ready);
+        match pair.a.host.receive(request) {
+            Err(error) if wait_for_ready => assert_eq!(error.kind(), Blocked),
+            outcome => assert_fails(outcome, NotConnected, "no cable"),
+        }
     }
 }

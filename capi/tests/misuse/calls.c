@@ -72,6 +72,7 @@ enum function {
     SET_AT_LEAST_ONCE,
     INTERFACES,
     CONNECT_AND_OPEN,
+    SET_WAIT_FOR_READY,
     FUNCTIONS
 };
 
@@ -108,6 +109,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [CONNECT_AND_OPEN] = {.name = "septa_connect_and_open",
                           .texts = {PEER, PROTOCOL_NAME},
                           .out_size = sizeof(uint64_t)},
+    [SET_WAIT_FOR_READY] = {.name = "septa_set_wait_for_ready", .handle = STREAM, .other_handle = MAILBOX},
     [SET_USER] = {.name = "septa_set_user", .handle = STREAM, .other_handle = MAILBOX},
     [READ] = {.name = "septa_read", .handle = STREAM, .buffer = BYTES_OUT, .min_len = 1},
     [WRITE] = {.name = "septa_write", .handle = STREAM, .buffer = PATTERN_IN},
@@ -184,6 +186,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case CONNECT_AND_OPEN: return septa_connect_and_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
     case OPEN: return septa_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
     case SET_MAILBOX_USER:
+    case SET_WAIT_FOR_READY: return septa_set_wait_for_ready(a->host, a->number, (int)(a->number % 2));
     case SET_USER: return septa_set_user(a->host, a->number, a->user);
     case READ: return septa_read(a->host, a->number, a->buffer, a->len);
     case WRITE: return septa_write(a->host, a->number, a->buffer, a->len);
@@ -243,6 +246,8 @@ static bool is_allowed(const struct side *side, enum function function, const st
         return early || late || function == CONNECTED || function == CONNECTED_FROM || function == RECV ||
                function == SENT || function == RESET_CODE || function == MDNS;
     case SEPTA_UNKNOWN:
+        if (function == SET_WAIT_FOR_READY && a->handle && a->handle->role && a->handle->role != OWN_REQUEST)
+            return true;
         return unknown || function == SET || function == RESOLVED || function == PEER_INFO || function == LOCAL_PORT;
     default: return result > SEPTA_SYSTEM && !a->invalid && !early && !late && !unknown;
     }
@@ -460,6 +465,7 @@ static void step(struct world *world) {
         call(world, side, function);
         if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
         if (function == OPEN) call_in_passing(world, side, CONNECT_AND_OPEN);
+        if (function == SET_USER) call_in_passing(world, side, SET_WAIT_FOR_READY);
         if (function == MDNS) call_in_passing(world, side, INTERFACES);
         if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {

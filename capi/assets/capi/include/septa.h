@@ -486,6 +486,11 @@ int septa_open(septa_host *host, uint64_t now, const char *peer, const char *pro
 int septa_connect_and_open(septa_host *host, uint64_t now, const char *address, const char *protocol, void *user,
                            uint64_t *stream);
 
+/* Chooses whether a call of septa_request or septa_connect_and_open waits for a peer that is away or shutting down.
+ * Pass its handle before the next poll. With 1, it waits until its timeout or septa_close. With 0, it fails with its
+ * own dial. Without a choice, a kept peer is always waited for, and any other only until a call has waited in vain. */
+int septa_set_wait_for_ready(septa_host *host, uint64_t call, int wait_for_ready);
+
 /* Sets the `user` of a stream's events. It can be NULL, as it is for an accepted stream. Also takes the handles of
  * channels, topics and requests. */
 int septa_set_user(septa_host *host, uint64_t stream, void *user);
