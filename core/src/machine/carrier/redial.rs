@@ -143,15 +143,7 @@ impl Redial {
 
     /// The cause of that failure, if it will not pass by itself.
     pub(crate) fn final_cause(&self) -> Option<&DialFailure> {
-        match self.failure()? {
-            Unreached::Final(cause) => Some(cause),
-            Unreached::Failed { attempts, .. }
-                if attempts.iter().all(|attempt| FINAL_CODES.contains(&attempt.why.code())) =>
-            {
-                Some(&attempts.first()?.why)
-            }
-            Unreached::Failed { .. } | Unreached::NotDialed(_) => None,
-        }
+        self.failure()?.final_cause()
     }
 
     /// Forgets the failure, so that only a further one counts.
@@ -167,6 +159,21 @@ impl Redial {
     fn begin_pause(&mut self, now: Instant, (first, longest): (Duration, Duration)) {
         self.pause = self.pause.saturating_mul(2).clamp(first, longest);
         self.next = Some(now.saturating_add(self.pause));
+    }
+}
+
+impl Unreached {
+    /// Returns the cause if it will not pass by itself.
+    pub fn final_cause(&self) -> Option<&DialFailure> {
+        match self {
+            Self::Final(cause) => Some(cause),
+            Self::Failed { attempts, .. }
+                if attempts.iter().all(|attempt| FINAL_CODES.contains(&attempt.why.code())) =>
+            {
+                Some(&attempts.first()?.why)
+            }
+            Self::Failed { .. } | Self::NotDialed(_) => None,
+        }
     }
 }
 
