@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import septa
-from nodes import server_process, until
+from nodes import output_of, server_process, until
 from septa._addresses import TCP, socket_of
 
 SERVER_WITH_FEW_FILES = """
@@ -22,6 +22,44 @@ async def main():
 
 logging.basicConfig(filename="log")
 asyncio.run(main())
+"""
+
+MANY_NODES = """
+import asyncio, contextlib, resource, septa
+
+async def main():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+    async with contextlib.AsyncExitStack() as stack:
+        nodes = [await stack.enter_async_context(septa.Node()) for _ in range(100)]
+        await nodes[0].ping(nodes[-1].addresses[0])
+        print(sum(len(node.addresses) for node in nodes))
+
+asyncio.run(main())
+"""
+
+# Starts a node with each number of free descriptors, and prints its number of addresses or its error.
+START_AT_THE_LIMIT = """
+import asyncio, contextlib, errno, os, resource, sys, septa, uvloop
+
+async def start(listen):
+    try:
+        async with septa.Node(listen=listen) as node:
+            return len(node.addresses)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+
+async def main(listen):
+    print(await start(listen))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+    taken = []
+    with contextlib.suppress(OSError):
+        while True:
+            taken.append(os.open(os.devnull, os.O_RDONLY))
+    for _ in range(8):
+        print(await start(listen))
+        os.close(taken.pop())
+
+(uvloop if sys.argv[1] == "uvloop" else asyncio).run(main(sys.argv[2]))
 """
 
 
@@ -60,3 +98,14 @@ async def test_a_server_without_descriptors_warns_once_and_recovers(tmp_path: Pa
             await client.ping(address)
     [warning] = log.read_text().splitlines()
     assert "Too many open files" in warning
+
+
+def test_a_node_that_listens_on_tcp_holds_one_descriptor() -> None:
+    assert output_of("-c", MANY_NODES) == "100\n"
+
+
+@pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
+@pytest.mark.parametrize("listen", ["127.0.0.1:0", "tcp://*:0", "quic://*:0"])
+def test_a_start_without_descriptors_opens_every_listener_or_raises(loop: str, listen: str) -> None:
+    unlimited, *outcomes = output_of("-c", START_AT_THE_LIMIT, loop, listen).split()
+    assert set(outcomes) == {"EMFILE", unlimited}

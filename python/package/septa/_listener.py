@@ -26,45 +26,43 @@ class Listener:
         self._server = server
         self._sockets = sockets
         self._loop = asyncio.get_running_loop()
-        # A server does not lend its sockets for accepting.
-        self._duplicates: list[socket.socket] = []
+        self._is_closed = False
         self._warned_at = -math.inf
 
     def start(self) -> None:
         """Take over the accepting, if the loop needs that."""
         if isinstance(self._loop, asyncio.SelectorEventLoop):
-            for original in self._server.sockets:
-                duplicate = original.dup()
-                self._duplicates.append(duplicate)
-                self._loop.remove_reader(original.fileno())
-                self._watch(duplicate)
+            for listening in self._server.sockets:
+                self._watch(listening)
 
     def close(self) -> None:
         """Stop listening, and free the port."""
-        while self._duplicates:
-            duplicate = self._duplicates.pop()
-            self._loop.remove_reader(duplicate)
-            duplicate.close()
+        self._is_closed = True
         self._server.close()
 
     def _watch(self, listening: socket.socket) -> None:
         # A pause can end after the close.
-        if listening in self._duplicates:
-            self._loop.add_reader(listening, self._accept, listening)
+        if not self._is_closed:
+            # This replaces the server's own reader, and the server removes it when it closes.
+            self._loop.add_reader(listening.fileno(), self._accept, listening)
 
     def _accept(self, listening: socket.socket) -> None:
-        for _ in range(BATCH):
-            try:
-                tcp, _ = listening.accept()
-            except (BlockingIOError, ConnectionAbortedError):
-                return
-            except OSError as error:
-                self._pause(listening, error)
-                return
-            self._sockets.adopt(tcp)
+        # A server does not lend its sockets for accepting, and a duplicate would cost each node another descriptor.
+        borrowed = socket.socket(listening.family, listening.type, listening.proto, listening.fileno())
+        try:
+            borrowed.setblocking(False)
+            for _ in range(BATCH):
+                tcp, _ = borrowed.accept()
+                self._sockets.adopt(tcp)
+        except (BlockingIOError, ConnectionAbortedError):
+            pass
+        except OSError as error:
+            self._pause(listening, error)
+        finally:
+            borrowed.detach()
 
     def _pause(self, listening: socket.socket, error: OSError) -> None:
-        self._loop.remove_reader(listening)
+        self._loop.remove_reader(listening.fileno())
         self._loop.call_later(ACCEPT_PAUSE, self._watch, listening)
         if self._loop.time() >= self._warned_at + WARNING_INTERVAL:
             self._warned_at = self._loop.time()

@@ -24,7 +24,7 @@ from ._named import Named
 from ._native import Host, peer_id_of
 from ._peers import News, Peers
 from ._requests import NO_TIMEOUT, Requests
-from ._sockets import Socket, share_port
+from ._sockets import Socket, check_server, share_port
 from ._stream import Stream
 from ._topic import Topic
 from ._unclosed import UnclosedWarning
@@ -320,6 +320,7 @@ class Node:
                 server = await driver.loop.create_server(lambda: Socket(driver.sockets), *address)
                 listener = Listener(server, driver.sockets)
                 self._servers.append(listener)
+                check_server(server, address)
                 listener.start()
                 ends = [socket.getsockname() for socket in sorted(server.sockets, key=lambda it: it.family)]
                 bound += [(end[0], end[1], it) for end in ends for it in transports]

@@ -17,6 +17,20 @@ from .errors import Error
 RECEIVE_BUFFER = 256 * 1024
 # The errors by which the system refuses a local port.
 PORT_REFUSED = errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES
+# The errors by which the process or the system has no descriptor left.
+NO_DESCRIPTOR = errno.EMFILE, errno.ENFILE
+
+
+def check_server(server: asyncio.Server, address: tuple[str, int]) -> None:
+    """Raise OSError if a new server may lack a socket. `create_server` skips each one that it cannot create."""
+    try:
+        socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_STREAM).close()
+    except OSError as error:
+        # Of several families, the machine may lack one.
+        if error.errno in NO_DESCRIPTOR or not server.sockets:
+            raise OSError(error.errno, f"cannot listen on {address!r}: {error.strerror}") from None
+    if not server.sockets:
+        raise OSError(f"cannot listen on {address!r}: no socket could be created")
 
 
 def share_port(tcp: socket.socket | TransportSocket) -> None:
