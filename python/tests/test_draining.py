@@ -83,6 +83,22 @@ async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None
         await asyncio.wait_for(server.serve_forever(), 20)
 
 
+@pytest.mark.parametrize("grace", [0, 3600])
+async def test_a_close_does_not_wait_for_the_request_of_the_handler_that_calls_it(
+    grace: float, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def leave(_: septa.Message) -> bytes:
+        await server.aclose(timeout=3600, grace=grace)
+        return b"too late"
+
+    async with septa.Node() as server, septa.Node() as node:
+        server.requests("quit").serve(leave)
+        with pytest.raises(septa.RequestRefusedError, match="closed its node"):
+            await node.requests("quit").request(server.addresses[0], b"", timeout=20)
+        await server.serve_forever()
+    assert not caplog.text
+
+
 async def test_calls_go_to_the_next_process_while_the_old_one_drains() -> None:
     began = asyncio.Event()
     is_replaced = asyncio.Event()

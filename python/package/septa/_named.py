@@ -53,6 +53,11 @@ class Named:
         """Return the running handlers of requests."""
         return [task for requests in self._requests.values() for task in requests._tasks.values()]
 
+    def refuse_request_of(self, task: asyncio.Task[object] | None) -> None:
+        """Refuse the request of a handler that is closing the node. The close would wait for its response."""
+        for requests in self._requests.values():
+            requests._refuse_request_of(task)
+
     def wake_senders(self, peer: str) -> None:
         """Make the tasks that wait for room in a queue for `peer` check whether it can still be reached."""
         for channel in self._channels.values():

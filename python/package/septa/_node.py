@@ -391,6 +391,7 @@ class Node:
             self._report_cut_off(had_grace=grace > 0)
             for task in handlers:
                 task.cancel()
+            self._named.refuse_request_of(asyncio.current_task())
             self._peers.close()
             self._mailboxes.wake_all()
             if handlers:

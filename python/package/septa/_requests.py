@@ -26,6 +26,8 @@ class Requests:
         self._context = copy_context()
         # By request. The host limits those that are not answered.
         self._tasks: dict[int, asyncio.Task[None]] = {}
+        # The request whose handler has closed the node.
+        self._refused_early: int | None = None
 
     @property
     def name(self) -> str:
@@ -117,9 +119,18 @@ class Requests:
                 answer = partial(self._host.refuse, request, str(refusal))
             # The peer may have stopped waiting.
             with suppress(ConnectionLostError):
-                answer()
+                if request != self._refused_early:
+                    answer()
         except Exception as error:
             report(self, error)
+
+    def _refuse_request_of(self, task: asyncio.Task[object] | None) -> None:
+        for request, handler in self._tasks.items():
+            if handler is task:
+                self._refused_early = request
+                # The peer may have stopped waiting.
+                with suppress(ConnectionLostError):
+                    self._host.refuse(request, "the handler has closed its node")
 
     def _end(self, request: int, _: object) -> None:
         del self._tasks[request]
