@@ -174,6 +174,11 @@ impl Error {
         Self { messages: Some(messages), ..self }
     }
 
+    /// Marks the error of a call that has not reached its peer.
+    pub(crate) fn of_dial(self) -> Self {
+        Self { call: FailedCall { is_unhandled: true, is_of_dial: true, is_at_deadline: false }, ..self }
+    }
+
     fn with_code(self, code: u32) -> Self {
         Self { reset_code: Some(code), ..self }
     }
@@ -334,10 +339,7 @@ impl From<OpenFailure> for Error {
             Cause::Refused(reason) => reason.into(),
             Cause::Lost(_) => ErrorKind::Lost.because(failure),
             Cause::Closed => ErrorKind::Ended.because(failure),
-            Cause::Unreached(_) | Cause::NotDialed => {
-                let call = FailedCall { is_unhandled: true, is_of_dial: true, is_at_deadline: false };
-                Self { call, ..ErrorKind::NotConnected.because(failure) }
-            }
+            Cause::Unreached(_) | Cause::NotDialed => ErrorKind::NotConnected.because(failure).of_dial(),
         }
     }
 }

@@ -195,6 +195,11 @@ impl Host {
         reports.into_iter().map(|report| events::convert(py, report, None, |_, _| Ok(Vec::new()))).collect()
     }
 
+    /// Describe the messages that were queued for an absent peer and given up, unless the program has handled that.
+    fn _losses_to_absent_peers(&self) -> PyResult<Option<String>> {
+        self.with(|host, _| host.losses_to_absent_peers())
+    }
+
     /// Return whether a shutdown should still wait for the running handler of a stream.
     fn _is_handler_busy(&self, stream: u64, awaits_input: bool) -> PyResult<bool> {
         self.timed(|host, now| host.is_handler_busy(now, stream, awaits_input))

@@ -211,7 +211,8 @@ async def test_giving_up_a_kept_peer_ends_a_wait_for_room(give_up: Callable[[sep
         give_up(sensor, address)
         with pytest.raises(septa.DialError):
             await flooding
-        await sensor.aclose(0)
+        with pytest.raises(septa.DialError, match="given up"):
+            await sensor.aclose(0)
 
 
 @pytest.mark.parametrize("reads", [False, True])

@@ -83,6 +83,7 @@ exports! { |host, now, io|
 
     channel() => host.channel(now, io.text(0))?,
     is_redialing() => usize::from(host.is_redialing(now, io.text(0))?),
+    losses_to_absent_peers() => host.losses_to_absent_peers()?.iter().for_each(|losses| fields(&[losses])),
     send(channel) => host.send(now, channel, io.text(0), &io.arguments[1])?,
     flush(channel) => host.flush(channel, io.text(0))?,
     set_at_least_once(channel, enabled) => host.set_at_least_once(channel, enabled != 0)?,

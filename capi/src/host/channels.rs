@@ -26,8 +26,12 @@ impl Host {
     /// Queues a message for a peer, without dialing it. If this is blocked, [`Output::Sendable`] follows.
     pub fn send(&mut self, now: u64, channel: u64, peer: &str, data: &[u8]) -> Result<()> {
         let (running, _) = self.at(now)?;
-        let channel = running.channel(channel)?;
-        running.core[channel].try_send(parse_peer(peer)?, data)?;
+        let machine = running.channel(channel)?;
+        let peer = parse_peer(peer)?;
+
+        running.forget_if_empty((peer, channel));
+        running.core[machine].try_send(peer, data)?;
+        running.handle_queued((peer, channel));
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! A host in the types that every language has, and its life from creation to shutdown.
 
 mod abandoning;
+mod absent;
 mod channels;
 mod delivery;
 #[cfg(not(target_os = "unknown"))]
@@ -126,6 +127,7 @@ struct Running {
     /// The handles of channels, names of requests and DHTs.
     named: Vec<(ProtocolId, u64)>,
     mailboxes: mailboxes::Mailboxes,
+    absent: absent::AbsentPeers,
     #[cfg(not(target_os = "unknown"))]
     queries: dht::Queries,
     /// The machine whose events are being taken.
@@ -266,6 +268,7 @@ impl Host {
             mesh: None,
             named: Vec::new(),
             mailboxes: mailboxes::Mailboxes::default(),
+            absent: absent::AbsentPeers::default(),
             #[cfg(not(target_os = "unknown"))]
             queries: dht::Queries::default(),
             announcing: None,

@@ -7,7 +7,7 @@ use septa_core::{
     node::{BanSubject, DialError, Intent},
 };
 
-use super::{Host, Running, platform::check_reachable};
+use super::{HAS_MACHINES, Host, Running, platform::check_reachable};
 use crate::{ErrorKind, Result, address::parse_target, parse_peer};
 
 /// A part of a peer's description of itself.
@@ -47,26 +47,14 @@ impl Host {
         self.at(now)?.0.add_peer(address, Intent::Persistent).map(drop)
     }
 
-    /// Whether a kept peer is known to be away, so that a message should be queued without waiting for a dial.
-    ///
-    /// If so, the next dials also try `address`.
-    #[doc(hidden)]
-    pub fn is_redialing(&mut self, now: u64, address: &str) -> Result<bool> {
-        let (running, _) = self.at(now)?;
-        let peer = parse_peer(address)?;
-        let node = running.core.node();
-        let is_redialing = node.connection_to(&peer).is_none()
-            && node.peer_info(&peer).is_some_and(|info| info.intent == Intent::Persistent && info.failures > 0);
-        if is_redialing {
-            running.add_peer(address, Intent::Persistent)?;
-        }
-        Ok(is_redialing)
-    }
-
     /// Closes the connections to a peer gracefully, and stops dialing it.
     pub fn disconnect(&mut self, now: u64, peer: &str) -> Result<()> {
         let (running, now) = self.at(now)?;
-        running.core.node_mut().disconnect(now, parse_peer(peer)?);
+        let peer = parse_peer(peer)?;
+        running.core.node_mut().disconnect(now, peer);
+        if HAS_MACHINES {
+            running.absent.forget_failure(&peer);
+        }
         Ok(())
     }
 
@@ -120,7 +108,7 @@ impl Running {
     }
 
     /// Puts a peer and its address into the book. A kept peer stays kept.
-    fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
+    pub(super) fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;
         address.iter().try_for_each(check_reachable)?;
         #[cfg(not(target_os = "unknown"))]

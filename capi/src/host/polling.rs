@@ -139,6 +139,10 @@ impl Host {
 impl Running {
     #[cold]
     fn translate_node(&mut self, event: node::Event) -> Option<Event> {
+        if HAS_MACHINES {
+            self.watch_absent_peers(&event);
+        }
+
         let has_bootstrap = self.discovery.bootstrap.as_ref().is_some_and(|addresses| !addresses.is_empty());
         // Without addresses, being alone is no failure.
         let name = |part: Component| (has_bootstrap || part != Component::Bootstrap).then(|| part.to_string());

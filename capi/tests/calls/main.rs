@@ -13,6 +13,7 @@ macro_rules! take {
     }};
 }
 
+mod absent;
 mod delivery;
 mod dht;
 mod failover;

@@ -36,7 +36,9 @@ class Channel(Receiver):
         """Connect to a peer and queue a message of at most `max_message_len` for it. Wait while its queue is full.
 
         Calls for one peer take effect in the order in which they began. One that is cancelled or raises has sent
-        nothing. Messages stay queued until the peer opens the channel, and while a kept peer is away.
+        nothing. Messages stay queued until the peer opens the channel, and while a kept peer is away. If that
+        peer stays away, closing the node raises DialError. A cause that will not pass, such as a wrong key, is raised
+        here.
         """
         data, peer_id = as_bytes(data), peer_id_of(peer)
         async with self._turns.setdefault(peer_id, asyncio.Lock()):

@@ -131,6 +131,7 @@ class Node:
         self._draining_tasks: set[asyncio.Task[object] | None] = set()
         # The tasks that are waiting in `shutting_down`.
         self._tasks_awaiting_shutdown: set[asyncio.Task[object] | None] = set()
+        self._tasks_told_of_losses: WeakSet[asyncio.Task[object]] = WeakSet()
         self._closing = False
         self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -362,6 +363,10 @@ class Node:
         2 seconds and `drain_timeout_ms`.
 
         Messages and bytes that have arrived can still be read afterwards.
+
+        Raise DialError if `Channel.send` has queued messages for an absent peer and they were given up, unless `flush`
+        has raised for them or `take_returned` has returned them. The node is closed even then. Each task gets this
+        error once, and it never replaces another exception or a cancellation.
         """
         if timeout is not None:
             if not timeout >= 0:
@@ -369,6 +374,32 @@ class Node:
             timeout = min(timeout, NO_TIMEOUT)
         if not grace >= 0:
             raise ValueError("the grace must be at least 0 seconds")
+
+        exception = sys.exception()
+        await self._close(timeout, grace)
+        if exception is None or exception is self._exception_at_start:
+            self._raise_losses()
+
+    async def __aenter__(self) -> Self:
+        await self.start()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            # Peers must not mistake interrupted streams for complete ones. Handlers see to their own.
+            for stream in set(self._streams).difference(self._handlers.tasks.values()):
+                stream._release()
+            # `aclose` cannot see an exception that an exit stack passes in.
+            if task := asyncio.current_task():
+                self._tasks_told_of_losses.add(task)
+        await self.aclose()
+        # `aclose` holds the error back while an exception is being handled around the block.
+        self._raise_losses()
+
+    def __repr__(self) -> str:
+        return f"<septa.Node {self.peer_id}>"
+
+    async def _close(self, timeout: float | None, grace: float) -> None:  # noqa: ASYNC109 - that of `aclose`
         if self._driver and not self._closing:
             await self._drain(grace)
 
@@ -420,19 +451,20 @@ class Node:
                 stream.reset()
         await asyncio.gather(*driver.sockets.tasks, return_exceptions=True)
 
-    async def __aenter__(self) -> Self:
-        await self.start()
-        return self
-
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
-            # Peers must not mistake interrupted streams for complete ones. Handlers see to their own.
-            for stream in set(self._streams).difference(self._handlers.tasks.values()):
-                stream._release()
-        await self.aclose()
-
-    def __repr__(self) -> str:
-        return f"<septa.Node {self.peer_id}>"
+    def _raise_losses(self) -> None:
+        """Raise the DialError that `send` has held back, once in each task."""
+        # The task that has begun the close may be one that the program never awaits, so it is not the only one.
+        task = asyncio.current_task()
+        if not self._stopped.is_set() or task is None or task in self._tasks_told_of_losses:
+            return
+        try:
+            losses = self._host._losses_to_absent_peers()
+        except RuntimeError:
+            # The host is disabled.
+            return
+        if losses:
+            self._tasks_told_of_losses.add(task)
+            raise DialError(losses)
 
     async def _drain(self, grace: float) -> None:
         """Refuse new work, and wait for up to `grace` seconds while peers' requests and streams are running."""
@@ -452,7 +484,7 @@ class Node:
             while not self._closing and self._has_work() and loop.time() < deadline:  # noqa: ASYNC110
                 await asyncio.sleep(DRAIN_INTERVAL)
         except asyncio.CancelledError:
-            await self.aclose(0)
+            await self._close(0, 0)
             raise
         finally:
             self._draining_tasks.discard(caller)
