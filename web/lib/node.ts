@@ -1,4 +1,5 @@
 import { normalize } from './addresses.js'
+import { awaitingHandlers } from './awaiting.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
@@ -10,8 +11,12 @@ import { pace } from './pace.js'
 import { Peers } from './peers.js'
 import { Requests } from './requests.js'
 import { Stream } from './stream.js'
+import { sleep } from './timers.js'
 import { Topic } from './topic.js'
 import { BLOCKED, type Wasm } from './wasm.js'
+
+/** Milliseconds between two checks whether a handler awaits the close. It can begin to do so at any time. */
+const AWAIT_CHECK_MS = 20
 
 /** Takes over a stream that a peer has opened. An exception resets the stream. */
 export type StreamHandler = (stream: Stream) => unknown
@@ -175,7 +180,9 @@ export class Node {
   /**
    * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
    *
-   * First it refuses new requests and streams, and waits for the running handlers of requests.
+   * First it refuses new requests and streams, aborts the signals of the running handlers of requests, and waits for
+   * their responses. If such a handler awaits this call, its own request is refused instead.
+   *
    * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
    * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
    */
@@ -187,15 +194,45 @@ export class Node {
       this.#driver.tell('shutdown_within', BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
     }
     this.#closed ??= this.#shutDown()
-    return this.#closed
+    return this.#hasRunningHandlers() ? this.#awaitClose(this.#closed) : this.#closed
+  }
+
+  /** Returns the outcome of `closed`. Each caller needs a promise of its own, or a stack trace would show none. */
+  async #awaitClose(closed: Promise<void>): Promise<void> {
+    // The error is thrown below.
+    closed.catch(() => {})
+    await sleep(0)
+    while (this.#hasRunningHandlers() && !this.#driver.end) {
+      for (const id of awaitingHandlers()) {
+        for (const requests of this.#requests.values()) requests.refuseRequestOf(id)
+      }
+      await sleep(AWAIT_CHECK_MS)
+    }
+    await closed
+  }
+
+  #hasRunningHandlers(): boolean {
+    return [...this.#requests.values()].some((requests) => requests.hasRunningHandlers)
   }
 
   async #shutDown(): Promise<void> {
     this.#driver.call('shutdown')
+    // Not at once, because a listener of a signal can call `close` again.
+    queueMicrotask(() => {
+      for (const requests of this.#requests.values()) requests.signalClose()
+    })
     await this.#driver.wait('stopped')
     const unsent = await this.#driver.sockets.drain(this.#closeDeadline)
-    const loss = this.#loss
+    const loss = this.#loss ?? this.#lossesToAbsentPeers()
     if (loss || unsent > 0) throw new SeptaError('Lost', loss ?? `the node has closed with ${unsent} bytes unsent`)
+  }
+
+  /** Describes the messages that `send` has queued for an absent peer, and that were given up before the close. */
+  #lossesToAbsentPeers(): string | undefined {
+    // The small build has no channels, and lacks this call.
+    if (this.#channels.size === 0) return undefined
+    this.#driver.callEvenIfClosed('losses_to_absent_peers')
+    return this.#driver.wasm.fields()[0]
   }
 
   #handleDropped(reason: string, isQueued: boolean): void {

@@ -1,3 +1,4 @@
+import { newHandlerId, runHandler } from './awaiting.js'
 import { type Bytes, bytesOf, type Data } from './bytes.js'
 import { type Driver, MAX_DELAY_MS } from './driver.js'
 import { hasCode, report, SeptaError } from './errors.js'
@@ -5,7 +6,12 @@ import { type Message, receive } from './messages.js'
 import { pace } from './pace.js'
 import type { Peers } from './peers.js'
 
-/** Returns the response. `signal` aborts when the peer stops waiting. */
+/**
+ * Returns the response.
+ *
+ * `signal` aborts when the peer stops waiting, or when the node begins to close. In the second case, its `reason` has
+ * the code `Ended`, and a response is still delivered.
+ */
 export type RequestHandler = (request: Message, signal: AbortSignal) => Data | Promise<Data>
 
 export interface RequestOptions {
@@ -21,7 +27,11 @@ export class Requests {
   readonly #driver: Driver
   readonly #peers: Peers
   readonly #handle: bigint
+  /** The requests whose handlers are running, by the id of the run. */
+  readonly #running = new Map<number, { request: bigint; controller: AbortController }>()
   #isServed = false
+  /** The reason of each signal, once the node has begun to close. */
+  #closing: SeptaError | undefined
 
   /** @internal */
   constructor(driver: Driver, peers: Peers, name: string) {
@@ -68,19 +78,50 @@ export class Requests {
     run().catch((error) => report(this.name, error))
   }
 
+  /** @internal */
+  get hasRunningHandlers(): boolean {
+    return this.#running.size > 0
+  }
+
+  /**
+   * Tells the handlers that the node has begun to close. Their requests stay open.
+   * @internal
+   */
+  signalClose(): void {
+    this.#closing = new SeptaError('Ended', 'the node is closing')
+    for (const { controller } of this.#running.values()) controller.abort(this.#closing)
+  }
+
+  /**
+   * Refuses the request of a handler that awaits the close, which would otherwise wait for its response.
+   * @internal
+   */
+  refuseRequestOf(handlerId: number): void {
+    const running = this.#running.get(handlerId)
+    if (!running) return
+    this.#running.delete(handlerId)
+    this.#driver.tell('refuse', running.request, 'the handler has closed its node')
+  }
+
   async #respond(handler: RequestHandler, message: Message, request: bigint): Promise<void> {
+    const id = newHandlerId()
     const controller = new AbortController()
+    this.#running.set(id, { request, controller })
     this.#driver.wait('cancelled', request).then(
       ([isDone]) => isDone || controller.abort(),
       (error) => controller.abort(error),
     )
     try {
-      this.#driver.call('respond', request, bytesOf(await handler(message, controller.signal)))
+      const response = runHandler(id, () => handler(message, controller.signal))
+      // The request was taken just before the close. The handler has now had its turn to listen to the signal.
+      if (this.#closing) controller.abort(this.#closing)
+      this.#driver.call('respond', request, bytesOf(await response))
     } catch (error) {
       if (hasCode(error, 'Refused')) this.#driver.tell('refuse', request, error.message)
       else if (!controller.signal.aborted) report(this.name, error)
       this.#driver.release(request)
     }
+    this.#running.delete(id)
     this.#driver.wake('cancelled', request, 'done')
   }
 }

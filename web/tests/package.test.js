@@ -1,4 +1,5 @@
 // These share a process, and so one start of Chromium.
+import './closing.js'
 import './dialing.js'
 import './loading.js'
 import './messages.js'
