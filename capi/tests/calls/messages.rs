@@ -116,6 +116,29 @@ fn a_shutdown_sends_the_first_message_of_a_channel() {
 }
 
 #[test]
+fn a_shutdown_waits_for_a_request_only_until_the_program_ends_it() {
+    let mut pair = Pair::joined(&[]);
+    let client = pair.a.host.requests(0, "poll").unwrap();
+    let server = pair.b.host.requests(0, "poll").unwrap();
+    pair.settle();
+    let calls = [(); 2].map(|()| pair.a.host.request(0, client, &pair.b.id, b"", Duration::from_secs(60)).unwrap());
+    pair.settle();
+    let [job, long_poll] = [(); 2].map(|()| pair.b.host.receive(server).unwrap().request);
+
+    pair.b.host.shutdown(0).unwrap();
+    pair.b.host.close(long_poll).unwrap();
+    pair.settle_at(5 * SECOND);
+    // A program would stop its job at this event.
+    assert!(!pair.b.others.iter().any(|output| matches!(output, Output::Cancelled { .. })));
+
+    pair.b.host.respond(job, b"done").unwrap();
+    pair.settle();
+    take!(pair.b, Event::Stopped => ());
+    assert_eq!(pair.a.host.receive(calls[0]).unwrap().data, &b"done"[..]);
+    assert_fails(pair.a.host.receive(calls[1]), ErrorKind::Refused, "stopped");
+}
+
+#[test]
 fn metrics_count_while_the_connection_is_open() {
     let sample = |pair: &mut Pair, start: &str| -> u64 {
         let text = pair.b.host.metrics(0).unwrap();

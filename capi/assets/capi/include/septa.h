@@ -315,6 +315,7 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
  * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
  * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
  * First it refuses new requests and streams, and waits for your answers to the requests that you have received.
+ * Answer or close a long poll yourself: no SEPTA_CANCELLED comes while its peer still waits.
  * No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
  * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown(septa_host *host, uint64_t now);
