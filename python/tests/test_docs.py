@@ -1,5 +1,6 @@
 """The programs of the manual, the example, and what help() shows."""
 
+import asyncio
 import re
 from importlib import resources
 from pathlib import Path
@@ -8,7 +9,7 @@ import septa
 from nodes import EXAMPLE, output_of, server_process
 
 PAGE = (Path(__file__).parents[2] / "docs/embedding/python.md").read_text(encoding="utf-8")
-FIRST, SERVER, CLIENT, MESSAGES, DHT, WITHOUT_ASYNCIO = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+FIRST, SERVER, CLIENT, MESSAGES, DEPLOYED, DHT, WITHOUT_ASYNCIO = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
 def test_the_first_program() -> None:
@@ -23,6 +24,17 @@ def test_the_server_and_its_clients(tmp_path: Path) -> None:
 
 def test_the_program_with_messages() -> None:
     assert output_of("-X", "dev", "-c", MESSAGES) == "b'hi'\nb'6'\nb'hello'\n"
+
+
+async def test_the_deployed_server_finishes_its_request_at_sigterm(tmp_path: Path) -> None:
+    with server_process("-c", DEPLOYED.replace("4001", "0"), cwd=tmp_path) as (server, address):
+        async with septa.Node(listen=None) as node:
+            call = asyncio.create_task(node.requests("work").request(address, b"job"))
+            assert server.stdout
+            await asyncio.to_thread(server.stdout.readline)
+            server.terminate()
+            assert await call == b"done"
+        assert await asyncio.to_thread(server.wait) == 0
 
 
 def test_the_program_with_a_dht() -> None:
