@@ -50,6 +50,12 @@ test('Node.js runs the README, a long echo and a failed dial, and then exits', a
   assert.match(await runInNode(script), /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
 })
 
+test('the README installs the file that the build writes', async () => {
+  const read = (/** @type {string} */ name) => readFile(new URL(`../${name}`, import.meta.resolve('septa')), 'utf8')
+  const { name, version } = JSON.parse(await read('package.json'))
+  assert.deepEqual((await read('README.md')).match(/[\w.-]+\.tgz/g), [`${name}-${version}.tgz`])
+})
+
 test('Node.js warns at an exit without a close only if data is unconfirmed', async () => {
   const address = await echoServer()
   /** @param {string} ending */
