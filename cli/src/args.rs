@@ -31,7 +31,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use septa_core::ProtocolId;
 
-use crate::escape;
+use crate::{console::STDOUT, escape, failure::Failure, output::Output};
 pub(crate) use chat::{CHAT_TOPIC, ChatArgs};
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget, network as dht_network};
@@ -219,10 +219,31 @@ pub(crate) fn parse() -> Cli {
     matches.and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| {
         // Errors quote the arguments. Escaping keeps control characters away from the terminal.
         match command().try_get_matches_from(words.iter().map(|word| escape::line(&word.to_string_lossy()))) {
-            Err(escaped) => escaped.exit(),
-            Ok(_) => error.exit(),
+            Err(escaped) => exit(&escaped, &words),
+            Ok(_) => exit(&error, &words),
         }
     })
+}
+
+/// Prints the help, the version or an error, and ends the process. With `--json`, an error also gets its object.
+fn exit(error: &clap::Error, words: &[OsString]) -> ! {
+    // The parser stops at the first mistake, which can come before the flag.
+    let is_json = words.iter().take_while(|word| *word != "--").any(|word| word == "--json");
+    if is_json && error.use_stderr() {
+        Output::new(true).result("", Failure::usage(summary(error)).to_json());
+        // Standard error and the exit code report the failure too.
+        let _ = STDOUT.finish(|| false);
+    }
+    error.exit()
+}
+
+/// Returns what is wrong in one line, without the tips and the usage that follow it.
+fn summary(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    // Without that prefix, the text is the help of a command that needs more words.
+    let Some(message) = text.strip_prefix("error: ") else { return "a command or an argument is missing".to_owned() };
+    let lines: Vec<_> = message.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+    lines.join(" ")
 }
 
 /// Joins the values that a shell has split for lack of quotes, as in `--seed a:1, b:2` and `--timeout 2 min`.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{ClosedPort, Folder, Listen, json_lines, node::Node, septa, stdout};
+use crate::support::{ClosedPort, Folder, Listen, json_lines, node::Node, septa, stderr, stdout};
 
 #[test]
 fn every_failure_has_the_code_of_its_cause() {
@@ -31,5 +31,31 @@ fn every_failure_has_the_code_of_its_cause() {
     ] {
         let failure = json_lines(&stdout(&septa(&[args, &["--json"]].concat()))).pop().unwrap();
         assert_eq!([&failure["code"], &failure["retriable"]], [&json!(code), &json!(is_retriable)], "{failure}");
+    }
+}
+
+#[test]
+fn wrong_arguments_have_an_object_wherever_the_flag_stands() {
+    for (args, words) in [
+        (&["ping", "--json", "127.0.0.1:1", "--count", "many"][..], "invalid value 'many' for '--count"),
+        (&["ping", "--cuont", "1", "--json"], "'--cuont'"),
+        (&["--json", "frobnicate"], "'frobnicate'"),
+        (&["ping", "--json"], "not provided: <"),
+        (&["id", "--json"], "command"),
+    ] {
+        let output = septa(args);
+        assert_eq!(output.status.code(), Some(2), "{args:?}");
+        assert!(!stderr(&output).is_empty(), "{args:?}");
+
+        let [failure] = &json_lines(&stdout(&output))[..] else { panic!("{args:?}: {output:?}") };
+        assert_eq!([&failure["ok"], &failure["code"]], [&json!(false), &json!("usage")], "{failure}");
+        assert!(failure["error"].as_str().unwrap().contains(words), "{failure}");
+    }
+}
+
+#[test]
+fn help_and_errors_without_the_flag_have_no_object() {
+    for args in [&["ping", "--json", "--help"][..], &["ping", "--cuont"], &["ping", "--cuont", "--", "--json"]] {
+        assert!(!stdout(&septa(args)).contains(r#""ok""#), "{args:?}");
     }
 }
