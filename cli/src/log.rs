@@ -5,8 +5,12 @@ pub(crate) mod relay;
 #[cfg(test)]
 mod tests;
 
-use std::str::FromStr;
+use std::{
+    str::FromStr,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
 
+use septa_core::node::Component;
 use tracing::{Event, Level, Metadata, Subscriber, level_filters::LevelFilter};
 use tracing_subscriber::{
     Layer, Registry,
@@ -24,6 +28,8 @@ use line::Line;
 
 /// The events of this target say that `--congestion` was refused. Unless they are logged, they are printed as warnings.
 const CONGESTION: &str = "septa_driver::congestion";
+
+static IS_ALONE_EXPECTED: AtomicBool = AtomicBool::new(false);
 
 /// The events to log, such as `debug` or `warn,septa_cluster=debug`. The level is `info` unless it is given.
 #[derive(Clone, PartialEq, Debug)]
@@ -79,6 +85,15 @@ pub(crate) fn show_warnings() {
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(layer(Filter::off(), print)));
 }
 
+/// Logs at the level `debug` that the search finds no peer. For a node that was given no address, that is no failure.
+pub(crate) fn expect_to_be_alone() {
+    IS_ALONE_EXPECTED.store(true, Relaxed);
+}
+
+fn is_about_search_for_peers(line: &Line) -> bool {
+    line.fields.iter().any(|(name, value)| *name == "component" && *value == Component::Bootstrap.to_string())
+}
+
 fn print(line: String) {
     STDERR.print(line, WhenFull::Drop(line::dropped));
 }
@@ -112,6 +127,13 @@ struct Lines {
 impl<S: Subscriber> Layer<S> for Lines {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = Line::of(event);
+        if IS_ALONE_EXPECTED.load(Relaxed) && is_about_search_for_peers(&line) {
+            line.level = Level::DEBUG;
+            if !self.targets.would_enable(line.target, &line.level) {
+                return;
+            }
+        }
+
         if line.target == CONGESTION && !self.targets.would_enable(CONGESTION, &line.level) {
             let cause = line.fields.iter().find_map(|(_, value)| value.as_str()).unwrap_or_default();
             warn(format_args!("{}: {cause}", line.message));

@@ -6,8 +6,8 @@ use septa_core::testing::identity;
 use serde_json::Value;
 
 use crate::support::{
-    Folder, Listen, Reader, Running, command, json_lines,
-    node::refused,
+    ClosedPort, Folder, Listen, Reader, Running, command, json_lines,
+    node::{Node, refused},
     relay::{ANY_PORT, Relay},
     septa, stderr,
 };
@@ -128,4 +128,21 @@ async fn a_flood_of_refusals_is_counted_instead_of_logged() {
         log.iter().filter_map(|line| line["refused"].as_u64()).sum::<u64>(),
     );
     assert!(shown >= 20 && left_out > 0 && shown + left_out == u64::from(ATTEMPTS), "{shown} + {left_out}");
+}
+
+#[test]
+fn a_node_without_peers_warns_only_if_it_was_given_an_address() {
+    let folder = Folder::for_sockets("alone");
+    let closed = ClosedPort::reserve();
+    for (name, seed, level) in [("first", &[][..], "DEBUG"), ("second", &["--seed", &closed.address], "WARN")] {
+        let home = folder.file(name);
+        let args = [&["--home", &home, "--listen", "127.0.0.1:0", "--log", "debug"], seed].concat();
+        let node = Node::start(&folder, name, &args);
+
+        let failing = "failing component=the search for peers";
+        node.after(failing);
+        let log = node.log();
+        let line = log.lines().find(|line| line.contains(failing)).unwrap();
+        assert_eq!(line.split_whitespace().nth(1), Some(level), "{line}");
+    }
 }

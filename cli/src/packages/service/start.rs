@@ -29,7 +29,7 @@ use crate::{
     args::address::{Binding, any_tcp_port},
     context::{Context, QUICK_FALLBACK, SHUTDOWN},
     failure::Failure,
-    identity_file,
+    identity_file, log,
     own_sockets::{first_port, listen_again, listen_preferably},
     packages::{Home, state::State},
     port_map,
@@ -112,7 +112,10 @@ impl Service {
         options.key = home.group_key(options.key.as_ref())?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
 
-        let seeds = options.seeds.iter().chain(state.registries.values().flatten()).cloned();
+        let seeds: Vec<_> = options.seeds.iter().chain(state.registries.values().flatten()).cloned().collect();
+        if seeds.is_empty() {
+            log::expect_to_be_alone();
+        }
         let mut mesh = Mesh::builder(&node).mdns(options.mdns).bootstrap(seeds).exchange_config(EXCHANGE);
         let mut files =
             Content::builder(&node).store(home.store()).keep(state.keep.unwrap_or(ContentBuilder::DEFAULT_KEEP));
