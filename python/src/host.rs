@@ -1,6 +1,6 @@
 //! The class `septa.Host`.
 
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, time::Duration};
 
 use pyo3::{
     PyTraverseError, PyVisit,
@@ -492,14 +492,14 @@ impl Host {
     }
 
     /// Work like `request`, but also store the address, and name the cause of failed dials.
-    fn _connect_and_request(&self, requests: u64, peer: &str, data: &[u8], seconds: f64) -> PyResult<u64> {
-        let timeout = duration(seconds)?;
+    fn _connect_and_request(&self, requests: u64, peer: &str, data: &[u8], seconds: Option<f64>) -> PyResult<u64> {
+        let timeout = seconds.map_or(Ok(Duration::MAX), duration)?;
         self.timed(|host, now| host.connect_and_request(now, requests, peer, data, timeout))
     }
 
-    /// Return whether a request should wait for a peer that is away.
-    fn _is_expected(&self, peer: &str) -> PyResult<bool> {
-        self.with(|host, _| host.is_expected(peer))
+    /// Choose whether a call of `request` or `connect_and_open` waits for a peer that is away. Pass its number at once.
+    fn set_wait_for_ready(&self, call: u64, wait_for_ready: bool) -> PyResult<()> {
+        self.with(|host, _| host.set_wait_for_ready(call, wait_for_ready))
     }
 
     /// Send a request to a known peer. Return its number, which gets `Receivable` within `seconds` and needs `close`.

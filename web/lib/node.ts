@@ -1,3 +1,4 @@
+import { unlessAborted } from './aborting.js'
 import { normalize } from './addresses.js'
 import { awaitingHandlers } from './awaiting.js'
 import { type Bytes, bytesOf } from './bytes.js'
@@ -34,6 +35,18 @@ export interface NodeOptions {
   settings?: Record<string, number | boolean>
   /** The WebAssembly module. Default: the one of the package. */
   wasm?: WasmSource
+}
+
+export interface OpenOptions {
+  /**
+   * Whether to wait for a peer that is away. With true, the call waits until its `signal` aborts.
+   *
+   * By default, a kept peer is waited for 10 s, and a new one not at all. One that has been connected is waited for
+   * once. Until it connects again, later calls then fail with their own dial.
+   */
+  waitForReady?: boolean
+  /** Cancels the call. It has no effect on a stream that is open. */
+  signal?: AbortSignal
 }
 
 export interface CloseOptions {
@@ -137,11 +150,13 @@ export class Node {
    * Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn.
    * A peer that is at its own limit or restarts is asked again for 10 seconds.
    */
-  async openStream(peer: string, protocol: string): Promise<Stream> {
-    const { id, address } = await this.#peers.name(peer)
+  async openStream(peer: string, protocol: string, { waitForReady, signal }: OpenOptions = {}): Promise<Stream> {
+    signal?.throwIfAborted()
+    const { id, address } = await unlessAborted(this.#peers.name(peer), signal)
     const handle = BigInt(this.#driver.call('connect_and_open', address, protocol))
     try {
-      await this.#driver.wait('readable', handle)
+      if (waitForReady !== undefined) this.#driver.call('set_wait_for_ready', handle, waitForReady ? 1n : 0n)
+      await unlessAborted(this.#driver.wait('readable', handle), signal)
       return new Stream(this.#driver, handle, id, protocol)
     } catch (error) {
       this.#driver.release(handle)

@@ -92,12 +92,6 @@ export class Peers {
     return { id, address: this.#isAnonymous(address) ? id : address }
   }
 
-  /** Returns the text for a request. A new peer is dialed first, so that a wrong address fails at once. */
-  async prepareRequest(target: string): Promise<string> {
-    const { address } = await this.name(target)
-    return this.#driver.call('is_expected', address) === 1 ? address : this.dial(address)
-  }
-
   disconnect(target: string): void {
     const peer = this.#idOf(normalize(target))
     this.#driver.call('disconnect', peer)

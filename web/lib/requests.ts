@@ -1,3 +1,4 @@
+import { unlessAborted } from './aborting.js'
 import { newHandlerId, runHandler } from './awaiting.js'
 import { type Bytes, bytesOf, type Data } from './bytes.js'
 import { type Driver, MAX_DELAY_MS } from './driver.js'
@@ -14,11 +15,21 @@ import type { Peers } from './peers.js'
  */
 export type RequestHandler = (request: Message, signal: AbortSignal) => Data | Promise<Data>
 
+/** The longest time that the host takes, which means that a request has no deadline. */
+const NO_DEADLINE_MS = 2n ** 64n - 1n
+
 export interface RequestOptions {
   /** Milliseconds to wait for the response. The first dial of a peer does not count. Default: 30,000. */
   timeout?: number
   /** Cancels the request, and the peer's handler. */
   signal?: AbortSignal
+  /**
+   * Whether to wait for a peer that is away. With true, its first dial counts towards the timeout.
+   *
+   * By default, a kept peer is waited for, and a new one is not. One that has been connected is waited for once, and
+   * with an infinite timeout for 30 s. Until it connects again, later requests then fail with their own dial.
+   */
+  waitForReady?: boolean
 }
 
 /** Requests to and from each peer that has the same name for them. By default, a request has at most 1 MiB. */
@@ -47,14 +58,16 @@ export class Requests {
    * If the peer is kept or has been connected, the request follows it through a restart, and is never handled twice.
    * After the codes `NotConnected` and `Limit` it was not handled. After `Lost`, the peer may have acted.
    */
-  async request(peer: string, data: Data, { timeout = 30_000, signal }: RequestOptions = {}): Promise<Bytes> {
+  async request(peer: string, data: Data, options: RequestOptions = {}): Promise<Bytes> {
+    const { timeout = 30_000, signal, waitForReady } = options
     if (!(timeout > 0)) throw new SeptaError('Invalid', 'the timeout must be a positive number of milliseconds')
     signal?.throwIfAborted()
     const bytes = bytesOf(data).slice()
-    const address = await unlessAborted(this.#peers.prepareRequest(peer), signal)
-    const millis = BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS)))
+    const { address } = await unlessAborted(this.#peers.name(peer), signal)
+    const millis = timeout === Infinity ? NO_DEADLINE_MS : BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS)))
     const request = BigInt(this.#driver.call('connect_and_request', this.#handle, millis, address, bytes))
     try {
+      if (waitForReady !== undefined) this.#driver.call('set_wait_for_ready', request, waitForReady ? 1n : 0n)
       return (await unlessAborted(receive(this.#driver, request), signal))[0].data
     } finally {
       this.#driver.release(request)
@@ -124,14 +137,4 @@ export class Requests {
     this.#running.delete(id)
     this.#driver.wake('cancelled', request, 'done')
   }
-}
-
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (!signal) return promise
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason)
-    signal.addEventListener('abort', abort)
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
-    signal.throwIfAborted()
-  })
 }

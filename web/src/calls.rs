@@ -61,6 +61,7 @@ exports! { |host, now, io|
 
     serve() => host.serve(io.text(0))?,
     connect_and_open() => host.connect_and_open(now, io.text(0), io.text(1), 0)?,
+    set_wait_for_ready(call, wait_for_ready) => host.set_wait_for_ready(call, wait_for_ready != 0)?,
     read(stream) => host.read(stream, &mut io.data)?,
     write(stream) => host.write(stream, &io.arguments[0])?,
     flushed(stream) => host.with_stream(stream, |mut stream| Ok(stream.flushed()?))?,
@@ -94,7 +95,6 @@ exports! { |host, now, io|
     },
 
     requests() => host.requests(now, io.text(0))?,
-    is_expected() => usize::from(host.is_expected(io.text(0))?),
     connect_and_request(name, millis) => {
         host.connect_and_request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?
     },

@@ -43,6 +43,42 @@ test('no request fails or is handled twice while its server restarts', async () 
   assert.deepEqual(handled, await answered)
 })
 
+test('calls wait for a stopped server once, or as they are told', async () => {
+  const startServer = () => start(JOB_SERVER, 'ws://127.0.0.1:4078', 'waiting.key')
+  let server = startServer()
+  const address = await server.prints(/\/ip4\S+\/p2p\/\w{52}/)
+  const node = await page.evaluateHandle(() => septa.createNode())
+  await node.evaluate((node, address) => node.requests('jobs').request(address, '1'), address)
+  server.child.stdin.end()
+  await once(server.child, 'close')
+
+  // Each call after the first would outlast the test if it waited.
+  const failures = await node.evaluate(async (node, address) => {
+    const jobs = node.requests('jobs')
+    const hour = 3_600_000
+    const failures = [await tools.failure(() => jobs.request(address, '2', { timeout: 500 }))]
+    failures.push(await tools.failure(() => jobs.request(address, '3', { timeout: hour })))
+    node.keep(address)
+    failures.push(await tools.failure(() => jobs.request(address, '4', { timeout: hour, waitForReady: false })))
+    node.disconnect(address)
+    const options = { waitForReady: true, signal: AbortSignal.timeout(500) }
+    failures.push(await node.openStream(address, '/echo/1', options).then(String, (error) => error.name))
+    return failures.map((failure) => failure.split(':')[0])
+  }, address)
+  assert.deepEqual(failures, ['NotConnected', 'NotConnected', 'NotConnected', 'TimeoutError'])
+
+  const response = node.evaluate(
+    (node, address) => node.requests('jobs').request(address, '5', { waitForReady: true }).then(tools.text),
+    address,
+  )
+  await page.evaluate(() => tools.sleep(500))
+  server = startServer()
+  assert.equal(await response, '5')
+  await node.evaluate((node) => node.close())
+  server.child.stdin.end()
+  await once(server.child, 'close')
+})
+
 test('a page calls and serves the typed requests of Rust', async () => {
   const server = start(JOB_SERVER, 'ws://127.0.0.1:0')
   const address = await server.prints(/\/ip4\S+\/p2p\/\w{52}/)

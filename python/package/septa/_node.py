@@ -214,15 +214,20 @@ class Node:
         await self._mailboxes.pace()
         return await self._connect(peer)
 
-    async def open(self, peer: str, protocol: str) -> Stream:
+    async def open(self, peer: str, protocol: str, *, wait_for_ready: bool | None = None) -> Stream:
         """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
 
         Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
         its own limit or is shutting down is asked again for 10 seconds, and then StreamResetError is raised. A peer
-        that is kept or has been connected is dialed again for as long.
+        that is kept or has been connected is dialed again for as long. After a call has waited in vain for one that is
+        not kept, later calls raise DialError after their own dial, until it connects again.
+
+        With `wait_for_ready=True`, the call waits for any peer until it is cancelled. With False, it never waits.
         """
         driver = self._running()
         handle = self._command().connect_and_open(peer, protocol)
+        if wait_for_ready is not None:
+            self._host.set_wait_for_ready(handle, bool(wait_for_ready))
         stream = self._new_stream(handle, peer_id_of(peer), protocol)
         was_connected = stream.peer in self._peers.connections and stream.peer not in self._peers.leaving
         try:

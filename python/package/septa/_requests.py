@@ -40,11 +40,14 @@ class Requests:
         data: bytes | bytearray | memoryview,
         *,
         timeout: float | None = 30,  # noqa: ASYNC109 - without a default, a silent peer would hang the caller
+        wait_for_ready: bool | None = None,
     ) -> bytes:
         """Connect to a peer, send it a request and return its response. By default, a request has at most 1 MiB.
 
         If the peer is kept or has been connected, the request follows it through a restart until the timeout, and is
-        never handled twice. Any other peer is dialed once. Cancelling the call cancels the peer's handler.
+        never handled twice. A peer that is not kept is waited for once, and without a timeout for 30 seconds. Until it
+        connects again, later requests then raise DialError after their own dial, as they do for a new peer. With
+        `wait_for_ready`, the request always waits, or never. Cancelling the call cancels the peer's handler.
 
         Up to 4096 requests to one peer wait for their turn. A further one raises Error, and is not sent.
 
@@ -52,14 +55,10 @@ class Requests:
         Unless an error `is_unhandled`, the peer may have acted on the request.
         """
         data = as_bytes(data)
-        seconds = NO_TIMEOUT if timeout is None else min(timeout, NO_TIMEOUT)
+        seconds = None if timeout is None or timeout >= NO_TIMEOUT else max(timeout, 0)
         self._mailboxes.read_first()
         try:
-            if not self._mailboxes.command()._is_expected(peer):
-                seconds = await self._connect(peer, seconds)
-            return await self._send(peer, data, max(seconds, 0))
-        except TimeoutError:
-            cause, is_unhandled = "the dial was still running", True
+            return await self._send(peer, data, seconds, wait_for_ready)
         except Error as error:
             if not error._is_at_deadline or isinstance(error, DialError):
                 raise
@@ -87,16 +86,10 @@ class Requests:
     def __repr__(self) -> str:
         return f"<septa.Requests {self._name!r}>"
 
-    async def _connect(self, peer: str, seconds: float) -> float:
-        """Connect to a peer within `seconds`, and return those that are left."""
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + seconds
-        async with asyncio.timeout_at(None if seconds == NO_TIMEOUT else deadline):
-            await self._mailboxes.connect(peer)
-        return deadline - loop.time()
-
-    async def _send(self, peer: str, data: bytes, seconds: float) -> bytes:
+    async def _send(self, peer: str, data: bytes, seconds: float | None, wait_for_ready: bool | None) -> bytes:
         request = self._mailboxes.command()._connect_and_request(self._handle, peer, data, seconds)
+        if wait_for_ready is not None:
+            self._host.set_wait_for_ready(request, bool(wait_for_ready))
         try:
             return (await self._mailboxes.retry(request, lambda host: host.receive(request)))[1]
         finally:
