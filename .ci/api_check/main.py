@@ -7,7 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import header, nameable, npm, program, rust, self_test, semver
+from . import header, hidden, nameable, npm, program, rust, self_test, semver
 from .listing import Listing, breaks
 from .package import Package
 
@@ -82,6 +82,8 @@ def check(committed: Listings, *, is_full: bool) -> None:
     """Compare the tree with the listings, and in the full form both with the release itself."""
     if missing := [part for part in PARTS if not committed[part]]:
         raise SystemExit(f"error: {LISTINGS} lacks {', '.join(missing)}; restore the folder from git")
+    if error := hidden.mismatch(hidden.count(ROOT), hidden.EXPECTED):
+        raise SystemExit(error)
     current = current_tree()
     require_kept(committed, current.listings(committed))
     print(

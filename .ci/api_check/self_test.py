@@ -4,7 +4,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from . import header, npm, program, rust
+from . import header, hidden, npm, program, rust
 from .listing import Listing, breaks
 from .package import Package
 
@@ -238,6 +238,35 @@ HELP_BREAKS = [
     ("  [MORE]", "  <MORE>", "--mode, argument2"),
 ]
 
+# It has one hidden item that counts.
+HIDDEN = r"""
+--- Cargo.toml
+workspace = { members = ["open", "private"], resolver = "3" }
+--- private/Cargo.toml
+package = { name = "private", edition = "2024", version = "0.0.0", publish = false }
+--- private/src/lib.rs
+#[doc(hidden)] pub fn unpublished() {}
+--- open/Cargo.toml
+package = { name = "open", edition = "2024", version = "0.0.0" }
+--- open/tests/it.rs
+#[doc(hidden)] pub fn in_a_test() {}
+--- open/src/lib.rs
+/// Is not `#[doc(hidden)]`, /* and has one " in its comment.
+#[doc(alias = "hidden")] pub mod inner;
+const TEXTS: (char, &str, &str, &str) = ('"', "\" #[doc(hidden)]", r#"" #[doc(hidden)]"#, "a://b"); #[doc(hidden)]
+pub fn counted<'a>(hidden: &'a str) { /* #[doc(hidden)] */ }
+--- open/src/inner/mod.rs
+pub fn shown() {}
+"""
+HIDDEN_BREAKS = [
+    ("pub fn shown", "#[doc(hidden)] pub fn shown", "Make the new items private, or set EXPECTED to 2"),
+    ("pub fn shown", "#![doc(hidden)] pub fn shown", "open 2"),
+    ("pub fn shown", '#[cfg_attr(\nnot(feature = "a"),\ndoc(hidden)\n)] pub fn shown', "open 2"),
+    ('alias = "hidden"', 'alias("a", "b"), hidden', "open 2"),
+    (", publish = false", "", "private 1"),
+    ("; #[doc(hidden)]", ";", "To keep that gain, set EXPECTED to 0"),
+]
+
 
 def _write(folder: str, files: str) -> Path:
     for file in files.split("\n--- ")[1:]:
@@ -287,6 +316,20 @@ def _test(
     return len(planted)
 
 
+def _hidden_mismatch(files: str) -> str:
+    with tempfile.TemporaryDirectory() as folder:
+        return hidden.mismatch(hidden.count(_write(folder, files)), 1) or ""
+
+
+def _test_hidden() -> int:
+    if error := _hidden_mismatch(HIDDEN):
+        raise SystemExit(f"{error}\nerror: the self-test's hidden items were miscounted")
+    for old, new, words in HIDDEN_BREAKS:
+        if words not in _hidden_mismatch(_edited(HIDDEN, [(old, new)])):
+            raise SystemExit(f"error: the self-test's change of {old!r} to {new!r} was not reported with {words!r}")
+    return len(HIDDEN_BREAKS)
+
+
 def run() -> None:
     """Fail unless compatible changes pass, also once they are released, and every planted break is reported."""
     count = _test(_list_rust, RUST, RUST_ADDITIONS, RUST_BREAKS)
@@ -294,4 +337,5 @@ def run() -> None:
     count += _test(_list_python, PYTHON, PYTHON_ADDITIONS, PYTHON_BREAKS)
     count += _test(_list_npm, NPM, NPM_ADDITIONS, NPM_BREAKS)
     count += _test(lambda text, _: set(program.command("p get", text)), HELP, HELP_ADDITIONS, HELP_BREAKS)
+    count += _test_hidden()
     print(f"all {count} planted breaks were reported")
