@@ -1,12 +1,14 @@
-"""The peer of .ci/released-faults: it echoes streams and chat lines, and is a relay.
+"""The peer of .ci/released-faults: it serves the documented programs, and is a relay.
 
-    faulty_peer.py KEY_FILE IP PORT [opened | stream]
+    faulty_peer.py KEY_FILE IP PORT [opened | request | stream]
 
-With the last argument, the process stops itself when a connection opens, or when a
-stream has brought its first bytes. A client is done too soon for a signal from outside.
+With the last argument, the process stops itself when a connection opens, a request
+arrives, or a stream has brought its first bytes. A client is done too soon for a signal
+from outside.
 """
 
 import asyncio
+import json
 import logging
 import signal
 import sys
@@ -42,6 +44,20 @@ class Peer(logging.Handler):
             self.reach("stream")
             await stream.write(chunk)
 
+    async def add(self, request: septa.Message) -> bytes:
+        self.reach("request")
+        numbers = json.loads(request.data)
+        return str(numbers["a"] + numbers["b"]).encode()
+
+    async def run_job(self, stream: septa.Stream) -> None:
+        await stream.read_all()
+        self.reach("stream")
+        await stream.write_message(b'{"percent":100}')
+
+
+async def estimate_job(_request: septa.Message) -> bytes:
+    return b'{"Ok":1}'
+
 
 async def answer_on_topic(topic: septa.Topic) -> None:
     async for message in topic:
@@ -61,9 +77,11 @@ async def main(key_file: str, ip: str, port: str, stop_at: str | None = None) ->
     node = septa.Node(
         key=septa.load_or_create_key(key_file),
         listen=[address, f"{address}/ws"],
-        serve={"/echo/1": peer.echo, "/echo": peer.echo},
+        serve={"/echo/1": peer.echo, "/echo": peer.echo, "/example/jobs/run/1": peer.run_job},
         serve_relay=True,
     )
+    node.requests("/add/1").serve(peer.add)
+    node.requests("/example/jobs/estimate/1").serve(estimate_job)
     topic = node.subscribe("septa-chat")
     channel = node.channel("chat")
     async with node:

@@ -5,10 +5,13 @@ import signal
 from dataclasses import dataclass, field
 
 from .building import BUILDERS, WORK, run
-from .releases import FOURTH, SECOND, THIRD
+from .releases import FIFTH, FOURTH, SECOND, THIRD
 
 # The errors that name the true cause, for a peer that was killed and for a silent one.
-LOST = "connection lost|connection closed during the ping|^ConnectionResetError"
+LOST = (
+    "connection lost|connection closed during the ping|lost before the answer"
+    "|^ConnectionResetError"
+)
 SILENT = "does not answer pings|did not answer in time|^TimeoutError"
 
 
@@ -66,13 +69,19 @@ C_PAGES = {
     SECOND: "docs/c.md",
     THIRD: "docs/embedding/c.md",
     FOURTH: "docs/embedding/c.md",
+    FIFTH: "docs/embedding/c.md",
 }
 PYTHON_PAGES = {
     SECOND: "docs/python.md",
     THIRD: "docs/embedding/python.md",
     FOURTH: "docs/embedding/python.md",
+    FIFTH: "docs/embedding/python.md",
 }
-C_HEADERS = {THIRD: ["capi/examples/loop.h"], FOURTH: ["capi/examples/common.h"]}
+C_HEADERS = {
+    THIRD: ["capi/examples/loop.h"],
+    FOURTH: ["capi/examples/common.h"],
+    FIFTH: ["capi/examples/common.h"],
+}
 
 # No program of the first release takes the address of a peer.
 PROGRAMS = [
@@ -87,15 +96,15 @@ PROGRAMS = [
     ),
     Program(
         "own_socket.c",
-        {FOURTH: "capi/examples/own_socket.c"},
+        dict.fromkeys([FOURTH, FIFTH], "capi/examples/own_socket.c"),
         client("^hello$"),
         stop_at="stream",
-        has_one_socket=(FOURTH,),
+        has_one_socket=(FOURTH, FIFTH),
         is_short=True,
     ),
     Program(
         "echo.c",
-        dict.fromkeys([SECOND, THIRD, FOURTH], "capi/examples/echo.c"),
+        dict.fromkeys([SECOND, THIRD, FOURTH, FIFTH], "capi/examples/echo.c"),
         client("^echoed 100 bytes"),
         stop_at="stream",
         includes=C_HEADERS,
@@ -104,18 +113,25 @@ PROGRAMS = [
     ),
     Program(
         "uv_ping.c",
-        {FOURTH: "capi/examples/uv_ping.c"},
+        dict.fromkeys([FOURTH, FIFTH], "capi/examples/uv_ping.c"),
         client("^pong 3"),
         stop_at="opened",
         includes=C_HEADERS,
     ),
     Program(
         "chat.c",
-        dict.fromkeys([THIRD, FOURTH], "capi/examples/chat.c"),
+        dict.fromkeys([THIRD, FOURTH, FIFTH], "capi/examples/chat.c"),
         chat("may not have arrived"),
         stop_at=None,
         includes=C_HEADERS,
         arguments=("ADDRESS", "ADDRESS"),
+    ),
+    Program(
+        "add.c",
+        {FIFTH: "capi/examples/add.c"},
+        client(r"^2 \+ 3 = 5$"),
+        stop_at="request",
+        includes=C_HEADERS,
     ),
     Program(
         "client.py",
@@ -132,26 +148,32 @@ PROGRAMS = [
         client(r"^[\d.]+ ms$"),
         stop_at="opened",
         marker="septa.Host()",
-        has_one_socket=(SECOND, THIRD, FOURTH),
+        has_one_socket=(SECOND, THIRD, FOURTH, FIFTH),
         is_short=True,
     ),
     Program(
         "echo.py",
-        dict.fromkeys([SECOND, THIRD, FOURTH], "python/examples/echo.py"),
+        dict.fromkeys([SECOND, THIRD, FOURTH, FIFTH], "python/examples/echo.py"),
         client("^echoed 100 bytes") | {"interrupt": Outcome("", 130)},
         stop_at="stream",
         arguments=("dial", "ADDRESS"),
     ),
     Program(
         "chat.py",
-        dict.fromkeys([THIRD, FOURTH], "python/examples/chat.py"),
+        dict.fromkeys([THIRD, FOURTH, FIFTH], "python/examples/chat.py"),
         chat("may not have arrived"),
         stop_at=None,
         arguments=("ADDRESS", "ADDRESS"),
     ),
     Program(
+        "jobs.py",
+        {FIFTH: "python/examples/jobs.py"},
+        client("^100 %$"),
+        stop_at="stream",
+    ),
+    Program(
         "host.rs",
-        {FOURTH: "docs/embedding/host.md"},
+        dict.fromkeys([FOURTH, FIFTH], "docs/embedding/host.md"),
         {
             "pause": Outcome(r": Ok\(", None, forbidden="^Closed.*was_open: true"),
             "restart": Outcome(r": Ok\(", None),
@@ -170,14 +192,14 @@ PROGRAMS = [
     ),
     Program(
         "chat.rs",
-        {FOURTH: "examples/chat/src/main.rs"},
+        dict.fromkeys([FOURTH, FIFTH], "examples/chat/src/main.rs"),
         chat(r"^\(0 heard it\)\n\Z"),
         stop_at=None,
-        includes={FOURTH: ["examples/chat/src/lib.rs"]},
+        includes={it: ["examples/chat/src/lib.rs"] for it in (FOURTH, FIFTH)},
     ),
     Program(
         "mio_chat.rs",
-        dict.fromkeys([THIRD, FOURTH], "examples/chat/examples/mio_chat.rs"),
+        dict.fromkeys([THIRD, FOURTH, FIFTH], "examples/chat/examples/mio_chat.rs"),
         # It prints no losses.
         chat(""),
         stop_at=None,
@@ -191,7 +213,7 @@ PROGRAMS = [
     ),
     Program(
         "readme.mjs",
-        dict.fromkeys([THIRD, FOURTH], "web/README.md"),
+        dict.fromkeys([THIRD, FOURTH, FIFTH], "web/README.md"),
         client("^hello$"),
         stop_at="stream",
         marker="createNode()",

@@ -25,7 +25,13 @@ class Process:
         self.log = log
         with log.open("w") as file:
             self.child = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=file, stderr=file, bufsize=0
+                command,
+                # A program can create files, such as its key.
+                cwd=log.parent,
+                stdin=subprocess.PIPE,
+                stdout=file,
+                stderr=file,
+                bufsize=0,
             )
         stack.enter_context(self.child)
         stack.callback(self.child.kill)
