@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from .listing import Listing
 
 # A row of the table in the comment of `septa_set`.
-SETTING = re.compile(r"^ \*   ([a-z_]+) +\d+ ", re.MULTILINE)
+SETTING = re.compile(r"^ \*   ([a-z_]+) +(?:\d+|unset) ", re.MULTILINE)
 TYPE_WORDS = "char|short|int|long|unsigned|float|double|void"
 
 

@@ -11,7 +11,7 @@ from . import header, hidden, nameable, npm, program, rust, self_test, semver
 from .listing import Listing, breaks
 from .package import Package
 
-RELEASE = "6db5465c"
+RELEASE = "b887abe3"
 
 ROOT = Path(__file__).resolve().parents[2]
 LISTINGS = ROOT / ".ci/api_listings"

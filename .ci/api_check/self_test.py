@@ -112,6 +112,7 @@ enum { S_OK = 0, S_FIRST, S_SECOND };
 typedef struct s_event { int kind; char text[S_SIZE]; } s_event;
 /* Settings:
  *   max_dials  64  at once
+ *   several    unset  sockets
  */
 int s_open(const char *name, unsigned int);
 void s_free(void);
@@ -122,6 +123,7 @@ HEADER_BREAKS = [
     ("S_FIRST,", "S_FIRST, S_NEW,", "S_SECOND = 2"),
     ("[S_SIZE];", "[S_SIZE]; int more;", "s_event"),
     ("max_dials", "dials", "max_dials"),
+    ("several", "many", "setting several"),
     ("unsigned int", "unsigned long", "s_open"),
     ("void s_free(void);", "", "s_free"),
 ]

@@ -32,7 +32,7 @@ pub(crate) const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" }
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_septa");
 
 /// The releases that have clusters, packages and `send`.
-pub(crate) const RELEASES: [&str; 3] = ["50724da2", "f49c62b8", "6db5465c"];
+pub(crate) const RELEASES: [&str; 4] = ["50724da2", "f49c62b8", "6db5465c", "b887abe3"];
 
 /// Returns the program of a release, which `.ci/build-release` has built in the folder `SEPTA_RELEASES`.
 pub(crate) fn released_program(commit: &str) -> String {
