@@ -8,9 +8,12 @@ use septa_sim::{
     plan::{Fault, FaultKind, PathFault, Plan},
 };
 
-#[cfg(unix)]
-use crate::support::node::Node;
 use crate::support::{Folder, Listen, septa, stderr, stdout};
+#[cfg(unix)]
+use crate::support::{
+    command,
+    node::{Node, eventually, refused},
+};
 
 pub(crate) const PEER: &str = "12D3KooWS9CAKX1qgCnzpVBPUkLxbqXaHNvADV3BLJn68kNuToVe";
 pub(crate) const CLUSTER_KEY: &str = "449415588c21780b8016dab8fe719afb0e97ba5b1866bf5df730c4b328cdec63";
@@ -203,6 +206,56 @@ fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
 
     let output = septa(&["sim", "--plan", &file]);
     assert!(output.status.success(), "{output:?}");
+}
+
+/// `examples/zoo/tests/points.rs` has the sample that names its hosts.
+#[test]
+fn a_plan_with_the_faults_of_b887abe3_is_read_whole_and_played() {
+    let file = sample("plan-1-b887abe3.plan");
+    let text = fs::read_to_string(&file).unwrap();
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.to_string(), text);
+
+    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    assert!(
+        matches!(
+            faults[..],
+            [
+                Fault::Kill { host: NonZeroU32::MIN, .. },
+                Fault::Terminate { host: NonZeroU32::MIN, .. },
+                Fault::Aimed { kind: FaultKind::Kill, after: 4, points: None, .. },
+                Fault::Aimed { kind: FaultKind::Terminate, after: 5, points: Some(_), .. },
+            ]
+        ),
+        "{faults:?}"
+    );
+
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// A node refuses to start if it does not know a line of its settings.
+#[cfg(unix)]
+#[test]
+fn the_settings_of_b887abe3_are_read_whole_and_applied() {
+    let file = sample("settings-1-b887abe3.toml");
+    let folder = Folder::for_sockets("settings-1");
+    let node = Node::start(&folder, "a", &["--config", &file]);
+    assert!(node.after("QUIC ").contains("/quic-v1"));
+    assert_eq!(node.ask(&["members"])["members"][0]["meta"]["role"], "web");
+
+    // A report has only the limits that are nearly reached.
+    let _client = Listen::start(&["--listen", "127.0.0.1:0", "--peer", &node.address]);
+    for limit in ["max_inbound", "book.max_peers"] {
+        let full = serde_json::json!({ "limit": limit, "used": 1, "max": 1 });
+        eventually(limit, || {
+            let report = node.ask(&["inspect", "--interval", "1ms"]);
+            if report["limits"].as_array().unwrap().contains(&full) { Ok(()) } else { Err(report) }
+        });
+    }
+
+    let output = refused(&mut command(&["node", "--config", &file, "--max-inbound", "3"]));
+    assert!(stderr(&output).contains("3 exceeds --max-connections 2"), "{output:?}");
 }
 
 #[cfg(feature = "ssh")]

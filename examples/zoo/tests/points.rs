@@ -114,6 +114,25 @@ fn a_stored_plan_with_named_points_and_unhealed_faults_is_read_whole_and_played(
     assert_eq!(outcome.fired[&FaultKind::FailPoint], 3);
 }
 
+/// The release b887abe3 has written the sample, which never changes.
+#[test]
+fn a_stored_plan_with_named_hosts_is_read_whole_and_played() {
+    let names = ["bank", "branch \"no.  2\"", "shop-1", "judge"];
+    let text = include_str!("plan-1-names.plan");
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.to_string(), text);
+
+    let numbered = plan.with_numbers(&names).unwrap();
+    let faults = Vec::from_iter(numbered.faults.iter().map(|timed| timed.fault.to_string()));
+    assert_eq!(faults, ["stall 1>2", "partition 2-3", "split 1,3|2", "reset 1-3 after=100", "kill 2", "terminate 3"]);
+
+    let test = Test::new().host(names[0], wait).host(names[1], wait).host(names[2], wait).observer(names[3], wait);
+    let outcome = play(&test, &plan);
+    assert_eq!(outcome.result, Ok(()));
+    assert_eq!(outcome.fired[&FaultKind::Kill], 1);
+    assert_eq!(outcome.fired[&FaultKind::Terminate], 1);
+}
+
 #[test]
 fn a_crash_is_aimed_at_a_rare_point_beside_a_frequent_one() {
     let test = Test::new().observer("judge", wait).host("bank", |cx| async move {
