@@ -13,6 +13,8 @@ WORK = TARGET / "released-faults"
 PYTHON = TARGET / "python/venv/bin/python"
 C_LIBRARIES = TARGET / "c/prefix/lib"
 RUSTC_OPTIONS = TARGET / "released/options"
+PROGRAM = Path(os.environ.get("SEPTA_PROGRAM", TARGET / "debug/septa")).resolve()
+WEB = ROOT / "web"
 
 
 def run(*command: str | Path, **variables: str) -> str:
@@ -26,7 +28,7 @@ def run(*command: str | Path, **variables: str) -> str:
         text=True,
     )
     if done.returncode != 0:
-        sys.exit(f"error: {shlex.join(map(str, command))}\n{done.stderr}")
+        sys.exit(f"error: {shlex.join(map(str, command))}\n{done.stdout}{done.stderr}")
     return done.stdout
 
 
@@ -62,7 +64,7 @@ def build_rust(source: Path) -> list[str]:
 def build_javascript(source: Path) -> list[str]:
     modules = source.with_name("node_modules")
     modules.mkdir()
-    (modules / "septa").symlink_to(ROOT / "web")
+    (modules / "septa").symlink_to(WEB)
 
     # The README names a fixed address, which cases that run at once cannot share.
     text = source.read_text()
@@ -72,9 +74,17 @@ def build_javascript(source: Path) -> list[str]:
     return ["node", *options, str(source)]
 
 
+def build_shell(source: Path) -> list[str]:
+    if not PROGRAM.is_file():
+        sys.exit(f"error: {PROGRAM} is missing; run .ci/run released")
+    source.with_name("septa").symlink_to(PROGRAM)
+    return ["env", f"PATH={source.parent}:{os.environ['PATH']}", "bash", str(source)]
+
+
 BUILDERS: dict[str, Callable[[Path], list[str]]] = {
     ".c": build_c,
     ".py": lambda source: [str(PYTHON), "-u", str(source)],
     ".rs": build_rust,
     ".mjs": build_javascript,
+    ".sh": build_shell,
 }

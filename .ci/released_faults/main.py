@@ -7,10 +7,11 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from . import faults, promises
 from .building import PYTHON, WORK
-from .documented import PROGRAMS, build
-from .faults import Case, play
-from .process import Failure
+from .documented import PROGRAMS, Program
+from .process import Case, Failure
+from .promises import PROMISES, Promise
 
 
 def passes(case: Case, number: int) -> bool:
@@ -19,14 +20,22 @@ def passes(case: Case, number: int) -> bool:
     began = time.monotonic()
     try:
         # On an IP of its own, no other case can take the port of a peer that restarts.
-        play(case, f"127.0.1.{number + 1}")
+        case.play(f"127.0.1.{number + 1}")
     except Failure as failure:
         logs = sorted(case.folder.glob("*.log"))
         texts = [f"--- {log}\n{log.read_text(errors='replace')}" for log in logs]
-        print(f"FAILED  {case}: {failure}\n{''.join(texts)}\n", end="", flush=True)
+        print(f"FAILED  {case.name}: {failure}\n{''.join(texts)}\n", end="", flush=True)
         return False
-    print(f"ok      {case} ({time.monotonic() - began:.0f} s)\n", end="", flush=True)
+    print(
+        f"ok      {case.name} ({time.monotonic() - began:.0f} s)\n", end="", flush=True
+    )
     return True
+
+
+def is_chosen(program: Program | Promise, options: argparse.Namespace) -> bool:
+    if options.names:
+        return program.name in options.names
+    return program.is_short or options.full
 
 
 def main(description: str) -> None:
@@ -37,29 +46,22 @@ def main(description: str) -> None:
     parser.add_argument("names", nargs="*", help="run only these, such as hello.c")
     options = parser.parse_args()
 
-    known = {program.name: program for program in PROGRAMS}
-    if unknown := set(options.names) - set(known):
-        parser.error(f"no program is called {min(unknown)}: {', '.join(known)}")
-    chosen = [known[name] for name in options.names]
-    chosen = chosen or [it for it in PROGRAMS if it.is_short or options.full]
+    known = {it.name for it in PROGRAMS} | {it.name for it in PROMISES}
+    if unknown := set(options.names) - known:
+        parser.error(f"no program is called {min(unknown)}: {', '.join(sorted(known))}")
+    promises.check_table()
     if not PYTHON.exists():
         sys.exit(f"error: {PYTHON} is missing; run python/check --install")
 
     # A job in the background ignores SIGINT, which the programs would inherit.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     shutil.rmtree(WORK, ignore_errors=True)
-    cases = [
-        Case(program, release, command, fault)
-        for program in chosen
-        for release, command in build(program).items()
-        for fault in program.outcomes
-    ]
-    # These take longest.
-    cases.sort(key=lambda case: case.fault != "vanish")
+    cases = promises.cases([it for it in PROMISES if is_chosen(it, options)])
+    cases += faults.cases([it for it in PROGRAMS if is_chosen(it, options)])
 
     with ThreadPoolExecutor(len(cases)) as threads:
         results = list(threads.map(passes, cases, range(len(cases))))
-    failed = [str(case) for case, has_passed in zip(cases, results) if not has_passed]
+    failed = [case.name for case, has_passed in zip(cases, results) if not has_passed]
     if failed:
         sys.exit(f"error: released programs are broken: {'; '.join(failed)}")
-    print(f"{len(cases)} runs of released programs against a failing peer have passed")
+    print(f"{len(cases)} runs of released programs have passed")

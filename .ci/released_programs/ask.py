@@ -1,0 +1,29 @@
+"""Sends each line of input as a request to a server, which it keeps with `--keep`. Written for f49c62b8."""
+
+import asyncio
+import sys
+
+import septa
+
+
+async def ask(node: septa.Node, server: str, line: str) -> str:
+    try:
+        response = await node.requests("name").request(server, line.encode(), timeout=20)
+    except septa.DialError:
+        return "not connected"
+    except septa.RequestTimeoutError:
+        return "timed out"
+    return response.decode()
+
+
+async def main(server: str) -> None:
+    async with septa.Node(listen=None) as node:
+        if "--keep" in sys.argv:
+            node.keep(server)
+
+        print("ready")
+        while line := (await asyncio.to_thread(sys.stdin.readline)).strip():
+            print(f"{line}: {await ask(node, server, line)}")
+
+
+asyncio.run(main(sys.argv[1]))
