@@ -42,11 +42,17 @@ class Promise:
 
 # The longest come first, so that they start first.
 PROMISES = [
+    Promise("no_timeout.py", scenes.gives_up_without_timeout, since(THIRD, FOURTH)),
     Promise("ask.c", scenes.waits_for_kept_server, since(FIFTH)),
     Promise("ask.mjs", scenes.waits_for_kept_server, since(FIFTH)),
     Promise("ask.py", scenes.waits_for_kept_server, since(FIFTH)),
     Promise("ask.rs", scenes.waits_for_kept_server, since(FIFTH)),
     # Falling back.
+    Promise("fall_back_request.mjs", scenes.skips_stopped_server, since(THIRD, FOURTH)),
+    Promise("fall_back_request.py", scenes.skips_stopped_server, since(THIRD, FOURTH)),
+    Promise("fall_back_open.mjs", scenes.skips_stopped_server, since(THIRD, FOURTH)),
+    Promise("fall_back_open.py", scenes.skips_stopped_server, since(SECOND, FOURTH)),
+    Promise("fall_back_open.rs", scenes.skips_stopped_server, (FOURTH,)),
     Promise("fall_back_connect.c", scenes.skips_stopped_server, since(SECOND)),
     Promise("fall_back_connect.rs", scenes.skips_stopped_server, since(FIRST)),
     Promise("fall_back.sh", scenes.skips_stopped_server, since(FIRST)),
@@ -63,6 +69,7 @@ PROMISES = [
     Promise("ask.py", scenes.gives_up_on_slow_handler, since(THIRD)),
     Promise("ask.rs", scenes.gives_up_on_slow_handler, since(FIRST)),
     Promise("give_up.sh", scenes.gives_up_on_paused_server, since(FIRST)),
+    Promise("report.py", scenes.fails_without_collector, since(THIRD, FOURTH)),
     # Waiting for a restart.
     Promise("ask.c", scenes.waits_for_restart, since(FIFTH)),
     Promise("ask.mjs", scenes.waits_for_restart, since(FIFTH)),
@@ -70,6 +77,8 @@ PROMISES = [
     Promise("ask.rs", scenes.waits_for_restart, since(FIFTH)),
     Promise("send.py", scenes.queues_for_kept_collector, since(FIFTH)),
     # Closing under work.
+    Promise("close_in_handler.mjs", scenes.closes_during_request, since(THIRD, FOURTH)),
+    Promise("close_long_poll.mjs", scenes.closes_during_request, since(THIRD, FOURTH)),
     Promise("close_long_poll.py", scenes.closes_during_request, since(THIRD)),
     Promise("close_long_poll.rs", scenes.closes_during_request, since(FIRST)),
     Promise("close_stream.c", scenes.closes_during_stream, since(SECOND)),

@@ -18,6 +18,8 @@ from .process import DEADLINE, STARTING, Failure, Peer, Process
 AT_ONCE = 6
 # The programs pass this timeout with their requests.
 TIMEOUT = 20
+# That of requests in Python and JavaScript.
+DEFAULT_TIMEOUT = 30
 # It exceeds the 2 s after which a close gives up on a stream that carries nothing.
 DELAY = 3
 
@@ -139,6 +141,18 @@ def gives_up_on_paused_server(stage: Stage) -> None:
     program.expect("^gave up with code 1$", within=2 + AT_ONCE)
 
 
+def gives_up_without_timeout(stage: Stage) -> None:
+    """A request without a timeout does not wait for ever for a server that has stopped."""
+    server = stage.server("first")
+    program = stage.program(server)
+    ask(program, "a", "first")
+
+    stop(server)
+    ask(program, "b", "not connected", within=DEFAULT_TIMEOUT + AT_ONCE)
+    ask(program, "c", "not connected")
+    check_exit(program, 0)
+
+
 def gives_up_on_kept_server(stage: Stage) -> None:
     """A request waits for a kept server until its timeout, and says that it was not sent."""
     server = stage.server("first")
@@ -171,6 +185,16 @@ def waits_for_restart(stage: Stage) -> None:
     stop(server)
     ask_through_restart(program, server)
     check_exit(program, 0)
+
+
+def fails_without_collector(stage: Stage) -> None:
+    """A program whose message never left does not end as a success."""
+    collector = stage.server("first")
+    collector.kill()
+
+    program = stage.program(collector)
+    check_exit(program, 1, within=DEFAULT_TIMEOUT)
+    program.expect("^not connected$")
 
 
 def queues_for_kept_collector(stage: Stage) -> None:
