@@ -30,7 +30,8 @@ test('a deadline hands the untaken messages back, and a closed receiver still ha
   assert.deepEqual(returned, { peer: peerId, data: new Uint8Array([7]), isInDoubt: true })
 
   const left = await far.evaluate(async (node) => {
-    await node.close()
+    // The sender's deadline can cut the connection before the echo is confirmed, which this close would report.
+    await tools.failure(() => node.close())
     const numbers = []
     for await (const { data } of node.channel('chat')) numbers.push(data[0])
     return numbers
