@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 321
+EXPECTED = 326
 
 COMMENT_OR_LITERAL = re.compile(
     r"""
