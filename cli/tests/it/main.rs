@@ -18,6 +18,7 @@ mod deploy;
 mod dht;
 mod ending;
 mod formats;
+mod go_libp2p;
 #[cfg(unix)]
 mod inspect;
 mod keeping;
