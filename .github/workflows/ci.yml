@@ -4,7 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
-  # These two run the long stages as well.
+  # These two run the long groups as well.
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
@@ -17,8 +17,8 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # The script names its stages, so a new one needs no change here.
-  stages:
+  # The script names its groups, so a new one needs no change here.
+  groups:
     runs-on: ubuntu-latest
     timeout-minutes: 5
     outputs:
@@ -27,52 +27,57 @@ jobs:
       - uses: actions/checkout@v6
       - id: list
         env:
-          FULL: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}
+          FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
         shell: bash
         run: |
-          names=$(.ci/run ${FULL:+"$FULL"} --list | jq --raw-input . | jq --slurp --compact-output .)
+          names='["gate"]'
+          if [[ $FULL == true ]]; then
+            names=$(.ci/run --list | jq --raw-input --null-input --compact-output '[inputs | split(":")[0]]')
+          fi
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
-  stage:
-    needs: stages
-    name: ${{ matrix.stage }}
+  group:
+    needs: groups
+    name: ${{ matrix.group }}
     runs-on: ubuntu-latest
-    # The stage `large` can take over an hour on two cores. GitHub ends any job after 360 minutes.
-    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 180 || 90 }}
+    # Machines with two cores differ by a factor of three.
+    timeout-minutes: ${{ matrix.group == 'gate' && 90 || 180 }}
     strategy:
       fail-fast: false
       matrix:
-        stage: ${{ fromJSON(needs.stages.outputs.names) }}
+        group: ${{ fromJSON(needs.groups.outputs.names) }}
     steps:
       - uses: actions/checkout@v6
         with:
-          # Several stages build earlier commits, or install from this clone.
+          # Several steps build earlier commits, or install from this clone.
           fetch-depth: 0
-      - if: contains(fromJSON('["delays", "firmware", "interop", "punching"]'), matrix.stage)
+      - if: contains(fromJSON('["gate", "peers", "toolchains"]'), matrix.group)
         uses: actions/setup-go@v6
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/*.sum
-      - if: contains(fromJSON('["all-released-faults", "api", "delays", "interop", "punching", "semver", "web", "web-lint"]'), matrix.stage)
+      - if: contains(fromJSON('["gate", "peers", "releases", "toolchains"]'), matrix.group)
         uses: actions/setup-node@v6
         with:
           node-version: 22
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      # For cargo-c, Kubo, linters, other Rust toolchains, and the oldest and newest CPython.
+      # For cargo-c, nextest, Kubo, linters, other Rust toolchains, and the oldest and newest CPython.
       - uses: mamba-org/setup-micromamba@v3
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: rustfmt, clippy
-      - uses: Swatinem/rust-cache@v2.9.1
+      # The gate's budget counts only the units that it compiles, so a cache would hide their growth.
+      - if: matrix.group != 'gate'
+        uses: Swatinem/rust-cache@v2.9.1
         with:
-          key: ${{ matrix.stage }}
+          key: ${{ matrix.group }}
       # Ubuntu 24.04 forbids the user namespaces in which tests make networks of their own.
       - run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run "$STAGE"
+      - run: .ci/run "$GROUP"
         env:
-          STAGE: ${{ matrix.stage }}
+          GROUP: ${{ matrix.group }}
 
   fuzz:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

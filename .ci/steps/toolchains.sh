@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# The group `toolchains`: other compilers, interpreters and targets.
+
+msrv() {
+    .ci/msrv
+}
+
+no_std() {
+    local manifest=core/tests/no_std/Cargo.toml
+    lint --manifest-path "$manifest"
+    cargo run --quiet --locked --manifest-path "$manifest"
+    cargo run --quiet --locked --manifest-path "$manifest" --features keys,serde,tracing
+    echo 'septa and the pure crates link and run without std'
+}
+
+platforms() {
+    .ci/platforms
+}
+
+newest_python() {
+    unoptimised python/check --newest
+}
+
+web() {
+    build_programs
+    SEPTA_PROGRAM=$CARGO_TARGET_DIR/debug/septa web/check
+}
+
+firmware() {
+    build_programs
+    SEPTA_PROGRAM=$CARGO_TARGET_DIR/debug/septa examples/firmware/check
+}
