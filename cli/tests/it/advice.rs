@@ -276,7 +276,7 @@ fn a_listener_serves_perf_with_the_recommended_option() {
     assert!(perf(&Listen::start(&[&option])).status.success());
 }
 
-/// The stage `ssh` runs this.
+/// The step `ssh` runs this.
 mod with_openssh {
     use super::User;
 

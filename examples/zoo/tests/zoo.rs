@@ -54,7 +54,7 @@ macro_rules! test_each {
             }
 
             #[test]
-            #[ignore = "slow; the stage `simulate` of .ci/run runs it"]
+            #[ignore = "slow; the step `simulate` of .ci/run runs it"]
             fn the_twin_passes_200_seeds() {
                 exhibit(stringify!($app)).fixed.check(0..200);
             }

@@ -25,7 +25,7 @@ mod suite;
 mod udp;
 mod websocket;
 
-/// Whether sweeps have their long form, as in the stage `sweeps` of `.ci/run`.
+/// Whether sweeps have their long form, as in the step `sweeps` of `.ci/run`.
 fn is_full() -> bool {
     std::env::var("SEPTA_SWARM").is_ok_and(|size| size == "full")
 }

@@ -1,4 +1,4 @@
-//! The files of `deploy/`, and the Dockerfile. The stage `prometheus` of `.ci/run` runs the ignored tests.
+//! The files of `deploy/`, and the Dockerfile. The step `prometheus` of `.ci/run` runs the ignored tests.
 #![allow(clippy::disallowed_methods, reason = "these tests wait for processes, and serve pages from threads")]
 
 mod kubernetes;

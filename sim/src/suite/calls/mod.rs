@@ -3,7 +3,7 @@
 //!
 //! The nodes have default settings. On the sound network, every call must succeed. Under the faults, shutdowns get too
 //! little time, and must report the requests that they cut off. No call is handled twice, and none that failed as not
-//! handled is ever handled. The stage `sweeps` plays 1,000 seeds.
+//! handled is ever handled. The step `sweeps` plays 1,000 seeds.
 
 mod applications;
 mod ledger;

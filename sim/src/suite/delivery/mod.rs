@@ -5,7 +5,7 @@
 //! channels live and `keep` lasts. A shutdown must end by its deadline. Lines and readers can be slow, but disks have
 //! no faults.
 //!
-//! `SEPTA_SWARM=full cargo test -p septa-sim --test it suite::delivery` plays 1,000 seeds, as the stage `sweeps` does.
+//! `SEPTA_SWARM=full cargo test -p septa-sim --test it suite::delivery` plays 1,000 seeds, as the step `sweeps` does.
 
 mod application;
 mod habits;
