@@ -83,7 +83,8 @@ readme_program() {
 scripts() {
     local shell python tools=$CARGO_TARGET_DIR/tools/linters
     mapfile -t shell < <(git grep -lE '^#(!/usr/bin/env bash|!/bin/sh| shellcheck shell=)' ':!*.rs' ':!*.md')
-    python=(.ci/{api,layers,links,released-faults,site} .ci/api_check/*.py benches/send interop/lab/slow_wire.py examples/firmware/lab/{lab,demo}.py)
+    python=(.ci/{api,layers,links,released-faults,site} .ci/{api_check,released_faults}/*.py benches/send
+        interop/lab/slow_wire.py examples/firmware/lab/{lab,demo}.py)
     command -v shellcheck >/dev/null || install_package shellcheck
     shellcheck --external-sources "${shell[@]}"
     [[ -x $tools/bin/pip ]] || python3 -m venv "$tools"
@@ -212,7 +213,7 @@ step_python() {
     unoptimised python/check --oldest
 }
 
-# The programs in the manuals of all releases keep their promises when their peer pauses, restarts or vanishes.
+# Programs of all releases keep their promises when their peer pauses, restarts or vanishes, and when they close.
 released_faults() {
     finish_ahead bindings
     build_bindings

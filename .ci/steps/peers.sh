@@ -68,7 +68,9 @@ interop_cargo() {
 
 # The peers in JavaScript and Python are linted if their tools are installed. The step `go` lints the one in Go.
 lint_peers() {
-    local peers=interop/target/peers septa_users=(.ci/faulty_peer.py benches/bindings interop/tests/peers/{close_early,bindings/jobs,bindings/refused}.py)
+    local peers=interop/target/peers
+    local septa_users=(.ci/{faulty_peer.py,released_programs} benches/bindings
+        interop/tests/peers/{close_early,bindings/jobs,bindings/refused}.py)
     if [[ -d interop/js/node_modules ]]; then
         interop/js/node_modules/.bin/tsc -p interop/js
         interop/js/node_modules/.bin/tsc -p interop/js2
