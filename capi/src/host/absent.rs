@@ -78,8 +78,8 @@ impl Host {
     pub fn losses_to_absent_peers(&mut self) -> Result<Option<String>> {
         let losses = &self.running()?.absent.losses;
         let mut parts = Vec::new();
-        for ((peer, _), Loss { messages, reason }) in losses.iter().take(MAX_DESCRIBED) {
-            parts.push(format!("cannot connect to {peer}: {reason}; messages that were given up: {messages}"));
+        for Loss { messages, reason } in losses.values().take(MAX_DESCRIBED) {
+            parts.push(format!("{reason}; messages that were given up: {messages}"));
         }
         if losses.len() > MAX_DESCRIBED {
             parts.push(format!("and those of {} more queues", losses.len() - MAX_DESCRIBED));
@@ -171,11 +171,18 @@ impl Running {
             (cause, Some(_)) if is_unreached(cause) || !report.is_in_doubt => Some(cause.to_string()),
             // A peer that denies this node looks connected until the denial arrives.
             (cause, None) if is_denied => Some(cause.to_string()),
+            // So does one that has stopped, until this node reads its sockets.
+            (cause, None) if is_unreached(cause) && !report.is_in_doubt && self.is_kept(&peer) => {
+                let failure = self.absent.failures.get(&peer);
+                Some(failure.map_or_else(|| cause.to_string(), |failure| failure.reason.clone()))
+            }
             _ => None,
         };
         let losses = &mut self.absent.losses;
         if let Some(reason) = reason.filter(|_| losses.len() < MAX_LOSSES || losses.contains_key(&queue)) {
             let earlier = losses.get(&queue).map_or(0, |loss| loss.messages);
+            let action = if is_unreached(report.cause) { "connect" } else { "deliver" };
+            let reason = format!("cannot {action} to {peer}: {reason}");
             losses.insert(queue, Loss { messages: earlier.saturating_add(report.messages), reason });
         }
         self.forget_if_empty(queue);

@@ -105,7 +105,23 @@ fn a_peer_that_has_taken_the_messages_of_its_absence_counts_as_any_other() {
 fn messages_count_if_their_peer_returns_and_never_accepts_them() {
     let (mut pair, _) = queued();
     answer_next_dial(&mut pair, 0);
-    assert!(losses_after_shutdown(&mut pair).unwrap().contains("no such channel"));
+    let losses = losses_after_shutdown(&mut pair).unwrap();
+    assert!(losses.starts_with("cannot deliver to") && losses.contains("no such channel"), "{losses}");
+}
+
+#[test]
+fn messages_count_if_their_kept_peer_had_left_unnoticed() {
+    for is_kept in [false, true] {
+        let mut pair = Pair::joined(&[]);
+        let channel = pair.a.host.channel(0, "chat").unwrap();
+        if is_kept {
+            pair.a.host.keep(0, &pair.address()).unwrap();
+        }
+        pair.a.host.send(0, channel, &pair.b.id, b"1").unwrap();
+        pair.a.host.failed(0, pair.a.socket, &io::Error::other("no cable")).unwrap();
+        pair.settle();
+        assert_eq!(losses_after_shutdown(&mut pair).is_some(), is_kept);
+    }
 }
 
 #[test]
