@@ -336,6 +336,9 @@ impl From<RequestError> for Error {
 impl From<OpenFailure> for Error {
     fn from(failure: OpenFailure) -> Self {
         match failure.cause {
+            Cause::Refused(reason @ RefuseReason::Reset(codes::stream::NOT_HANDLED)) => {
+                Self { call: FailedCall { is_unhandled: true, ..FailedCall::default() }, ..reason.into() }
+            }
             Cause::Refused(reason) => reason.into(),
             Cause::Lost(_) => ErrorKind::Lost.because(failure),
             Cause::Closed => ErrorKind::Ended.because(failure),

@@ -319,7 +319,8 @@ impl Node {
     /// Returns what decides whether calls wait for a peer that is away.
     #[doc(hidden)]
     pub fn standing(&self, id: &PeerId) -> Standing {
-        self.book.standing(id)
+        let is_dialed = self.peers.get(id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
+        Standing { is_dialed, ..self.book.standing(id) }
     }
 
     /// Notes that a call has waited for a peer in vain. That holds until the peer next connects.

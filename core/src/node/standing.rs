@@ -10,4 +10,6 @@ pub struct Standing {
     pub(crate) is_dismissed: bool,
     /// Whether a call has waited for it in vain since it last connected.
     pub(crate) is_given_up: bool,
+    /// Whether a dial is running. That of a connected peer's successor ends without an event if it fails.
+    pub(crate) is_dialed: bool,
 }

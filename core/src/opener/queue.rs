@@ -137,11 +137,14 @@ impl Queue {
         let mut ended = Vec::new();
         for call in self.waiting.values_mut() {
             let decision = self.route.waiting.decide(io.now, setback, call.id.0, &mut call.waiter, DEFAULTS);
+            if decision == Decision::GiveUp {
+                io.transport.stop_waiting_for(&peer);
+            }
             if decision != Decision::Wait {
-                Route::handle_failed_call(io, peer, setback, decision == Decision::GiveUp);
                 ended.push(call.id);
             }
         }
+        self.route.end_decisions(io, peer);
         Some((ended, cause))
     }
 

@@ -126,10 +126,10 @@ impl World {
     fn outcome(&mut self, call: Call, limit: Duration) -> Option<Result<(), &'static str>> {
         let Self { net, requests, opener, server, ended, .. } = self;
         net.run(limit, |net| {
-            if let Some(server) = *server
-                && let Some(request) = net.hosts[1][server].next_request()
+            if let (Some(server), Some(host)) = (*server, net.hosts.last_mut())
+                && let Some(request) = host[server].next_request()
             {
-                net.hosts[1][server].respond(request.id, "done").unwrap();
+                host[server].respond(request.id, "done").unwrap();
             }
             while let Some(event) = net.hosts[0].next_event(*requests) {
                 if let requests::Event::Response { id, result } = event {
@@ -283,16 +283,23 @@ fn a_request_without_a_dial_of_its_own_does_not_fail_early() {
 }
 
 #[test]
-fn a_call_that_is_told_not_to_wait_leaves_a_peer_that_is_shutting_down() {
-    for kind in KINDS {
+fn a_call_that_is_told_not_to_wait_dials_once_for_the_successor_of_a_peer_that_is_shutting_down() {
+    for (kind, has_successor) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
         let mut world = World::new(kind, Intent::Persistent);
         world.start_server();
         let server = world.server.take().unwrap();
         world.net.hosts[0][world.requests].request(world.net.now, peer(1), "long job", 6 * TIMEOUT).unwrap();
         assert!(world.net.run(TIMEOUT, |net| net.hosts[1][server].next_request().is_some()));
-
         world.net.hosts[1].shutdown_within(world.net.now, 6 * TIMEOUT);
-        world.assert_fails_at_once(Some(false));
+
+        if has_successor {
+            world.net.hosts.extend(hosts(9).hosts.pop());
+            world.net.events.push(Vec::new());
+            world.net.hosts[0].node_mut().add_peer(world.net.now, peer(1), &[addr(2)], Intent::Persistent).unwrap();
+            world.server = Some(world.net.hosts[2].run(world.net.now, requests(kind, 1)).unwrap());
+        }
+        let (outcome, took) = world.call_and_wait(Some(false));
+        assert!(outcome.is_ok() == has_successor && took < SECOND, "{kind:?}: {outcome:?} after {took:?}");
     }
 }
 

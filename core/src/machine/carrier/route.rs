@@ -70,6 +70,9 @@ impl Route {
             return None;
         }
         let is_leaving = self.obstacle.take() == Some(Obstacle::PeerLeaving) && resumed == Some(connection);
+        if is_leaving && !io.transport.standing(&peer).is_dialed {
+            self.waiting.handle_no_successor();
+        }
         if is_leaving && self.pause >= SUCCESSOR_PAUSE {
             io.transport.dial_successor(io.now, peer);
         }
@@ -99,11 +102,10 @@ impl Route {
         }
     }
 
-    /// Handles a call that ends because of `setback`. Later calls may find a successor of the peer's process then.
-    pub(crate) fn handle_failed_call(io: &mut Io<'_>, peer: PeerId, setback: Setback, has_waited: bool) {
-        if has_waited {
-            io.transport.stop_waiting_for(&peer);
-        } else if setback == Setback::Leaving {
+    /// Dials the successor of a peer that is shutting down, if a call that does not wait has yet to try that.
+    pub(crate) fn end_decisions(&mut self, io: &mut Io<'_>, peer: PeerId) {
+        if self.waiting.needs_successor {
+            self.waiting.handle_successor_dial();
             io.transport.dial_successor(io.now, peer);
         }
     }

@@ -66,6 +66,10 @@ pub(crate) struct Waiting {
     last_early_call: u64,
     /// The latest call for which a dial has failed. A later one can bring a new address, or find the peer back.
     last_failed_call: u64,
+    /// The latest call for which the successor of a peer that is shutting down was dialed.
+    last_successor_call: u64,
+    /// Whether a call fails unless such a dial succeeds.
+    pub(super) needs_successor: bool,
     /// When the next waiting call has had its time.
     pub(super) gives_up_at: Option<Instant>,
     /// Whether a decision may have changed, for another reason than the time.
@@ -88,6 +92,17 @@ impl Waiting {
         self.has_news |= failure.is_some() || standing != self.standing;
         self.standing = standing;
         self.last_call = last_call;
+    }
+
+    /// Notes that the peer's successor is dialed for the current calls.
+    pub(super) fn handle_successor_dial(&mut self) {
+        self.last_successor_call = self.last_call;
+        self.needs_successor = false;
+    }
+
+    /// Notes that no dial of the successor is running, and so that the latest has failed.
+    pub(super) fn handle_no_successor(&mut self) {
+        self.last_failed_call = self.last_failed_call.max(self.last_successor_call);
     }
 
     /// Asks for new decisions.
@@ -128,9 +143,11 @@ impl Waiting {
             None => !is_reachable || self.standing.is_kept || call <= self.last_early_call,
         };
         if !waits {
-            let has_own_failure =
-                matches!(setback, Setback::Leaving | Setback::Dismissed) || call <= self.last_failed_call;
-            return if has_own_failure { Decision::Fail } else { Decision::Wait };
+            if setback == Setback::Dismissed || call <= self.last_failed_call {
+                return Decision::Fail;
+            }
+            self.needs_successor |= setback == Setback::Leaving && call > self.last_successor_call;
+            return Decision::Wait;
         }
 
         let max_wait = if self.standing.is_kept { defaults.max_wait_if_kept } else { defaults.max_wait };

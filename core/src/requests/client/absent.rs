@@ -6,7 +6,7 @@ use core::{fmt, mem, time::Duration};
 use super::Client;
 use crate::{
     Instant, PeerId,
-    machine::{Decision, Defaults, Io, Route, Setback, Status},
+    machine::{Decision, Defaults, Io, Setback, Status},
     requests::{
         calls::{Call, Calls},
         error::RequestError,
@@ -90,11 +90,15 @@ impl Peer {
             let Some(call) = calls.open.get_mut(number) else { continue };
             let defaults = defaults_of(setup, call);
             let decision = self.route.waiting.decide(io.now, setback, number.0, &mut call.waiter, defaults);
+            if decision == Decision::GiveUp {
+                io.transport.stop_waiting_for(&id);
+            }
             if decision != Decision::Wait {
-                Route::handle_failed_call(io, id, setback, decision == Decision::GiveUp);
                 ended.push((*number, self.error_of_setback(call, setback, defaults)));
             }
         }
+        self.route.end_decisions(io, id);
+
         for (number, _) in &ended {
             self.waiting.remove(number);
         }
