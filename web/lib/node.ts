@@ -1,6 +1,6 @@
 import { unlessAborted } from './aborting.js'
 import { normalize } from './addresses.js'
-import { awaitingHandlers } from './awaiting.js'
+import { awaitingHandlers, newHandlerId, runHandler } from './awaiting.js'
 import { type Bytes, bytesOf } from './bytes.js'
 import { Channel } from './channel.js'
 import { Driver, MAX_DELAY_MS } from './driver.js'
@@ -67,6 +67,9 @@ export class Node {
   readonly #driver: Driver
   readonly #peers: Peers
   readonly #handlers = new Map<string, StreamHandler>()
+  /** The streams whose handlers are running, by the id of the run. Weak, so that a forgotten stream is still freed. */
+  readonly #handled = new Map<number, WeakRef<Stream>>()
+  readonly #forgotten = new FinalizationRegistry<number>((id) => this.#handled.delete(id))
   readonly #channels = new Map<string, Channel>()
   readonly #requests = new Map<string, Requests>()
   readonly #topics = new Map<string, Topic>()
@@ -198,6 +201,9 @@ export class Node {
    * First it refuses new requests and streams, aborts the signals of the running handlers of requests, and waits for
    * their responses. If such a handler awaits this call, its own request is refused instead.
    *
+   * With a `timeout`, it also waits for the streams that peers have opened. If a stream's handler awaits this call, its
+   * own stream is cut after the written data.
+   *
    * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
    * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
    */
@@ -220,6 +226,7 @@ export class Node {
     while (this.#hasRunningHandlers() && !this.#driver.end) {
       for (const id of awaitingHandlers()) {
         for (const requests of this.#requests.values()) requests.refuseRequestOf(id)
+        if (this.#closeDeadline !== undefined) void this.#handled.get(id)?.deref()?.cut()
       }
       await sleep(AWAIT_CHECK_MS)
     }
@@ -227,7 +234,8 @@ export class Node {
   }
 
   #hasRunningHandlers(): boolean {
-    return [...this.#requests.values()].some((requests) => requests.hasRunningHandlers)
+    const awaitsStreams = this.#closeDeadline !== undefined && this.#handled.size > 0
+    return awaitsStreams || [...this.#requests.values()].some((requests) => requests.hasRunningHandlers)
   }
 
   async #shutDown(): Promise<void> {
@@ -263,12 +271,17 @@ export class Node {
 
   #runHandler(handle: bigint, peer: string, protocol: string): void {
     const stream = new Stream(this.#driver, handle, peer, protocol)
-    Promise.resolve(stream)
-      .then(this.#handlers.get(protocol))
+    const handler = this.#handlers.get(protocol)
+    const id = newHandlerId()
+    this.#handled.set(id, new WeakRef(stream))
+    this.#forgotten.register(stream, id)
+    void Promise.resolve()
+      .then(() => runHandler(id, () => handler?.(stream)))
       .catch((error) => {
         stream.reset()
         report(protocol, error)
       })
+      .finally(() => this.#handled.delete(id))
   }
 }
 

@@ -51,6 +51,19 @@ export class Stream {
     this.#abort(code, new SeptaError('Ended', 'this program has reset the stream'))
   }
 
+  /**
+   * Resets an unfinished stream once its written data has left.
+   * @internal
+   */
+  async cut(): Promise<void> {
+    try {
+      while (this.#isWriting && this.#call('flushed') === BLOCKED) await this.#driver.wait('writable', this.#handle)
+      if (this.#isWriting) this.#abort(0, new SeptaError('Ended', 'the handler has closed its node'))
+    } catch {
+      // The stream has ended anyway.
+    }
+  }
+
   #abort(code: number, error: unknown): void {
     this.#driver.tell('reset', this.#handle, BigInt(code))
     this.#release(error)

@@ -77,6 +77,26 @@ for (const how of ['at once', 'after a pause', 'some time after the call', 'not 
   })
 }
 
+test('a close with a timeout does not wait for the stream of the handler that awaits it', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  const state = await far.evaluateHandle((node) => {
+    const closed = Promise.withResolvers()
+    node.accept('/quit', async (stream) => {
+      await stream.writable.getWriter().write('bye')
+      closed.resolve(await tools.failure(() => node.close({ timeout: 20_000 })))
+    })
+    return { closed: closed.promise }
+  })
+
+  const heard = await near.evaluate(async (node, peer) => {
+    const reader = (await node.openStream(peer, '/quit')).readable.getReader()
+    const { value = new Uint8Array() } = await reader.read()
+    return [tools.text(value), (await tools.failure(() => reader.read())).split(':')[0]]
+  }, peerId)
+  assert.deepEqual(heard, ['bye', 'Reset'])
+  assert.match(await state.evaluate(({ closed }) => closed), /^no error/)
+})
+
 test('a close fails for the messages of a kept peer that were given up long before', async () => {
   const outcome = await page.evaluate(async () => {
     const [node, absent] = [await septa.createNode(), await septa.createNode()]
