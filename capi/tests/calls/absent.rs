@@ -94,7 +94,9 @@ fn a_peer_that_has_taken_the_messages_of_its_absence_counts_as_any_other() {
     }
     pair.settle_at(now + SECOND);
 
+    // This message leaves, so its loss is only in doubt.
     pair.a.host.send(0, channel, &pair.b.id, b"3").unwrap();
+    pair.settle_at(now + SECOND);
     pair.a.host.failed(0, pair.a.socket, &io::Error::other("no cable")).unwrap();
     pair.settle();
     assert_eq!(losses_after_shutdown(&mut pair), None);
