@@ -151,6 +151,8 @@ mod seed;
 #[doc(hidden)]
 pub mod seed_options;
 pub mod services;
+#[doc(hidden)]
+pub mod shares;
 pub mod signed_envelope;
 mod stream_id;
 pub mod sync;

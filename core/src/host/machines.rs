@@ -15,7 +15,7 @@ use crate::{
     connection::codes,
     machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
     metrics::Metrics,
-    node::{Path, Stage},
+    node::{Node, Path, Stage},
     time::earlier,
 };
 
@@ -64,6 +64,7 @@ trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
+    fn drop_banned(&mut self, node: &Node);
     fn drain(&mut self);
     fn work(&self) -> Option<usize>;
     fn backlog(&self) -> usize;
@@ -92,6 +93,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         let Some(companion) = companion else { return carrier.drive(now, host) };
         // Also before the round, so that the machine does not act on an outdated view of the host.
         companion.drive(now, carrier, host) | carrier.drive(now, host) | companion.drive(now, carrier, host)
+    }
+
+    fn drop_banned(&mut self, node: &Node) {
+        self.carrier.drop_banned(node);
     }
 
     fn drain(&mut self) {
@@ -348,6 +353,7 @@ impl Host {
         let now = self.now;
         let mut has_driven = false;
         for slot in &mut machines.slots {
+            slot.carrier.drop_banned(&self.node);
             if slot.is_due || slot.carrier.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 slot.is_due = slot.carrier.drive(now, self);
                 // A round that does nothing can still have touched a connection.
@@ -364,7 +370,7 @@ impl Host {
         running: Running<M>,
         take: fn(&mut Carrier<M>) -> Option<T>,
     ) -> Option<T> {
-        let slot = self.slot_mut(running.id);
+        let slot = known(self.machines.as_mut().and_then(|machines| machines.slot_mut(running.id)));
         let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
         slot.is_due |= carrier.is_full();
 
@@ -382,13 +388,13 @@ impl Host {
     fn place_of(&self, id: MachineId) -> Option<usize> {
         self.slots_of_machines().position(|slot| slot.id == id)
     }
-
-    fn slot_mut(&mut self, id: MachineId) -> &mut Slot {
-        known(self.machines.iter_mut().flat_map(|machines| &mut machines.slots).find(|slot| slot.id == id))
-    }
 }
 
 impl Machines {
+    fn slot_mut(&mut self, id: MachineId) -> Option<&mut Slot> {
+        self.slots.iter_mut().find(|slot| slot.id == id)
+    }
+
     pub(super) fn serves(&self, protocol: &ProtocolId) -> bool {
         self.slots.iter().any(|slot| slot.carrier.served().contains(protocol))
     }
@@ -432,9 +438,12 @@ impl<M: Protocol + 'static> Index<Running<M>> for Host {
 /// The next [`poll`](Host::poll) sends what has resulted.
 impl<M: Protocol + 'static> IndexMut<Running<M>> for Host {
     fn index_mut(&mut self, running: Running<M>) -> &mut M {
-        let slot = self.slot_mut(running.id);
+        let slot = known(self.machines.as_mut().and_then(|machines| machines.slot_mut(running.id)));
         slot.is_due = true;
-        known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier.machine_mut()
+        let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
+        // A program that has just banned a sender reads on without a poll.
+        carrier.drop_banned(&self.node);
+        carrier.machine_mut()
     }
 }
 

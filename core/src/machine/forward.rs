@@ -18,6 +18,10 @@ macro_rules! forward_protocol {
         fn note_failed_dial(&mut self, attempt: &$crate::node::FailedAttempt) {
             self.$inner.note_failed_dial(attempt);
         }
+
+        fn drop_banned(&mut self, node: &$crate::node::Node) {
+            self.$inner.drop_banned(node);
+        }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);

@@ -5,7 +5,7 @@ use crate::{
     Instant, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::{Priority, Tracking},
     metrics::Metrics,
-    node::{Dialed, FailedAttempt, Path, Scope},
+    node::{Dialed, FailedAttempt, Node, Path, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -61,6 +61,10 @@ pub trait Protocol {
     /// Notes a failed dial of any part of the node, for diagnoses.
     #[doc(hidden)]
     fn note_failed_dial(&mut self, attempt: &FailedAttempt) {}
+
+    /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each new ban.
+    #[doc(hidden)]
+    fn drop_banned(&mut self, node: &Node) {}
 
     /// Handles the end of a [`Wish::Dial`]. The peers that it has reached can arrive before or after this call.
     ///

@@ -449,7 +449,7 @@ impl Node {
             Err(DialError::ShuttingDown)
         } else if id == self.local {
             Err(DialError::SelfDial)
-        } else if self.is_banned(&id) {
+        } else if self.is_banned_id(&id) {
             Err(DialError::Banned)
         } else {
             Ok(())

@@ -92,7 +92,7 @@ use dial::{capabilities::Capabilities, dialer::Dialer};
 use paths::{local_ips::Interfaces, relaying::Relaying};
 use peers::table::Peers;
 use report::reports::Reports;
-use reputation::{bans::Bans, scores::Scores};
+use reputation::{bans::Bans, expelled::Expelled, scores::Scores};
 use store::ban_age::BanAge;
 
 /// The state machine that manages a node's peers, dials and connections.
@@ -161,6 +161,7 @@ pub struct Node {
     idle_search: Option<Box<IdleSearch>>,
     bans: Bans,
     ban_age: BanAge,
+    expelled: Expelled,
     scores: Scores,
     /// Boxed, because most nodes use no relay.
     relaying: Option<Box<Relaying>>,
@@ -204,6 +205,7 @@ impl Node {
             idle_search: None,
             bans: Bans::new(config.bans),
             ban_age: BanAge::new(now),
+            expelled: Expelled::default(),
             scores: Scores::default(),
             relaying: None,
             interfaces: None,

@@ -50,6 +50,15 @@ struct Pool {
     lent: AtomicUsize,
     used: AtomicUsize,
     sessions: AtomicUsize,
+    responses: ResponseTotals,
+}
+
+/// The unsent responses of all protocols of a node.
+#[derive(Default)]
+pub(crate) struct ResponseTotals {
+    pub(crate) bytes: AtomicUsize,
+    /// The number of protocols that have any.
+    pub(crate) protocols: AtomicUsize,
 }
 
 impl MemoryPool {
@@ -65,7 +74,12 @@ impl MemoryPool {
 
     fn with_scale(limits: MemoryLimits, scale: Option<Scale>) -> Self {
         let zero = AtomicUsize::default;
-        Self(Arc::new(Pool { limits, scale, lent: zero(), used: zero(), sessions: zero() }))
+        let responses = ResponseTotals::default();
+        Self(Arc::new(Pool { limits, scale, lent: zero(), used: zero(), sessions: zero(), responses }))
+    }
+
+    pub(crate) fn responses(&self) -> &ResponseTotals {
+        &self.0.responses
     }
 
     /// The scale of the host's limits, if its heap is bounded.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     metrics::{self, Metrics, Sources},
-    node::{ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription, Work},
+    node::{Closing, ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription, Work},
     runtime::{Runtime, Timer},
     waiters::{Waiters, Woken},
 };
@@ -80,6 +80,7 @@ pub(super) struct Task<M: Protocol> {
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
     participant: Participant,
+    _ban_hook: Option<Arc<ClosingHook>>,
 }
 
 impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
@@ -105,6 +106,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             EventKind::AddrDialed,
             EventKind::PathChanged,
             EventKind::StaysRelayed,
+            EventKind::Banned,
         ];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
         wakeups.wake(Source::NodeEvents);
@@ -125,10 +127,25 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
         node.extension::<Sources>().add(&shared);
 
-        let mut task =
-            Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None, participant };
+        let timer = node.runtime().timer();
+        // The application can ban a peer while it holds the lock of a machine of its own, which has no observer.
+        let _ban_hook = observer.is_some().then(|| node.before_closing(Self::ban_hook(shared.clone())));
+        let mut task = Self { shared: shared.clone(), events, observer, timer, armed: None, participant, _ban_hook };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
         Ok(shared)
+    }
+
+    /// Drops the input of a banned peer before the application's call returns, which an event would not.
+    fn ban_hook(shared: Arc<Shared<M>>) -> impl Fn(Closing) + Send + Sync + 'static {
+        move |closing| {
+            if closing != Closing::Banned {
+                return;
+            }
+            if let State { carrier, transport: Some(transport), .. } = &mut *shared.lock() {
+                transport.node.with_core(|core| carrier.drop_banned(core));
+            }
+            shared.wakeups.wake(Source::Application);
+        }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -226,6 +243,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let next = |cx: &mut Context<'_>| pin!(self.events.next()).poll(cx);
         let end = drain(&self.shared.wakeups, Source::NodeEvents, next, |event| carrier.handle_node_event(&event));
         transport.lost_events = self.events.lost_events();
+        transport.node.with_core(|core| carrier.drop_banned(core));
         end
     }
 

@@ -222,17 +222,20 @@ impl Node {
 
     /// Bans a peer or a network for `length`, or permanently if `None`.
     ///
-    /// Its connections are closed, and neither side can open new ones. The peer need not be known.
+    /// Its connections are closed, and neither side can open new ones. The application gets nothing more from it, not even
+    /// what has arrived. The peer need not be known.
     ///
     /// # Errors
     /// See [`BanError`]. Nothing changes.
     #[doc(alias = "block_peer")]
     pub fn ban(&self, subject: impl Into<BanSubject>, length: Option<Duration>) -> Result<(), BanError> {
         let subject = subject.into();
-        Ok(self.shared.try_update_and_wake(|state, now| state.core.ban(now, subject, length))??)
+        self.command_core(|core, now| core.ban(now, subject, length))??;
+        self.shared.announce_closing(Closing::Banned);
+        Ok(())
     }
 
-    /// Lets only these peers connect, in either direction, and disconnects all others. Each call replaces the list.
+    /// Lets only these peers connect, in either direction, and treats all others as banned. Each call replaces the list.
     ///
     /// Call it before [`bind`](Self::bind), and include the node's relays. The list is not stored.
     ///
@@ -242,7 +245,9 @@ impl Node {
     pub fn set_allow_list(&self, peers: impl IntoIterator<Item = PeerId>) -> Result<(), ShutDown> {
         // The iterator is the application's code, which must not run under the lock.
         let peers: Vec<PeerId> = peers.into_iter().collect();
-        self.shared.try_update_and_wake(|state, now| state.core.set_allow_list(now, peers))
+        self.command_core(|core, now| core.set_allow_list(now, peers))?;
+        self.shared.announce_closing(Closing::Banned);
+        Ok(())
     }
 
     /// Lifts a ban and clears the offences that led to it. False if there was none.
@@ -264,7 +269,11 @@ impl Node {
     /// The node was shut down.
     #[doc(alias("penalize", "report_peer"))]
     pub fn report(&self, peer: PeerId, misbehaviour: Misbehaviour) -> Result<(), ShutDown> {
-        self.command_core(|core, now| core.report(now, peer, misbehaviour))
+        self.command_core(|core, now| core.report(now, peer, misbehaviour))?;
+        if self.with_core(|core| core.is_banned(&peer)) {
+            self.shared.announce_closing(Closing::Banned);
+        }
+        Ok(())
     }
 
     /// The bans that are in force.

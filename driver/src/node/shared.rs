@@ -358,6 +358,8 @@ impl State {
 pub(crate) enum Closing {
     /// The connections of one peer.
     Peer,
+    /// The input of peers that have just been banned.
+    Banned,
     /// The intake of new work, because a shutdown begins.
     Work,
     /// All connections, for a shutdown.
@@ -371,7 +373,7 @@ impl NodeShared {
     /// Calls the hooks, outside the lock.
     pub(super) fn announce_closing(&self, closing: Closing) {
         let hooks = self.with_lock(|state| match closing {
-            Closing::Peer | Closing::Work => state.before_closing.clone(),
+            Closing::Peer | Closing::Banned | Closing::Work => state.before_closing.clone(),
             Closing::Node => std::mem::take(&mut state.before_closing),
         });
         for hook in hooks.iter().filter_map(Weak::upgrade) {

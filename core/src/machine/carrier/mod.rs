@@ -75,6 +75,8 @@ pub struct Carrier<M: Protocol> {
     is_closing: bool,
     /// Whether the machine was told of the node's shutdown.
     knows_shutdown: bool,
+    /// The node's count of bans when the machine last dropped their input.
+    known_bans: u64,
 }
 
 impl<M: Protocol> Carrier<M> {
@@ -111,6 +113,7 @@ impl<M: Protocol> Carrier<M> {
             connections: OrdSet::new(),
             is_closing: false,
             knows_shutdown: false,
+            known_bans: 0,
         }
     }
 
@@ -146,6 +149,15 @@ impl<M: Protocol> Carrier<M> {
         }
     }
 
+    /// Drops the input of the peers that were banned since the last call. A round is due if there are any.
+    #[doc(hidden)]
+    #[inline]
+    pub fn drop_banned(&mut self, node: &node::Node) {
+        if mem::replace(&mut self.known_bans, node.ban_count()) != node.ban_count() {
+            self.machine.drop_banned(node);
+        }
+    }
+
     /// Notes that a peer has sent new identify information, or has refused to.
     pub fn handle_identified(&mut self, peer: PeerId) {
         self.peers.handle_change(peer);
@@ -177,7 +189,7 @@ impl<M: Protocol> Carrier<M> {
     /// Returns true if anything has happened. Then another round is needed, but other work can go first.
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
-        let Self { machine, form, peers, shared, accepted, connections, is_closing, knows_shutdown } = self;
+        let Self { machine, form, peers, shared, accepted, connections, is_closing, knows_shutdown, .. } = self;
         if let Some(admission) = &mut shared.admission {
             admission.measure_lag(now);
         }

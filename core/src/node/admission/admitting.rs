@@ -191,7 +191,7 @@ impl Node {
             Err(DenyReason::ShuttingDown)
         } else if peer == self.local {
             Err(DenyReason::SelfDial)
-        } else if self.is_banned(&peer) {
+        } else if self.is_banned_id(&peer) {
             Err(DenyReason::Banned)
         } else if known.is_some_and(|peer| peer.dial_state == DialState::Cooldown) {
             Err(DenyReason::Cooldown)

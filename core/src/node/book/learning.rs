@@ -72,7 +72,7 @@ impl Node {
     /// The most recently reached come first, then the most recently seen. Left out are banned and
     /// [tracked](Self::tracked) peers, and those whose addresses are only hearsay.
     pub fn dial_candidates(&self, max: usize) -> Vec<PeerId> {
-        self.book.best_peers(max, |peer| *peer != self.local && !self.peers.contains(peer) && !self.is_banned(peer))
+        self.book.best_peers(max, |peer| *peer != self.local && !self.peers.contains(peer) && !self.is_banned_id(peer))
     }
 
     /// Returns the number of connections to a peer, including those that are opening or closing.

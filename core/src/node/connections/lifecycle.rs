@@ -92,6 +92,7 @@ impl Node {
         let attempt = entry.attempt.take();
         let endpoints = entry.endpoints.clone();
         self.connections.set_phase(id, Phase::Open { since: now, is_ready });
+        self.expelled.remove(&peer);
         self.book.seen(&peer, now);
         self.book.set_redialable(&peer, true);
         self.tell(Event::Opened { peer, connection: id, role, endpoints });
@@ -245,7 +246,7 @@ impl Node {
         let is_draining = |entry: &Entry| {
             let (Phase::Leaving { since: Some(_) }, Some(peer)) = (entry.phase, &entry.peer) else { return false };
             let awaits_circuits = self.stage.is_closing() && self.carries_circuits(peer);
-            !awaits_circuits && !self.is_banned(peer)
+            !awaits_circuits && !self.is_banned_id(peer)
         };
         let draining = self.connections.iter().filter(|(_, entry)| is_draining(entry));
         for id in Vec::from_iter(draining.map(|(id, _)| *id)) {
@@ -274,7 +275,7 @@ impl Node {
         let connections = self.peers.get(&id).map(|peer| peer.connections.clone()).unwrap_or_default();
         let code = match () {
             () if self.stage.is_closing() => codes::connection::SHUTDOWN,
-            () if self.is_banned(&id) => codes::connection::GATED,
+            () if self.is_banned_id(&id) => codes::connection::GATED,
             () => codes::connection::NO_ERROR,
         };
         for connection in connections {

@@ -58,7 +58,7 @@ impl Node {
         let denied = match addr.peer_id() {
             _ if self.stage.is_closing() => Some(DenyReason::ShuttingDown),
             Some(peer) if peer == self.local => Some(DenyReason::SelfDial),
-            Some(peer) if self.is_banned(&peer) => Some(DenyReason::Banned),
+            Some(peer) if self.is_banned_id(&peer) => Some(DenyReason::Banned),
             _ => (self.dialer.addr_dials().count() >= MAX_ADDR_DIALS).then_some(DenyReason::Limit),
         };
         if let Some(reason) = denied {

@@ -149,7 +149,7 @@ impl Node {
     /// Returns the node's view of a peer as of the latest `now`, or `None` if the peer is unknown.
     pub fn peer_info(&self, peer: &PeerId) -> Option<PeerInfo> {
         let tracked = self.peers.get(peer);
-        let banned = self.is_banned(peer);
+        let banned = self.is_banned_id(peer);
         let score = self.score(peer);
         if tracked.is_none() && !self.book.contains(peer) && !banned && score == 0 {
             return None;

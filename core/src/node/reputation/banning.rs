@@ -16,8 +16,8 @@ use crate::{
 impl Node {
     /// Bans a peer or a network for `length`, or permanently if `None`.
     ///
-    /// Closes the affected connections and refuses new ones in both directions. A peer with addresses outside a banned
-    /// network is still dialed at those.
+    /// Closes the affected connections and refuses new ones in both directions. The application gets nothing more from
+    /// their peers, not even what has arrived. A peer with addresses outside a banned network is still dialed at those.
     ///
     /// A banned persistent peer is redialed once its ban and any cooldown have ended. After a network's ban ends,
     /// persistent peers in it are redialed when their backoff expires.
@@ -50,8 +50,9 @@ impl Node {
         self.advance(now);
         let allowed: BTreeSet<PeerId> = peers.into_iter().collect();
         let removed: Vec<PeerId> = self.peers.keys().filter(|peer| !allowed.contains(peer)).copied().collect();
-        let added: Vec<PeerId> = allowed.iter().filter(|peer| self.is_banned(peer)).copied().collect();
+        let added: Vec<PeerId> = allowed.iter().filter(|peer| self.is_banned_id(peer)).copied().collect();
         crate::sync::Arc::make_mut(&mut self.config).allow_list = Some(allowed);
+        self.expelled.count_ban();
 
         for peer in removed {
             self.shut_out(peer);
@@ -82,7 +83,20 @@ impl Node {
         self.scores.is_graylisted(&self.config.score, self.now, peer)
     }
 
-    pub(in crate::node) fn is_banned(&self, peer: &PeerId) -> bool {
+    /// Whether a peer is banned, is not on the allow list, or has lost its connection to the ban of its network.
+    pub fn is_banned(&self, peer: &PeerId) -> bool {
+        let is_in_banned_network = |ip| self.bans.banned_addr(self.now, ip).is_some();
+        self.is_banned_id(peer) || self.expelled.ip_of(peer).is_some_and(is_in_banned_network)
+    }
+
+    /// Rises with each ban and each new allow list.
+    #[inline]
+    pub(crate) fn ban_count(&self) -> u64 {
+        self.expelled.bans()
+    }
+
+    /// Whether a peer is kept out at every address.
+    pub(in crate::node) fn is_banned_id(&self, peer: &PeerId) -> bool {
         let is_outside = self.config.allow_list.as_ref().is_some_and(|allowed| !allowed.contains(peer));
         is_outside || self.bans.banned_peer(self.now, *peer).is_some()
     }
@@ -165,17 +179,20 @@ impl Node {
             reason = ban.reason,
             cause = self.ban_cause(ban.subject).map_or("none", Misbehaviour::label),
         );
+        self.expelled.count_ban();
         self.tell(Event::Banned { ban });
 
         match ban.subject {
             BanSubject::Peer(peer) => self.shut_out(peer),
             BanSubject::Prefix(prefix) => {
-                let concerned = |remote: &Multiaddr| leading_ip(remote).is_some_and(|ip| prefix.contains(ip));
-                let within = self.connections.iter().filter(|(_, entry)| concerned(&entry.endpoints.remote));
-                let within: Vec<_> = within.map(|(id, entry)| (*id, entry.peer)).collect();
-                for (id, peer) in within {
+                let within = self.connections.iter().filter_map(|(id, entry)| {
+                    let ip = leading_ip(&entry.endpoints.remote).filter(|ip| prefix.contains(*ip))?;
+                    Some((*id, entry.peer, ip))
+                });
+                for (id, peer, ip) in Vec::from_iter(within) {
                     self.close_connection(id, codes::connection::GATED);
                     if let Some(peer) = peer {
+                        self.expelled.insert(peer, ip, self.config.max_connections);
                         self.settle_peer(peer);
                     }
                 }
