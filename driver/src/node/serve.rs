@@ -15,6 +15,7 @@ use septa_core::{
     logging::Escaped,
     machine::AcceptError,
     node::{Event, Undelivered, UndeliveredCause},
+    shares::{Share, Shares},
 };
 
 use super::{InboundStream, Node, Participant, Stage, Work};
@@ -213,10 +214,17 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
 }
 
 /// The numbers of running handlers.
-#[derive(Default)]
 struct Running {
-    total: usize,
-    by_peer: BTreeMap<PeerId, usize>,
+    shares: Shares<PeerId>,
+    /// Only the peers that have a handler.
+    by_peer: BTreeMap<PeerId, Share>,
+}
+
+impl Default for Running {
+    fn default() -> Self {
+        let shares = Shares::new(SHARED_HANDLERS).with_reserve(RESERVED_PER_PEER, MAX_HANDLERS);
+        Self { shares, by_peer: BTreeMap::new() }
+    }
 }
 
 /// Counts one handler as running until it is dropped.
@@ -227,25 +235,23 @@ struct Permit {
 
 impl Permit {
     fn acquire(running: &Arc<Mutex<Running>>, peer: PeerId) -> Option<Self> {
-        let mut counts = running.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_peer = counts.by_peer.get(&peer).copied().unwrap_or(0);
-        let limit = if of_peer < RESERVED_PER_PEER { MAX_HANDLERS } else { SHARED_HANDLERS };
-        if counts.total >= limit {
+        let Running { shares, by_peer } = &mut *running.lock().unwrap_or_else(PoisonError::into_inner);
+        if !shares.has_room(by_peer.get(&peer).unwrap_or(&Share::default())) {
             return None;
         }
 
-        counts.total += 1;
-        counts.by_peer.insert(peer, of_peer + 1);
+        shares.charge(by_peer.entry(peer).or_default(), 1);
         Some(Self { running: running.clone(), peer })
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut counts = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        counts.total -= 1;
-        if let Some(of_peer @ 2..) = counts.by_peer.remove(&self.peer) {
-            counts.by_peer.insert(self.peer, of_peer - 1);
+        let Running { shares, by_peer } = &mut *self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(share) = by_peer.get_mut(&self.peer) else { return };
+        shares.refund(share, 1);
+        if share.held() == 0 {
+            by_peer.remove(&self.peer);
         }
     }
 }
@@ -276,7 +282,7 @@ mod tests {
         drop(greedy);
         drop(others);
         let running = running.lock().unwrap();
-        assert_eq!(running.total, 0);
+        assert_eq!(running.shares.used(), 0);
         assert!(running.by_peer.is_empty());
     }
 }
