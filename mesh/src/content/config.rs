@@ -25,7 +25,8 @@ pub struct Config {
     #[doc(alias = "max_responses_per_peer")]
     pub max_answers_per_peer: usize,
     /// Maximum number of pieces and hash lists in memory for all peers. Stops a crowd from filling memory.
-    /// Default: 256.
+    ///
+    /// The last quarter is only for peers that have none in memory. Default: 256.
     #[doc(alias = "max_responses")]
     pub max_answers: usize,
     /// Maximum number of requests from one peer that wait for their turn. Further ones are refused as busy. Stops

@@ -122,6 +122,7 @@ enum Purpose {
 impl Transfers {
     /// Creates the machine of the node `local`.
     pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+        let uploads = Uploads::new(&config);
         Self {
             config,
             local,
@@ -131,7 +132,7 @@ impl Transfers {
             turn: ContentId::from_bytes([0; 32]),
             in_flight: 0,
             neighbours: Neighbours::default(),
-            uploads: Uploads::default(),
+            uploads,
             copy_counter: CopyCounter::default(),
             serial: 0,
             open: BTreeMap::new(),

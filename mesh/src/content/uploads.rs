@@ -3,7 +3,11 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use septa_core::{Instant, PeerId, machine::Inquiry};
+use septa_core::{
+    Instant, PeerId,
+    machine::Inquiry,
+    shares::{Share, Shares},
+};
 
 use super::{
     config::Config,
@@ -19,14 +23,13 @@ const CROWDED_TIME: Duration = Duration::from_secs(1);
 /// Number of pieces that count as just sent.
 const RECENT_PIECES: usize = 32;
 
-#[derive(Default, Debug)]
+#[derive(Debug)]
 pub(super) struct Uploads {
     all: BTreeMap<Inquiry, Upload>,
     /// Only peers with an entry in `all`.
     peers: BTreeMap<PeerId, Load>,
-    /// Peers that wait only for the limit on all responses, in the order of their turns.
-    turns: VecDeque<PeerId>,
-    in_memory: usize,
+    /// The responses in memory. Its line has the peers that wait only for the limit on all of them.
+    in_memory: Shares<PeerId>,
     crowded_until: Option<Instant>,
     /// The latest pieces that were granted while crowded.
     recent: VecDeque<(ContentId, Part)>,
@@ -43,11 +46,23 @@ pub(super) struct Upload {
 
 #[derive(Default, Debug)]
 struct Load {
-    in_memory: usize,
+    in_memory: Share,
     waiting: VecDeque<Inquiry>,
 }
 
 impl Uploads {
+    pub(super) fn new(config: &Config) -> Self {
+        // Peers that do not read keep their places, so the last quarter is for peers that have none.
+        let max = config.max_answers.max(1);
+        let in_memory = Shares::new(max.saturating_sub(max / 4)).with_reserve(1, max);
+        Self { all: BTreeMap::new(), peers: BTreeMap::new(), in_memory, crowded_until: None, recent: VecDeque::new() }
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty() && self.peers.is_empty() && self.in_memory.used() == 0 && self.in_memory.waiting() == 0
+    }
+
     /// Whether a request for a piece is better sent to other peers.
     ///
     /// A whole copy may be the only source of some pieces, and the crowd cannot finish before it has sent each once.
@@ -65,7 +80,7 @@ impl Uploads {
             return false;
         }
         let piece = (query.content, query.part);
-        if has_slot || (is_whole && self.in_memory > 0 && self.recent.contains(&piece)) {
+        if has_slot || (is_whole && self.in_memory.used() > 0 && self.recent.contains(&piece)) {
             return true;
         }
         self.recent.push_front(piece);
@@ -87,15 +102,13 @@ impl Uploads {
 
     /// Returns the next request for whose response there is memory.
     pub(super) fn start(&mut self, config: &Config) -> Option<(Inquiry, Upload)> {
-        if self.in_memory >= config.max_answers.max(1) {
-            return None;
-        }
-        let peer = self.turns.pop_front()?;
+        let peer = self.in_memory.next_turn()?;
         let load = self.peers.get_mut(&peer)?;
         let request_id = load.waiting.pop_front()?;
-        load.in_memory = load.in_memory.saturating_add(1);
-        self.in_memory = self.in_memory.saturating_add(1);
+        self.in_memory.leave(&mut load.in_memory);
+        self.in_memory.charge(&mut load.in_memory, 1);
         self.update(config, peer);
+
         let upload = self.all.get_mut(&request_id)?;
         upload.is_started = true;
         Some((request_id, *upload))
@@ -118,8 +131,7 @@ impl Uploads {
         let Some(upload) = self.all.remove(&request_id) else { return };
         let Some(load) = self.peers.get_mut(&upload.peer) else { return };
         if upload.is_started {
-            load.in_memory = load.in_memory.saturating_sub(1);
-            self.in_memory = self.in_memory.saturating_sub(1);
+            self.in_memory.refund(&mut load.in_memory, 1);
         } else {
             load.waiting.retain(|other| *other != request_id);
         }
@@ -127,14 +139,14 @@ impl Uploads {
     }
 
     fn update(&mut self, config: &Config, peer: PeerId) {
-        let Some(load) = self.peers.get(&peer) else { return };
+        let Some(load) = self.peers.get_mut(&peer) else { return };
         if load.waiting.is_empty() {
-            self.turns.retain(|other| *other != peer);
-            if load.in_memory == 0 {
+            self.in_memory.leave(&mut load.in_memory);
+            if load.in_memory.held() == 0 {
                 self.peers.remove(&peer);
             }
-        } else if load.in_memory < config.max_answers_per_peer.max(1) && !self.turns.contains(&peer) {
-            self.turns.push_back(peer);
+        } else if load.in_memory.held() < config.max_answers_per_peer.max(1) {
+            self.in_memory.join(peer, &mut load.in_memory);
         }
     }
 }

@@ -8,6 +8,7 @@ use septa_core::{
     Instant, PeerId,
     machine::{Inquiry, Reply},
     metrics::Metrics,
+    shares::{Share, Shares},
 };
 
 use super::{
@@ -18,15 +19,20 @@ use super::{
 };
 
 /// Maximum number of requests that wait for the application's store. Stops a crowd from filling memory.
-const MAX_JOBS: usize = 256;
-/// Maximum number of those from one peer. Stops it from taking all places.
+const MAX_JOBS: usize = 512;
+/// Beyond this number of them, each peer gets only one. Stops a few peers from taking all places.
+const SHARED_JOBS: usize = 256;
+/// Maximum number of those from one peer.
 const MAX_JOBS_PER_PEER: usize = 32;
 
-#[derive(Default, Debug)]
+#[derive(Debug)]
 pub(super) struct Storing {
     pub(super) memory: MemoryStore,
     /// The oldest first.
     jobs: BTreeMap<StoreId, Job>,
+    shares: Shares<PeerId>,
+    /// Only the peers that have a job.
+    by_peer: BTreeMap<PeerId, Share>,
     last_id: u64,
     /// [`Reply::Never`] is a refusal.
     pub(super) replies: VecDeque<(Inquiry, Reply)>,
@@ -60,6 +66,19 @@ enum Stage {
     Writing,
 }
 
+impl Default for Storing {
+    fn default() -> Self {
+        Self {
+            memory: MemoryStore::default(),
+            jobs: BTreeMap::new(),
+            shares: Shares::new(SHARED_JOBS).with_reserve(1, MAX_JOBS),
+            by_peer: BTreeMap::new(),
+            last_id: 0,
+            replies: VecDeque::new(),
+        }
+    }
+}
+
 impl Storing {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.jobs.values().take(1).map(|job| job.deadline).chain(self.memory.next_expiry()).min()
@@ -67,15 +86,28 @@ impl Storing {
 
     /// Adds a job. `None` at a limit.
     fn add(&mut self, now: Instant, from: PeerId, key: &Key, task: Task) -> Option<StoreId> {
-        let of_peer = self.jobs.values().filter(|job| job.from == from).count();
-        if self.jobs.len() >= MAX_JOBS || of_peer >= MAX_JOBS_PER_PEER {
+        let empty = Share::default();
+        let share = self.by_peer.get(&from).unwrap_or(&empty);
+        if share.held() >= MAX_JOBS_PER_PEER || !self.shares.has_room(share) {
             return None;
         }
 
+        self.shares.charge(self.by_peer.entry(from).or_default(), 1);
         self.last_id = self.last_id.wrapping_add(1);
         let id = StoreId(self.last_id);
         self.jobs.insert(id, Job { key: key.clone(), from, deadline: now.saturating_add(HARD_DEADLINE), task });
         Some(id)
+    }
+
+    fn remove(&mut self, id: StoreId) -> Option<Job> {
+        let job = self.jobs.remove(&id)?;
+        if let Some(share) = self.by_peer.get_mut(&job.from) {
+            self.shares.refund(share, 1);
+            if share.held() == 0 {
+                self.by_peer.remove(&job.from);
+            }
+        }
+        Some(job)
     }
 
     /// Returns the oldest put of `key` if it has not begun, and counts it as reading.
@@ -92,7 +124,7 @@ impl Storing {
     }
 
     fn end_put(&mut self, id: StoreId, is_stored: bool) {
-        if let Some(Job { task: Task::Put { echo: Some((request, echo)), .. }, .. }) = self.jobs.remove(&id) {
+        if let Some(Job { task: Task::Put { echo: Some((request, echo)), .. }, .. }) = self.remove(id) {
             self.replies.push_back((request, if is_stored { Reply::Now(echo) } else { Reply::Never }));
         }
     }
@@ -178,8 +210,9 @@ impl Kademlia {
     /// Deletes expired values, and refuses the requests that the store has not finished in time.
     pub(super) fn expire_values(&mut self, now: Instant) {
         self.storing.memory.expire(now, &self.values);
-        while let Some(oldest) = self.storing.jobs.first_entry().filter(|job| job.get().deadline <= now) {
-            let job = oldest.remove();
+        while let Some((&oldest, _)) = self.storing.jobs.first_key_value().filter(|(_, job)| job.deadline <= now)
+            && let Some(job) = self.storing.remove(oldest)
+        {
             self.fail_task(now, job.task);
             self.run_puts(now, &job.key);
         }
@@ -226,7 +259,7 @@ impl Kademlia {
             Some(Poll::Pending) => {}
             // If a panic counted as a missing record, a worse value could replace the stored one.
             None => {
-                if let Some(job) = self.storing.jobs.remove(&id) {
+                if let Some(job) = self.storing.remove(id) {
                     self.fail_task(now, job.task);
                 }
             }
@@ -251,13 +284,13 @@ impl Kademlia {
 
         match &mut job.task {
             &mut Task::PeerGet(request) => {
-                self.storing.jobs.remove(&id);
+                self.storing.remove(id);
                 let record = stored.map(|record| record.encode(now));
                 let response = self.name_peers(from, Kind::GetValue, key.as_bytes(), record.as_deref());
                 self.storing.replies.push_back((request, Reply::Now(response)));
             }
             &mut Task::OwnGet(query) => {
-                self.storing.jobs.remove(&id);
+                self.storing.remove(id);
                 self.handle_own_copy(query, stored);
             }
             Task::Put { record, stage: stage @ Stage::Reading, .. } => {

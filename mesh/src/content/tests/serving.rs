@@ -65,13 +65,21 @@ fn one_peer_gets_8_responses_in_memory_and_64_waiting_requests() {
 }
 
 #[test]
-fn all_peers_get_256_answers_in_memory_and_take_turns() {
+fn stalled_peers_leave_the_last_64_of_256_responses_to_others_who_then_take_turns() {
     let list = file(3);
     let rig = &mut Rig::holding(0, &list);
-    (0..=320).for_each(|request| _ = rig.ask(request / 10, query(&list, Part::Piece(0))));
-    assert_eq!(rig.replies().len(), 256);
+    for request in 0..320 {
+        rig.ask(request / 10, query(&list, Part::Piece(0)));
+    }
+    assert_eq!(rig.replies().len(), 192 + 8, "24 peers have 8 each, and the others 1");
+
+    for peer in 32..=88 {
+        rig.ask(peer, query(&list, Part::Piece(0)));
+    }
+    assert_eq!(rig.replies().len(), 56);
+
     rig.machine.handle_sent(rig.now, Inquiry::numbered(1));
-    assert_eq!(Vec::from_iter(rig.replies().iter().map(|reply| reply.0)), [Inquiry::numbered(321)]);
+    assert_eq!(Vec::from_iter(rig.replies().iter().map(|reply| reply.0)), [Inquiry::numbered(rig.inquiries)]);
 }
 
 #[test]
@@ -83,7 +91,7 @@ fn abandoned_requests_pile_up_no_reads_and_leave_nothing() {
         rig.machine.handle_abandoned(rig.now, Inquiry::numbered(rig.inquiries));
     }
     assert_eq!((rig.machine.jobs.len(), rig.replies()), (4, vec![]));
-    assert_eq!(std::format!("{:?}", rig.machine.uploads), std::format!("{:?}", Uploads::default()));
+    assert!(rig.machine.uploads.is_empty());
 }
 
 #[test]

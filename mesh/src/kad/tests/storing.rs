@@ -219,15 +219,20 @@ fn a_slow_store_gets_the_puts_of_a_key_in_turn() {
 }
 
 #[test]
-fn a_stuck_store_holds_256_requests_and_32_of_a_peer_for_10_seconds() {
+fn a_stuck_store_holds_32_requests_of_a_peer_and_beyond_256_only_one_for_10_seconds() {
     let (sender, _calls) = mpsc::channel();
     let s = &mut server(Values::any().store(Slow(sender)));
-    for peer in 1..=9 {
+    for peer in 1..=265 {
         let waiting = (0..33).filter(|_| s.send_get(peer, "k") == Reply::Later).count();
-        assert_eq!(waiting, if peer < 9 { 32 } else { 0 });
+        let expected = match peer {
+            ..9 => 32,
+            9..265 => 1,
+            _ => 0,
+        };
+        assert_eq!(waiting, expected);
     }
     s.run(10 * SECOND, nothing);
-    assert_eq!(iter::from_fn(|| s.node.poll_reply()).filter(|(_, reply)| *reply == Reply::Never).count(), 256);
+    assert_eq!(iter::from_fn(|| s.node.poll_reply()).filter(|(_, reply)| *reply == Reply::Never).count(), 512);
     assert_eq!(s.send_get(9, "k"), Reply::Later);
 }
 
