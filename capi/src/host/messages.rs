@@ -46,6 +46,7 @@ impl Host {
     /// Moves the next result of receiving into the mailbox, and returns the length of its message.
     fn fetch(&mut self, handle: u64) -> Result<usize> {
         let running = self.running()?;
+        running.drop_next_if_banned(handle);
         let mailbox = running.mailboxes.get(handle)?;
         let next = match (mailbox.next.take(), mailbox.kind.clone()) {
             (Some(next), _) => Some(next),
@@ -69,6 +70,23 @@ impl Host {
 }
 
 impl Running {
+    /// Drops the message or request for which the program had no room, if its sender has been banned since.
+    fn drop_next_if_banned(&mut self, handle: u64) {
+        let Some(mailbox) = self.mailboxes.find_handle(handle) else { return };
+        let Some(Ok(message)) = &mailbox.next else { return };
+        if !self.core.node().is_banned(&message.peer) {
+            return;
+        }
+
+        match mailbox.kind {
+            // It fails only if the peer no longer waits.
+            Kind::Requests(requests) => _ = self.core[requests].refuse(InboundId(message.request), "banned"),
+            Kind::Channel(_) | Kind::Topic(_) => {}
+            _ => return,
+        }
+        mailbox.next = None;
+    }
+
     /// Leaves a topic, ends a flush, cancels a query or a request of this node, or refuses the request of a peer.
     pub(super) fn close_mailbox(&mut self, handle: u64) -> Result<()> {
         match self.kind(handle).ok_or_else(|| unknown("stream, topic or request"))? {

@@ -59,6 +59,8 @@ impl Host {
     }
 
     /// Disconnects a peer and denies it for `length`, or without one until [`unban`](Self::unban).
+    ///
+    /// Its unread messages, requests and data are dropped.
     pub fn ban(&mut self, now: u64, peer: &str, length: Option<Duration>) -> Result<()> {
         let (running, now) = self.at(now)?;
         let subject = BanSubject::Peer(parse_peer(peer)?);

@@ -6,7 +6,7 @@ use septa_core::{
     connection::Tracking,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
     metrics::Metrics,
-    node::{Dialed, FailedAttempt},
+    node::{Dialed, FailedAttempt, Node},
     protocol::identify::RemoteInfo,
 };
 
@@ -37,6 +37,10 @@ impl Protocol for Instance {
 
     fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
         self.add_metrics(metrics);
+    }
+
+    fn drop_banned(&mut self, node: &Node) {
+        self.topics.drop_banned(node);
     }
 
     fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {

@@ -11,6 +11,7 @@ use septa_core::{
     PeerId,
     machine::{Out, Peer, Violation},
     metrics::Metrics,
+    node::Node,
 };
 
 use super::subscribers::{OVERHEAD, Subscribers};
@@ -107,6 +108,12 @@ impl Topics {
         message.begin(TOPICS, MESSAGE).u64(self.run).u64(self.published).peer(&self.local).str(topic).bytes(data);
         self.send(message.as_bytes(), None);
         self.subscribers.deliver(topic, self.local, data);
+    }
+
+    /// Drops the unread messages of banned members.
+    pub(crate) fn drop_banned(&mut self, node: &Node) {
+        // An allow list need not name the node itself.
+        self.subscribers.drop_banned(|member| *member != self.local && node.is_banned(member));
     }
 
     /// Whether a message would be dropped only on links that are already dropping.

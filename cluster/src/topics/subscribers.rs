@@ -91,6 +91,22 @@ impl Subscribers {
         self.readable.extend(self.all.keys());
     }
 
+    /// Drops the unread messages of the members that `is_banned` selects. The gaps between them stay.
+    pub(crate) fn drop_banned(&mut self, is_banned: impl Fn(&PeerId) -> bool) {
+        for subscriber in self.all.values_mut() {
+            let mut gap: u64 = 0;
+            for (missed, message) in mem::take(&mut subscriber.unread) {
+                gap = gap.saturating_add(missed);
+                if is_banned(&message.from) {
+                    subscriber.bytes = subscriber.bytes.saturating_sub(message.data.len()).saturating_sub(OVERHEAD);
+                } else {
+                    subscriber.unread.push_back((mem::take(&mut gap), message));
+                }
+            }
+            subscriber.missed = subscriber.missed.saturating_add(gap);
+        }
+    }
+
     pub(crate) fn poll_readable(&mut self) -> Option<SubscriptionId> {
         self.readable.pop_first()
     }
@@ -103,5 +119,31 @@ impl Subscribers {
         let (_, message) = unread.pop_front()?;
         *bytes = bytes.saturating_sub(message.data.len()).saturating_sub(OVERHEAD);
         Some(TopicEvent::Message(message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use core::iter;
+
+    use septa_core::testing::swarm::peer_id;
+
+    use super::*;
+
+    #[test]
+    fn a_ban_drops_the_messages_of_a_member_and_keeps_the_gaps() {
+        let mut subscribers = Subscribers::default();
+        let id = subscribers.insert("news");
+        for member in [1, 2, 1] {
+            subscribers.report_gap(1);
+            subscribers.deliver("news", peer_id(member), b"hi");
+        }
+        subscribers.drop_banned(|member| *member == peer_id(1));
+
+        let kept = TopicEvent::Message(TopicMessage { from: peer_id(2), data: "hi".into() });
+        let events = Vec::from_iter(iter::from_fn(|| subscribers.poll(id)));
+        assert_eq!(events, [TopicEvent::Missed(2), kept, TopicEvent::Missed(1)]);
+        assert_eq!(subscribers.all[&id].bytes, 0);
     }
 }

@@ -376,11 +376,31 @@ impl Connection {
     ///
     /// Streams that arrived before the connection closed can still be accepted afterwards, to read their data.
     pub fn accept(&mut self) -> Option<StreamId> {
-        match &mut self.phase {
-            Phase::Open(streams) | Phase::Lingering(Some(streams)) | Phase::Closed(Some(streams)) => {
-                streams.accept(&mut self.events)
+        loop {
+            let (Phase::Open(streams) | Phase::Lingering(Some(streams)) | Phase::Closed(Some(streams))) =
+                &mut self.phase
+            else {
+                return None;
+            };
+            let id = streams.accept(&mut self.events)?;
+            if !streams.drops_input {
+                return Some(id);
             }
-            _ => None,
+
+            let mut refused = self.stream(id);
+            refused.reset(codes::stream::NOT_HANDLED);
+            refused.release();
+        }
+    }
+
+    /// Keeps all further streams and all unread data from the application, because the node has banned the peer.
+    ///
+    /// Reads are blocked until the connection has ended, and then fail. An earlier error would make the reader reset its
+    /// stream, and with it the output that the close still delivers.
+    #[doc(hidden)]
+    pub fn drop_input(&mut self) {
+        if let Some(streams) = self.any_streams() {
+            streams.drops_input = true;
         }
     }
 

@@ -298,7 +298,8 @@ impl Stream<'_> {
     /// Whether data has arrived that is not read yet.
     #[doc(hidden)]
     pub fn has_unread_input(&mut self) -> bool {
-        let held = self.connection.any_streams().and_then(|streams| streams.held(self.id));
+        let streams = self.connection.any_streams().filter(|streams| !streams.drops_input);
+        let held = streams.and_then(|streams| streams.held(self.id));
         held.is_some_and(|(session, _)| matches!(session.peek(self.id), Ok([_, ..])))
     }
 
@@ -376,17 +377,24 @@ impl Stream<'_> {
         Ok(())
     }
 
+    #[inline]
+    fn drops_input(&mut self) -> bool {
+        self.connection.any_streams().is_some_and(|streams| streams.drops_input)
+    }
+
     fn read_with<T>(
         &mut self,
         read: impl FnOnce(&mut Mux, StreamId) -> Result<T, yamux::ReadError>,
         len: impl FnOnce(&T) -> usize,
     ) -> Result<T, ReadError> {
         let is_lost = self.connection.is_lost();
+        let drops_input = self.drops_input();
         let Some((session, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) else {
             return Err(self.connection.lost().map_or(ReadError::Unknown, ReadError::ConnectionLost));
         };
 
         let outcome = match &entry.state {
+            EntryState::Agreed(_) if drops_input => Err(yamux::ReadError::Blocked),
             EntryState::Agreed(_) => read(session, self.id),
             EntryState::Negotiating(_) if entry.is_stopped() => Err(yamux::ReadError::Unknown),
             EntryState::Negotiating(_) => Err(yamux::ReadError::Blocked),

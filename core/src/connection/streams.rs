@@ -85,6 +85,8 @@ pub(super) struct Streams {
     pub(super) drain: Option<Box<Drain>>,
     /// Whether a close takes no more writes, except on streams that delay it. Stops an endless writer from prolonging it.
     pub(super) blocks_writes: bool,
+    /// Whether the application gets no more input, because the peer is banned.
+    pub(super) drops_input: bool,
     /// Whether the connection can no longer send or receive.
     lost: bool,
     /// Traffic of the streams that have ended.
@@ -146,6 +148,7 @@ impl Streams {
             draining: None,
             drain: None,
             blocks_writes: false,
+            drops_input: false,
             lost: false,
             ended: ProtocolCounters::default(),
             last_released: LastReleased::default(),

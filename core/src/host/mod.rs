@@ -102,7 +102,7 @@ pub const MAX_CLOSED: usize = 256;
 /// | open | half-closed | [`Action::Shutdown`]: everything was sent |
 /// | open, half-closed | closed | [`Action::Close`]: drop the socket |
 ///
-/// Data that arrived before a connection closed can still be read, until its streams are released.
+/// Data that arrived before a connection closed can still be read, until its streams are released or its peer is banned.
 #[derive(Debug)]
 #[doc(alias("Swarm", "sans-io"))]
 pub struct Host {
@@ -139,6 +139,8 @@ pub struct Host {
     udp: Option<quic::Boxed<Udp>>,
     /// `None` without a limit on the heap. With one, `machines` is never `None`.
     heap: Option<Box<Heap>>,
+    /// The node's count of bans when the connections last dropped their input.
+    known_bans: u64,
     shares_ports: bool,
     congestion: Option<Congestion>,
     /// Set once a shutdown has begun.
@@ -202,6 +204,7 @@ impl Host {
             traversing: None,
             udp: None,
             heap: None,
+            known_bans: 0,
             shares_ports: false,
             congestion: None,
             ending: None,
@@ -289,9 +292,30 @@ impl Host {
     /// Borrows a connection in order to change it, and queues it for the next poll.
     #[inline]
     fn touch(&mut self, id: ConnectionId) -> Option<&mut Entry> {
+        // A program that has just banned a peer reads on without a poll.
+        self.check_bans();
         let entry = self.slots.get_mut(id)?;
         entry.enqueue(&mut self.queue);
         Some(entry)
+    }
+
+    #[inline]
+    fn check_bans(&mut self) {
+        if self.known_bans != self.node.ban_count() {
+            self.drop_banned_input();
+        }
+    }
+
+    /// Drops the input of banned peers, also on the closed connections that the node has forgotten.
+    #[cold]
+    #[inline(never)]
+    fn drop_banned_input(&mut self) {
+        self.known_bans = self.node.ban_count();
+        for entry in self.slots.entries_mut() {
+            if entry.connection.has_node() && entry.connection.peer().is_some_and(|peer| self.node.is_banned(&peer)) {
+                entry.connection.drop_input();
+            }
+        }
     }
 }
 

@@ -187,6 +187,7 @@ impl Host {
     #[cold]
     #[inline(never)]
     fn poll_backlog(&mut self, out: &mut [u8]) -> Option<Output> {
+        self.check_bans();
         self.run_node_actions();
         if let Some(reply) = self.poll_reply(out) {
             return Some(reply);

@@ -159,6 +159,10 @@ impl Slots {
         self.slots.iter().filter_map(|slot| if let Slot::Live(entry) = slot { Some(&**entry) } else { None })
     }
 
+    pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.slots.iter_mut().filter_map(|slot| if let Slot::Live(entry) = slot { Some(&mut **entry) } else { None })
+    }
+
     /// Entries in use.
     pub(super) fn len(&self) -> usize {
         self.slots.len().saturating_sub(self.free.len())

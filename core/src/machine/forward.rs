@@ -18,10 +18,6 @@ macro_rules! forward_protocol {
         fn note_failed_dial(&mut self, attempt: &$crate::node::FailedAttempt) {
             self.$inner.note_failed_dial(attempt);
         }
-
-        fn drop_banned(&mut self, node: &$crate::node::Node) {
-            self.$inner.drop_banned(node);
-        }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
@@ -37,6 +33,11 @@ macro_rules! forward_protocol {
     (@collect_metrics $inner:ident) => {
         fn collect_metrics(&self, now: $crate::Instant, metrics: &mut $crate::metrics::Metrics) {
             self.$inner.collect_metrics(now, metrics);
+        }
+    };
+    (@drop_banned $inner:ident) => {
+        fn drop_banned(&mut self, node: &$crate::node::Node) {
+            self.$inner.drop_banned(node);
         }
     };
     (@handle_shutdown $inner:ident) => { $crate::forward_protocol!(@mut $inner handle_shutdown()); };

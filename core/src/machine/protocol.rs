@@ -62,7 +62,7 @@ pub trait Protocol {
     #[doc(hidden)]
     fn note_failed_dial(&mut self, attempt: &FailedAttempt) {}
 
-    /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each new ban.
+    /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each change of bans.
     #[doc(hidden)]
     fn drop_banned(&mut self, node: &Node) {}
 

@@ -25,6 +25,9 @@ pub(crate) trait Owner: Send + Sync {
     /// `None` if perf is not served.
     fn max_perf_download(&self) -> Option<u64>;
 
+    /// Whether the connection's node has banned `peer`. Takes that node's lock.
+    fn is_banned(&self, peer: &PeerId) -> bool;
+
     /// Handles the results of an operation on the connection.
     fn notify(&self, connection: &Arc<Shared>, report: Report);
 

@@ -1,7 +1,10 @@
 //! State shared by a connection's handles and its task.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
     task::{Context, Poll},
 };
 
@@ -35,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) role: Role,
     /// Whether it is a WebSocket, or was accepted on a port that serves one.
     may_be_websocket: bool,
+    /// Whether it has closed, and its node no longer tells it of a ban.
+    is_forgotten: AtomicBool,
     /// Number of the application's handles. The connection closes when the last one is dropped.
     pub(super) handles: AtomicUsize,
     inner: Mutex<Inner>,
@@ -56,6 +61,7 @@ impl Shared {
             ends,
             role: core.role(),
             may_be_websocket: core.websocket().is_some(),
+            is_forgotten: AtomicBool::new(false),
             handles: AtomicUsize::new(0),
             inner: Mutex::new(Inner::new(core, has_node)),
             output: TryLock::new(Output::new(writer)),
@@ -221,6 +227,28 @@ impl Shared {
                 core.close_by(now, deadline);
             }
         });
+    }
+
+    /// Keeps the unread input from the application if the node has banned the peer. Takes the node's lock.
+    #[cold]
+    pub(crate) fn drop_input_if_banned(&self) {
+        let peer = self.with_lock(|inner| inner.opened());
+        if peer.is_some_and(|peer| self.owner.is_banned(&peer)) {
+            self.with_lock(|inner| {
+                if let Ok(core) = inner.core() {
+                    core.drop_input();
+                }
+            });
+        }
+    }
+
+    pub(crate) fn set_forgotten(&self) {
+        self.is_forgotten.store(true, Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn is_forgotten(&self) -> bool {
+        self.is_forgotten.load(Relaxed)
     }
 
     /// Ends the connection without telling the peer.

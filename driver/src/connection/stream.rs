@@ -147,7 +147,7 @@ impl Stream {
     /// Dropping the future loses nothing.
     ///
     /// # Errors
-    /// See [`ReadError`]; never `Blocked`. All data before the error was already read.
+    /// See [`ReadError`]; never `Blocked`. All data before the error was already read, unless the peer is banned.
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, ReadError> {
         poll_fn(|cx| self.budgeted(cx, |cx| self.poll_read_chunk(cx))).await
     }
@@ -420,6 +420,9 @@ impl Stream {
         cx: &mut Context<'_>,
         read: impl FnOnce(&mut core::Stream<'_>) -> Result<T, ReadError>,
     ) -> Poll<Result<T, ReadError>> {
+        if self.shared.is_forgotten() {
+            self.shared.drop_input_if_banned();
+        }
         self.shared.transfer(|inner| self.read_or_wait(inner, cx, read)).map_err(|error| *error)
     }
 

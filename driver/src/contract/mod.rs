@@ -99,6 +99,7 @@ macro_rules! contract {
                 each_half_ends_by_itself
                 a_reset_reaches_the_other_end
                 a_protocol_that_is_not_served_is_refused
+                a_ban_drops_the_data_that_has_arrived
             }
             networks {
                 secp256k1_keys_sign_handshakes_and_records

@@ -37,6 +37,7 @@ macro_rules! mesh_contract {
             topics {
                 nodes_that_know_one_address_find_each_other_and_publish
                 a_validator_keeps_messages_out
+                a_ban_drops_the_unread_messages
                 messages_that_have_arrived_can_be_taken_after_a_shutdown
                 a_message_published_just_before_a_shutdown_arrives
                 a_shutdown_reports_a_message_without_a_subscriber

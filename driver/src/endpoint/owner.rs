@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use septa_core::{
-    ConnectionId, Instant, Multiaddr,
+    ConnectionId, Instant, Multiaddr, PeerId,
     node::{Circuit, Event, Path},
 };
 
@@ -20,6 +20,9 @@ pub(crate) trait Supervisor: Send + Sync {
 
     /// Handles the results of an operation on a connection. The streams of services are already being answered.
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report);
+
+    /// Whether a peer is banned or not on the allow list.
+    fn is_banned(&self, peer: &PeerId) -> bool;
 
     /// Passes an event to the application.
     fn report(&self, event: &Event);
@@ -70,6 +73,14 @@ impl Owner for Membership {
 
     fn max_perf_download(&self) -> Option<u64> {
         self.slot.endpoint.profile.max_perf_download
+    }
+
+    fn is_banned(&self, peer: &PeerId) -> bool {
+        match &self.origin {
+            Origin::Node(node, _) => node.is_banned(peer),
+            Origin::Circuit(origin) => origin.0.is_banned(peer),
+            Origin::Dialer | Origin::Listener(_) => false,
+        }
     }
 
     fn notify(&self, connection: &Arc<Shared>, report: Report) {

@@ -80,7 +80,7 @@ pub(super) struct Task<M: Protocol> {
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
     participant: Participant,
-    _ban_hook: Option<Arc<ClosingHook>>,
+    _ban_hook: Arc<ClosingHook>,
 }
 
 impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
@@ -106,9 +106,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             EventKind::AddrDialed,
             EventKind::PathChanged,
             EventKind::StaysRelayed,
-            EventKind::Banned,
         ];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
+        wakeups.wake(Source::Bans);
         wakeups.wake(Source::NodeEvents);
         wakeups.wake(Source::Incoming);
 
@@ -128,23 +128,23 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         node.extension::<Sources>().add(&shared);
 
         let timer = node.runtime().timer();
-        // The application can ban a peer while it holds the lock of a machine of its own, which has no observer.
-        let _ban_hook = observer.is_some().then(|| node.before_closing(Self::ban_hook(shared.clone())));
+        let _ban_hook = node.before_closing(Self::ban_hook(shared.clone(), observer.is_some()));
         let mut task = Self { shared: shared.clone(), events, observer, timer, armed: None, participant, _ban_hook };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
         Ok(shared)
     }
 
     /// Drops the input of a banned peer before the application's call returns, which an event would not.
-    fn ban_hook(shared: Arc<Shared<M>>) -> impl Fn(Closing) + Send + Sync + 'static {
+    fn ban_hook(shared: Arc<Shared<M>>, has_observer: bool) -> impl Fn(Closing) + Send + Sync + 'static {
         move |closing| {
             if closing != Closing::Banned {
                 return;
             }
-            if let State { carrier, transport: Some(transport), .. } = &mut *shared.lock() {
+            // The application can ban a peer while it holds the lock of a machine of its own, which has no observer.
+            if has_observer && let State { carrier, transport: Some(transport), .. } = &mut *shared.lock() {
                 transport.node.with_core(|core| carrier.drop_banned(core));
             }
-            shared.wakeups.wake(Source::Application);
+            shared.wakeups.wake(Source::Bans);
         }
     }
 
@@ -160,6 +160,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         for source in sources {
             match source {
                 Source::Application => {}
+                Source::Bans => transport.node.with_core(|core| carrier.drop_banned(core)),
                 Source::NodeEvents => *should_stop |= self.poll_events(carrier, transport).is_ready(),
                 Source::Incoming => self.accept(incoming, carrier, transport),
                 Source::Shutdown => {
@@ -243,7 +244,6 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let next = |cx: &mut Context<'_>| pin!(self.events.next()).poll(cx);
         let end = drain(&self.shared.wakeups, Source::NodeEvents, next, |event| carrier.handle_node_event(&event));
         transport.lost_events = self.events.lost_events();
-        transport.node.with_core(|core| carrier.drop_banned(core));
         end
     }
 

@@ -12,6 +12,8 @@ use septa_core::{ConnectionId, host::StreamId};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
     Application,
+    /// The bans have changed, and the connections of banned peers yield no more input.
+    Bans,
     NodeEvents,
     Incoming,
     /// The stage of the node's shutdown.

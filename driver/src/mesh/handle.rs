@@ -16,7 +16,12 @@ use septa_mesh::{
 };
 
 use super::{discovery::Discovery, mailboxes::Mailboxes};
-use crate::{machine::Running, metrics::Sources, node::Node, tasks::yield_now};
+use crate::{
+    machine::Running,
+    metrics::Sources,
+    node::{Closing, Node},
+    tasks::yield_now,
+};
 
 /// Messages that a task publishes before it yields.
 const MESSAGES_PER_TURN: usize = 32;
@@ -52,7 +57,15 @@ impl Mesh {
         node.extension::<Sources>().add(&mailboxes);
         let sender = machine.clone();
         let closer = Closer(machine.clone(), mailboxes.clone());
-        let hook = node.before_closing(move |_| sender.send_now());
+        let hooked_node = node.clone();
+        let hooked_mailboxes = mailboxes.clone();
+        // The machine's own hook runs before this one, so no message of a banned peer is on its way to a mailbox.
+        let hook = node.before_closing(move |closing| {
+            sender.send_now();
+            if closing == Closing::Banned {
+                hooked_mailboxes.drop_banned(&hooked_node);
+            }
+        });
 
         // Keeps the machine and the hook while queued messages leave, which can be after the last handle is dropped.
         node.spawn("mesh", async move {

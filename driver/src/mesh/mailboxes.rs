@@ -17,6 +17,7 @@ use super::inbox::Inbox;
 use crate::{
     machine::Observer,
     metrics::{Metrics, Source},
+    node::Node,
     waiters::Woken,
 };
 
@@ -50,6 +51,13 @@ impl Mailboxes {
         self.topics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Drops the unread messages of banned peers.
+    pub(super) fn drop_banned(&self, node: &Node) {
+        for joined in self.topics().values() {
+            node.with_core(|core| joined.messages.lock().0.drop_banned(core));
+        }
+    }
+
     /// Closes the machine, and ends each queue after its last messages. Returns the readers to wake.
     pub(super) fn close(&self, mesh: &mut Mesh, now: Instant) -> Woken {
         let mut woken = Woken::default();
@@ -75,8 +83,7 @@ impl Source for Mailboxes {
 impl Joined {
     fn deliver(&self, mesh: &mut Mesh, name: &str, woken: &mut Woken) {
         while let Ok(Some(message)) = mesh.try_next(name) {
-            let len = message.data.len();
-            self.messages.change(woken, |queue| queue.push(message, len));
+            self.messages.change(woken, |queue| queue.push_message(message));
         }
     }
 }

@@ -30,14 +30,16 @@ impl TopicOptions {
         Self { pure: topics::TopicOptions::new(), validator: None }
     }
 
-    /// Sets the maximum number of unread messages. A further one displaces the oldest; one always fits.
+    /// Sets the maximum number of unread messages; one always fits.
+    ///
+    /// A further one displaces the oldest of the author that takes the most room.
     ///
     /// Stops peers from filling memory while the application does not read. Default: 1024.
     pub fn capacity(self, capacity: usize) -> Self {
         Self { pure: self.pure.capacity(capacity), ..self }
     }
 
-    /// Sets the maximum size of the data of unread messages. A further one displaces the oldest; one always fits.
+    /// Sets the maximum size of the data of unread messages. It applies as [`capacity`](Self::capacity) does.
     ///
     /// Stops long messages from filling memory while the application does not read. Default: 8 MiB.
     pub fn capacity_bytes(self, capacity_bytes: usize) -> Self {
@@ -77,8 +79,8 @@ impl TopicOptions {
     ///
     /// A message is ignored if the function panics, or if the verdict takes longer than
     /// [`validation_timeout`](septa_mesh::gossip::Config::validation_timeout). A burst holds back the peers that send
-    /// it. Once a message has waited 1 s for its turn, all but the oldest 64 are ignored, so that the other topics of
-    /// those peers go on. Default: none.
+    /// it. Once a message has waited 1 s for its turn, all but 64 are ignored, so that the other topics of those peers
+    /// go on. The authors with the most lose their newest. Default: none.
     #[doc(alias("RegisterTopicValidator", "validate_messages"))]
     pub fn validator(self, validator: impl Fn(&Message) -> Verdict + Send + Sync + 'static) -> Self {
         Self { validator: Some(Validator::Blocking(Arc::new(validator))), pure: self.pure.validate(1) }

@@ -35,7 +35,9 @@ use crate::{
 pub struct NodeLimits {
     /// Maximum number of inbound streams of one protocol that wait to be accepted; further ones are reset. Stops peers
     /// that open streams faster than the application accepts them from filling memory. Over QUIC, streams beyond this
-    /// limit and the next stay in their connection instead, and the peer waits. Default: 1024.
+    /// limit and the next stay in their connection instead, and the peer waits.
+    ///
+    /// A connection without a waiting stream can still add one, up to twice this number in all. Default: 1024.
     pub max_waiting_streams: usize,
     /// Maximum number of these waiting streams that belong to one connection; further ones are reset. Stops one peer
     /// from taking all the room. Default: 256.

@@ -10,7 +10,7 @@ use std::{
 
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError, node::Event};
 
-use super::{NodeLimits, shared::NodeShared};
+use super::{NodeLimits, accept_queue::AcceptQueue, shared::NodeShared};
 use crate::{budget::Budget, connection::Stream};
 
 /// Maximum number of protocols that are remembered after their service has ended. Stops an application that serves ever
@@ -71,7 +71,8 @@ impl IncomingStreams {
 
     /// Waits for the next stream. `None` once the node has shut down. Dropping the future loses nothing.
     ///
-    /// The node already knows the stream's connection, so its peer is connected unless that is closing.
+    /// Connections with many waiting streams take turns. The node already knows the stream's connection, so its peer is
+    /// connected unless that is closing.
     pub async fn next(&mut self) -> Option<InboundStream> {
         poll_fn(|cx| {
             let mut next = self.budget.poll(&*self.node.endpoint.runtime, cx, |cx| self.poll_backlog(cx));
@@ -88,8 +89,7 @@ impl IncomingStreams {
     fn poll_backlog(&self, cx: &Context<'_>) -> Poll<Option<InboundStream>> {
         let Backlogs { of, held, closed, .. } = &mut *self.node.incoming.lock();
         let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
-        let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
-        match first.and_then(|index| backlog.waiting.remove(index)) {
+        match backlog.waiting.pop(|connection| *closed || !held.contains(connection)) {
             Some(inbound) => Poll::Ready(Some(inbound)),
             None if *closed => Poll::Ready(None),
             None => {
@@ -116,8 +116,7 @@ impl fmt::Debug for IncomingStreams {
 
 /// The streams that wait for the application to accept them.
 pub(crate) struct Incoming {
-    max_waiting: usize,
-    max_waiting_per_connection: usize,
+    limits: NodeLimits,
     backlogs: Mutex<Backlogs>,
     /// Held while the served protocols are read and applied.
     ///
@@ -138,9 +137,8 @@ struct Backlogs {
     closed: bool,
 }
 
-#[derive(Default)]
 struct Backlog {
-    waiting: VecDeque<InboundStream>,
+    waiting: AcceptQueue<InboundStream>,
     waker: Option<Waker>,
     /// Whether each stream is new work for the application.
     is_work: bool,
@@ -150,12 +148,7 @@ struct Backlog {
 
 impl Incoming {
     pub(super) fn new(limits: NodeLimits) -> Self {
-        Self {
-            max_waiting: limits.max_waiting_streams,
-            max_waiting_per_connection: limits.max_waiting_streams_per_connection,
-            backlogs: Mutex::default(),
-            serving: Mutex::default(),
-        }
+        Self { limits, backlogs: Mutex::default(), serving: Mutex::default() }
     }
 
     fn add(&self, protocol: &ProtocolId, is_work: bool) -> Result<(), AcceptError> {
@@ -167,13 +160,14 @@ impl Incoming {
             return Err(AcceptError::Taken { protocol: protocol.clone() });
         }
         backlogs.former.retain(|former| former != protocol);
-        backlogs.of.insert(protocol.clone(), Backlog { is_work, ..Backlog::default() });
+        let waiting = AcceptQueue::new(&self.limits);
+        backlogs.of.insert(protocol.clone(), Backlog { waiting, waker: None, is_work, is_reported: false });
         Ok(())
     }
 
     fn remove(&self, protocol: &ProtocolId) {
         let mut backlogs = self.lock();
-        let Some(backlog) = backlogs.of.remove(protocol) else { return };
+        let Some(mut backlog) = backlogs.of.remove(protocol) else { return };
         if backlog.is_work && protocol.is_listed() {
             if backlogs.former.len() >= MAX_FORMER {
                 backlogs.former.pop_front();
@@ -184,7 +178,7 @@ impl Incoming {
         drop(backlogs);
 
         if is_refused {
-            for mut inbound in backlog.waiting {
+            for mut inbound in backlog.waiting.take_if(|_| true) {
                 inbound.stream.reset(codes::stream::NOT_HANDLED);
             }
         }
@@ -210,12 +204,12 @@ impl Incoming {
             drop(backlogs);
             return stream.reset(codes::stream::RESOURCE_LIMIT);
         };
-        if !self.has_room(backlog, connection) {
+        if !backlog.waiting.has_room(connection) {
             drop(backlogs);
             return stream.defer_or_reset();
         }
 
-        backlog.waiting.push_back(InboundStream { peer, connection, stream });
+        backlog.waiting.push(connection, InboundStream { peer, connection, stream });
         let waker = backlog.waker.take_if(|_| !is_held);
         drop(backlogs);
         if let Some(waker) = waker {
@@ -234,8 +228,7 @@ impl Incoming {
             return;
         }
 
-        let has_stream =
-            |backlog: &&mut Backlog| backlog.waiting.iter().any(|inbound| inbound.connection == connection);
+        let has_stream = |backlog: &&mut Backlog| backlog.waiting.has_stream_of(connection);
         let wakers: Vec<Waker> =
             backlogs.of.values_mut().filter(has_stream).filter_map(|backlog| backlog.waker.take()).collect();
         drop(backlogs);
@@ -244,9 +237,21 @@ impl Incoming {
         }
     }
 
-    fn has_room(&self, backlog: &Backlog, connection: ConnectionId) -> bool {
-        let same = || backlog.waiting.iter().filter(|inbound| inbound.connection == connection).count();
-        backlog.waiting.len() < self.max_waiting && same() < self.max_waiting_per_connection
+    /// Resets the waiting streams of the peers that `is_banned` selects. It runs without this lock.
+    pub(super) fn drop_banned(&self, is_banned: impl Fn(&PeerId) -> bool) {
+        let mut peers = BTreeSet::new();
+        for backlog in self.lock().of.values() {
+            peers.extend(backlog.waiting.iter().map(|inbound| inbound.peer));
+        }
+        peers.retain(is_banned);
+
+        let mut dropped = Vec::new();
+        for backlog in self.lock().of.values_mut() {
+            dropped.extend(backlog.waiting.take_if(|inbound| peers.contains(&inbound.peer)));
+        }
+        for mut inbound in dropped {
+            inbound.stream.reset(codes::stream::NOT_HANDLED);
+        }
     }
 
     /// Ends all queues because the node shuts down.

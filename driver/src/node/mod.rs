@@ -5,7 +5,9 @@
 //! The core makes these decisions and reports them as [`Event`]s. The tasks here carry them out: one for the node, one
 //! for each connection, listener and dial, and short ones that ask each new peer to identify itself.
 
+mod accept_queue;
 mod attempt;
+mod banning;
 mod binding;
 mod builder;
 mod busy_streams;

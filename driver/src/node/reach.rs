@@ -231,7 +231,7 @@ impl Node {
     pub fn ban(&self, subject: impl Into<BanSubject>, length: Option<Duration>) -> Result<(), BanError> {
         let subject = subject.into();
         self.command_core(|core, now| core.ban(now, subject, length))??;
-        self.shared.announce_closing(Closing::Banned);
+        self.shared.drop_banned();
         Ok(())
     }
 
@@ -246,7 +246,7 @@ impl Node {
         // The iterator is the application's code, which must not run under the lock.
         let peers: Vec<PeerId> = peers.into_iter().collect();
         self.command_core(|core, now| core.set_allow_list(now, peers))?;
-        self.shared.announce_closing(Closing::Banned);
+        self.shared.drop_banned();
         Ok(())
     }
 
@@ -257,7 +257,10 @@ impl Node {
     #[doc(alias = "unblock_peer")]
     pub fn unban(&self, subject: impl Into<BanSubject>) -> Result<bool, ShutDown> {
         let subject = subject.into();
-        self.shared.try_update_and_wake(|state, now| state.core.unban(now, subject))
+        let was_banned = self.command_core(|core, now| core.unban(now, subject))?;
+        // A mesh must learn at once that this author's messages count again.
+        self.shared.announce_closing(Closing::Banned);
+        Ok(was_banned)
     }
 
     /// Reports that a peer has misbehaved, for example by an [invalid message](Misbehaviour::InvalidMessage).
@@ -271,7 +274,7 @@ impl Node {
     pub fn report(&self, peer: PeerId, misbehaviour: Misbehaviour) -> Result<(), ShutDown> {
         self.command_core(|core, now| core.report(now, peer, misbehaviour))?;
         if self.with_core(|core| core.is_banned(&peer)) {
-            self.shared.announce_closing(Closing::Banned);
+            self.shared.drop_banned();
         }
         Ok(())
     }

@@ -75,6 +75,8 @@ pub(super) struct State {
     pub(super) before_closing: Vec<Weak<ClosingHook>>,
     /// At most one value of each type; see `Node::extension`.
     pub(super) extensions: Vec<Arc<dyn std::any::Any + Send + Sync>>,
+    /// Whether a ban has begun or ended since the task last looked. The core also bans peers by itself.
+    pub(super) have_bans_changed: bool,
     /// The core panicked.
     pub(super) broken: bool,
     /// The deadline of the shutdown has passed: the node waits for nothing more.
@@ -119,6 +121,7 @@ impl NodeShared {
             shutdown: Shutdown::default(),
             before_closing: Vec::new(),
             extensions: Vec::new(),
+            have_bans_changed: false,
             broken: false,
             is_cut: false,
         };
@@ -314,6 +317,7 @@ impl State {
         while let Some(event) = self.core.poll_event() {
             self.connecting.note(&event, woken);
             self.uses_network = self.uses_network || leaves_machine(&event);
+            self.have_bans_changed |= matches!(event, Event::Banned { .. } | Event::Unbanned { .. });
             self.announce(&event, woken);
             if let Event::Opened { connection, .. } = &event {
                 self.opened.push(*connection);

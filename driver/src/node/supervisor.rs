@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use septa_core::{
-    ConnectionId, Multiaddr,
+    ConnectionId, Multiaddr, PeerId,
     multiaddr::Transport,
     node::{Component, Event},
 };
@@ -41,6 +41,10 @@ impl Supervisor for NodeShared {
             ListenerStatus::Failing(cause) => self.component_fails(&listener, cause),
             ListenerStatus::Closed => self.component_ended(&listener),
         }
+    }
+
+    fn is_banned(&self, peer: &PeerId) -> bool {
+        self.with_lock(|state| state.core.is_banned(peer))
     }
 
     fn report(&self, event: &Event) {

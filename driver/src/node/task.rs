@@ -74,6 +74,9 @@ impl NodeTask {
                 self.handle_messages(id);
             }
             is_busy |= self.expire();
+            if self.node.with_lock(|state| std::mem::take(&mut state.have_bans_changed)) {
+                self.node.drop_banned();
+            }
 
             let has_stopped = self.node.advance_shutdown();
             self.watch_interfaces(cx);
@@ -116,7 +119,7 @@ impl NodeTask {
 
         // Removed only after the events were published, because they need the connection's address.
         if is_last {
-            let forgotten = self.node.with_lock(|state| (state.take_handshake(id), state.connections.remove(&id)));
+            let forgotten = self.node.with_lock(|state| (state.take_handshake(id), state.take_connection(id)));
             drop(forgotten);
         }
     }
@@ -207,7 +210,7 @@ impl State {
             let next = match action {
                 Action::Send { to, message } if message.is_last() => {
                     todo.extend(self.take_handshake(to).map(Todo::Forget));
-                    self.connections.remove(&to).map(Todo::Forget)
+                    self.take_connection(to).map(Todo::Forget)
                 }
                 Action::Send { to, message } => match self.connections.get(&to) {
                     Some(handle) => Some(Todo::Send(handle.shared().clone(), message)),
@@ -225,6 +228,13 @@ impl State {
             todo.extend(next);
         }
         todo
+    }
+
+    /// Removes a closed connection. The application can still hold its streams.
+    fn take_connection(&mut self, id: ConnectionId) -> Option<Handle> {
+        let handle = self.connections.remove(&id)?;
+        handle.shared().set_forgotten();
+        Some(handle)
     }
 
     /// Removes a closed connection from the queue for handshakes.

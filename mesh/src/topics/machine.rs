@@ -5,6 +5,7 @@ use septa_core::{
     Instant, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
     metrics::Metrics,
+    node::Node,
 };
 
 use super::{Event, Mesh};
@@ -28,6 +29,10 @@ impl Protocol for Mesh {
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
         self.add_metrics(now, metrics);
+    }
+
+    fn drop_banned(&mut self, node: &Node) {
+        self.drop_banned_messages(node);
     }
 
     fn bounds_events(&self) -> bool {

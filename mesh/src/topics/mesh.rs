@@ -20,6 +20,7 @@ use septa_core::{
 
 use super::{
     Closed, Diagnosis, Event, Message, Notice, Problem, PublishError, Queue, RecvError, SubscribeError, TopicOptions,
+    banned::BannedAuthors,
     pause::{Pause, READ_AHEAD},
     validation::Validation,
 };
@@ -49,6 +50,8 @@ pub struct Mesh {
     #[cfg(feature = "std")]
     pub(super) io: Option<VecDeque<Event>>,
     topics: BTreeMap<Arc<str>, Topic>,
+    /// Their messages can still arrive through other peers.
+    banned: BannedAuthors,
     /// The topics that can have a message for their validator.
     unjudged: BTreeSet<Arc<str>>,
     /// No validator's backlog is due before this.
@@ -249,6 +252,7 @@ impl Mesh {
             #[cfg(feature = "std")]
             io: None,
             topics: BTreeMap::new(),
+            banned: BannedAuthors::default(),
             unjudged: BTreeSet::new(),
             next_shed: Instant::NEVER,
             pause: None,
@@ -376,10 +380,29 @@ impl Mesh {
             self.topics.values().filter_map(|topic| topic.validation.deadline()).min().unwrap_or(Instant::NEVER);
     }
 
+    /// Drops the messages that banned peers have written or forwarded, wherever they wait.
+    pub(super) fn drop_banned_messages(&mut self, node: &node::Node) {
+        self.banned = BannedAuthors::of(node);
+        while self.dispatch() {}
+
+        for topic in self.topics.values_mut() {
+            topic.messages.drop_banned(node);
+            topic.validation.retain(|message| !self.banned.has_sent(node, message));
+        }
+        // That includes the messages that a validator has, so that its verdict delivers nothing.
+        self.gate.inner_mut().discard_if(|message| self.banned.has_sent(node, &message.clone().into()));
+    }
+
     /// Handles the next event of gossip. False if there is none.
     fn dispatch(&mut self) -> bool {
         let Some(event) = self.gate.poll_event() else { return false };
+        let is_banned = |message: &gossip::Message| message.author.is_some_and(|author| self.banned.contains(&author));
         let notice = match event {
+            group::Event::Inner(gossip::Event::Validate { ticket, message }) if is_banned(&message) => {
+                self.gate.inner_mut().discard(ticket);
+                return true;
+            }
+            group::Event::Inner(gossip::Event::Message(message)) if is_banned(&message) => return true,
             group::Event::Inner(gossip::Event::Validate { ticket, message }) if !self.is_closed() => {
                 if let Some(Topic { validation, .. }) = self.topics.get_mut(&message.topic) {
                     let name = message.topic.clone();
@@ -395,8 +418,7 @@ impl Mesh {
             group::Event::Inner(gossip::Event::Message(message)) if !self.is_closed() => {
                 if let Some(topic) = self.topics.get_mut(&message.topic) {
                     self.events.push_back(Event::Readable(message.topic.clone()));
-                    let len = message.data.len();
-                    topic.messages.push(message.into(), len);
+                    topic.messages.push_message(message.into());
                 }
                 return true;
             }

@@ -25,6 +25,7 @@
 //! # Ok(()) }
 //! ```
 
+mod banned;
 mod choices;
 mod diagnosis;
 mod error;

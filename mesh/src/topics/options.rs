@@ -32,14 +32,16 @@ impl TopicOptions {
         }
     }
 
-    /// Sets the maximum number of unread messages. A further one displaces the oldest; one always fits.
+    /// Sets the maximum number of unread messages; one always fits.
+    ///
+    /// A further one displaces the oldest of the author that takes the most room.
     ///
     /// Stops peers from filling memory while the application does not read. Default: 1024.
     pub fn capacity(self, capacity: usize) -> Self {
         Self { capacity, ..self }
     }
 
-    /// Sets the maximum size of the data of unread messages. A further one displaces the oldest; one always fits.
+    /// Sets the maximum size of the data of unread messages. It applies as [`capacity`](Self::capacity) does.
     ///
     /// Stops long messages from filling memory while the application does not read. Default: 8 MiB.
     pub fn capacity_bytes(self, capacity_bytes: usize) -> Self {
@@ -71,8 +73,8 @@ impl TopicOptions {
     /// Asks for a verdict on each message before it is delivered or forwarded, for at most `max_calls` at once.
     ///
     /// The others wait in order, and a burst holds back the peers that send it. Once a message has waited 1 s, all but
-    /// the oldest 64 are ignored, so that the other topics of those peers go on. With 0, no verdict is asked for.
-    /// Default: 0.
+    /// 64 are ignored, so that the other topics of those peers go on. The authors with the most lose their newest.
+    /// With 0, no verdict is asked for. Default: 0.
     #[doc(alias("validator", "RegisterTopicValidator", "validate_messages"))]
     pub fn validate(self, max_calls: usize) -> Self {
         Self { validate: max_calls, ..self }

@@ -1,9 +1,12 @@
 //! The messages of one topic that wait for its validator.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 use core::time::Duration;
 
-use septa_core::Instant;
+use septa_core::{Instant, PeerId};
 
 use super::Message;
 use crate::gossip::{Gossip, Ticket, Verdict};
@@ -66,14 +69,40 @@ impl Validation {
 
     /// Ignores the messages that the validator is too slow for.
     pub(super) fn shed(&mut self, now: Instant, gossip: &mut Gossip) {
-        while self.deadline().is_some_and(|deadline| deadline <= now) {
-            let has_expired = self.backlog.front().is_some_and(|(.., since)| since.saturating_add(self.timeout) <= now);
-            let shed = if has_expired { self.backlog.pop_front() } else { self.backlog.pop_back() };
-            if let Some((ticket, ..)) = shed {
-                gossip.shed(now, ticket);
-            }
+        let mut shed = Vec::new();
+        while self.backlog.front().is_some_and(|(.., since)| since.saturating_add(self.timeout) <= now) {
+            shed.extend(self.backlog.pop_front().map(|(ticket, ..)| ticket));
+        }
+        if self.deadline().is_some_and(|deadline| deadline <= now) {
+            shed.extend(self.take_excess());
+        }
+
+        for ticket in shed {
+            gossip.shed(now, ticket);
             self.too_slow = self.too_slow.saturating_add(1);
         }
+    }
+
+    /// Shortens the backlog to [`MAX_SLOW_BACKLOG`]. The authors with the most messages lose their newest.
+    fn take_excess(&mut self) -> Vec<Ticket> {
+        let mut counts = BTreeMap::<PeerId, usize>::new();
+        let mut ranked = Vec::new();
+        for (ticket, message, _) in &self.backlog {
+            let count = counts.entry(message.from).or_default();
+            *count = count.saturating_add(1);
+            ranked.push((*count, *ticket));
+        }
+        ranked.sort_unstable();
+
+        let mut excess: Vec<Ticket> = ranked.into_iter().skip(MAX_SLOW_BACKLOG).map(|(_, ticket)| ticket).collect();
+        excess.sort_unstable();
+        self.backlog.retain(|(ticket, ..)| excess.binary_search(ticket).is_err());
+        excess
+    }
+
+    /// Keeps only the waiting messages that `is_kept` selects. The caller ends the tickets of the others.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&Message) -> bool) {
+        self.backlog.retain(|(_, message, _)| is_kept(message));
     }
 
     /// Ignores all messages, so that they hold back no peer.

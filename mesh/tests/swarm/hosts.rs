@@ -101,6 +101,27 @@ impl Meshes {
         read(self.mesh(number).0)
     }
 
+    /// Takes the queued messages of a host, and returns their authors.
+    fn authors(&mut self, number: usize) -> Vec<PeerId> {
+        let (mesh, _) = self.mesh(number);
+        iter::from_fn(|| mesh.try_next(NEWS).unwrap()).map(|message| message.from).collect()
+    }
+
+    fn ban(&mut self, number: usize, banned: usize) {
+        self.net.hosts[number].node_mut().ban(self.net.now, peer(banned).into(), None).unwrap();
+    }
+
+    /// Lets the validator of host 0 accept every message for a second.
+    fn accept_all(&mut self) {
+        self.run(SECOND, |mesh, now, events| {
+            for event in events.drain(..) {
+                if let Event::Validate { ticket, .. } = event {
+                    mesh.judge(now, ticket, Verdict::Accept);
+                }
+            }
+        });
+    }
+
     fn tickets(&mut self) -> Vec<Ticket> {
         let ticket = |event| if let Event::Validate { ticket, .. } = event { Some(ticket) } else { None };
         mem::take(&mut self.events[0]).into_iter().filter_map(ticket).collect()
@@ -293,6 +314,76 @@ fn only_accepted_messages_are_delivered_and_forwarded() {
     }
     assert_eq!([0, 2].map(|reader| all.received(reader)), [[3], [3]]);
     assert!(all.problems(0).contains(&Problem::ValidatorPanicked(1)));
+}
+
+#[test]
+fn a_flood_displaces_no_unread_message_of_a_quiet_author() {
+    let mut all = Meshes::star(3, TopicOptions::new().capacity(4));
+    all.publish(2, 1, 1);
+    all.wait(SECOND);
+    all.publish(1, 10, 1);
+    all.wait(SECOND);
+
+    assert_eq!(all.mesh(0).0.try_next(NEWS), Err(RecvError::Lagged(7)));
+    assert_eq!(all.received(0), [0, 7, 8, 9]);
+}
+
+#[test]
+fn a_flood_displaces_no_quiet_author_from_a_slow_validator() {
+    let mut all = Meshes::star(3, TopicOptions::new().validate(1));
+    all.publish(1, 200, 1);
+    all.wait(SECOND / 2);
+    all.publish(2, 1, 1);
+    all.wait(SECOND);
+
+    all.accept_all();
+    let authors = all.authors(0);
+    assert_eq!((authors.len(), authors.last()), (65, Some(&peer(2))));
+}
+
+#[test]
+fn a_ban_drops_the_messages_that_wait_for_a_verdict() {
+    let mut all = Meshes::star(3, TopicOptions::new().validate(1));
+    for author in [1, 2] {
+        all.publish(author, 3, 1);
+        all.wait(SECOND / 10);
+    }
+
+    all.ban(0, 1);
+    all.accept_all();
+    assert_eq!(all.authors(0), [peer(2); 3]);
+}
+
+#[test]
+fn a_banned_author_is_not_heard_through_others_until_the_ban_ends() {
+    for options in [TopicOptions::new(), TopicOptions::new().validate(1)] {
+        // The hub bans host 3. Its messages then need another way, through host 1.
+        let mut all = Meshes::star(4, options);
+        all.net.hosts[3].keep(all.net.now, addr(1).with_peer(peer(1)).unwrap()).unwrap();
+        all.ban(0, 3);
+        all.wait(3 * SECOND);
+        for author in [2, 3] {
+            all.publish(author, 1, 1);
+        }
+        all.accept_all();
+        assert_eq!(all.authors(0), [peer(2)]);
+
+        all.net.hosts[0].node_mut().unban(all.net.now, peer(3).into());
+        all.publish(3, 1, 1);
+        all.accept_all();
+        assert_eq!(all.authors(0), [peer(3)]);
+    }
+}
+
+#[test]
+fn an_allow_list_drops_the_messages_of_a_forwarder_but_need_not_name_authors() {
+    let mut all = Meshes::star(3, TopicOptions::new());
+    for (allowed, expected) in [(vec![peer(0)], vec![peer(1)]), (vec![peer(1)], vec![])] {
+        all.publish(1, 1, 1);
+        all.wait(SECOND);
+        all.net.hosts[2].node_mut().set_allow_list(all.net.now, allowed);
+        assert_eq!(all.authors(2), expected);
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 """The tasks that serve streams which peers open."""
 
 import asyncio
+import inspect
 import logging
 from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
@@ -49,6 +50,12 @@ class Handlers:
         self.tasks[task] = stream
         task.add_done_callback(self._end)
 
+    def cancel_unstarted(self, peer: str) -> None:
+        """Cancel the handlers for the streams of `peer` that have not had their first turn."""
+        for task, stream in self.tasks.items():
+            if stream.peer == peer and is_unstarted(task):
+                task.cancel()
+
     async def _run(self, stream: Stream) -> None:
         served_stream.set(stream)
         try:
@@ -71,6 +78,12 @@ class Handlers:
         if self._refused and len(self.tasks) <= self._limit // 2:
             log.warning("new streams are served again; %d were reset", self._refused)
             self._refused = 0
+
+
+def is_unstarted(task: asyncio.Task[None]) -> bool:
+    """Return whether a task has yet to have its first turn."""
+    coroutine = task.get_coro()
+    return inspect.iscoroutine(coroutine) and inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED
 
 
 def report(subject: object, error: Exception) -> None:

@@ -58,6 +58,11 @@ class Named:
         for requests in self._requests.values():
             requests._refuse_request_of(task)
 
+    def cancel_unstarted(self, peer: str) -> None:
+        """Cancel the handlers for the requests of `peer` that have not had their first turn."""
+        for requests in self._requests.values():
+            requests._cancel_unstarted(peer)
+
     def wake_senders(self, peer: str) -> None:
         """Make the tasks that wait for room in a queue for `peer` check whether it can still be reached."""
         for channel in self._channels.values():

@@ -278,8 +278,19 @@ class Node:
         self._fail_dial(peer, "this program has disconnected it")
 
     def ban(self, peer: str, seconds: float | None = None) -> None:
-        """Disconnect a peer and deny it for `seconds`, or until `unban`."""
+        """Disconnect a peer and deny it for `seconds`, or until `unban`.
+
+        Its unread messages and data are dropped, and no further handler begins for it.
+        """
         self._command().ban(peer, seconds)
+
+        peer_id = peer_id_of(peer)
+        self._handlers.cancel_unstarted(peer_id)
+        self._named.cancel_unstarted(peer_id)
+        for stream in self._streams:
+            if stream.peer == peer_id:
+                stream._drop_input()
+
         self._fail_dial(peer, "this program has banned it")
 
     def unban(self, peer: str) -> None:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 
-from ._handlers import report
+from ._handlers import is_unstarted, report
 from ._mailboxes import Mailboxes, Message, as_bytes
 from ._native import Host
 from .errors import ClosedError, ConnectionLostError, DialError, Error, RequestRefusedError, RequestTimeoutError
@@ -26,6 +26,7 @@ class Requests:
         self._context = copy_context()
         # By request. The host limits those that are not answered.
         self._tasks: dict[int, asyncio.Task[None]] = {}
+        self._senders: dict[int, str] = {}
         # The request whose handler has closed the node.
         self._refused_early: int | None = None
 
@@ -103,6 +104,12 @@ class Requests:
             # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
             task = self._tasks[request] = asyncio.Task(work, name=f"septa {self._name}", context=self._context.copy())
             task.add_done_callback(partial(self._end, request))
+            self._senders[request] = sender
+
+    def _cancel_unstarted(self, peer: str) -> None:
+        for request, task in self._tasks.items():
+            if self._senders[request] == peer and is_unstarted(task):
+                task.cancel()
 
     async def _answer(self, handler: RequestHandler, request: int, message: Message) -> None:
         try:
@@ -127,6 +134,7 @@ class Requests:
 
     def _end(self, request: int, _: object) -> None:
         del self._tasks[request]
+        del self._senders[request]
         # This refuses the request unless it was answered. The task may have been cancelled before it began.
         with suppress(ValueError):
             self._host.close(request)

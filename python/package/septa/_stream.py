@@ -359,6 +359,11 @@ class Stream:
     def _awaits_input(self) -> bool:
         return self._handle in self._driver.readers and not self._waiting_writes
 
+    def _drop_input(self) -> None:
+        """Drop the data that was read ahead, because the peer is banned. The host fails the next read."""
+        self._buffer.clear()
+        self._eof = False
+
     def _drop_buffer(self) -> None:
         # A failed read has told the program that the input is incomplete.
         if self._buffer and not self._has_read_failed:

@@ -456,7 +456,8 @@ int septa_keep(septa_host *host, uint64_t now, const char *address);
 /* Closes the connections to a peer after delivering their data as septa_shutdown does, and stops dialing it. */
 int septa_disconnect(septa_host *host, uint64_t now, const char *peer);
 
-/* Disconnects a peer and denies it for `ms` milliseconds, or until septa_unban if `ms` is 0. */
+/* Disconnects a peer and denies it for `ms` milliseconds, or until septa_unban if `ms` is 0. Its unread
+ * messages, requests and data are dropped. */
 int septa_ban(septa_host *host, uint64_t now, const char *peer, uint64_t ms);
 
 /* Lifts the ban of a peer, if it has one. */

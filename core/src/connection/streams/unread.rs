@@ -14,7 +14,7 @@ impl Streams {
     /// Notes the unread input of an inbound stream that the application releases.
     pub(super) fn check_unread(&mut self, id: StreamId) {
         let Some(entry) = self.entries.get(&id) else { return };
-        if entry.purpose != Purpose::Expected || entry.is_input_excused {
+        if entry.purpose != Purpose::Expected || entry.is_input_excused || self.drops_input {
             return;
         }
 

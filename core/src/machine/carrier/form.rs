@@ -58,6 +58,9 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
 
     fn handle_node_event(&mut self, _: &mut M, _: &node::Event) {}
 
+    /// Drops the input of banned peers that the form has read ahead.
+    fn drop_banned(&mut self, _: &node::Node) {}
+
     /// See [`Carrier::drain`](super::Carrier::drain).
     fn drain(&mut self, _: &mut M) {}
 

@@ -66,6 +66,11 @@ impl Inbound {
         }
     }
 
+    /// Drops the bytes that were read ahead. Only for a stream that yields no more input.
+    pub(super) fn drop_buffered(&mut self) {
+        self.rest = Bytes::new();
+    }
+
     /// Whether bytes have arrived that were not read. Only for a stream that is given up, because it can consume one.
     pub(super) fn has_unread(&self, transport: &mut dyn Transport) -> bool {
         !self.rest.is_empty() || matches!(transport.poll_read(self.stream, 1), Poll::Ready(Ok(_)))

@@ -29,7 +29,7 @@ use crate::{
         codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, SHUTDOWN, SUPPLANTED},
     },
     machine::{Failure, Machine, Out, Peer, Transport, Wish},
-    node::UndeliveredCause,
+    node::{Node, UndeliveredCause},
     stream_id::StreamId,
     time::earlier,
 };
@@ -159,6 +159,14 @@ impl<M: Machine> Form<M> for Lanes {
         }
         if let Some(closed_at) = cx.shared.closed_at {
             self.await_recipients(cx, machine, closed_at);
+        }
+    }
+
+    fn drop_banned(&mut self, node: &Node) {
+        for lane in self.lanes.iter_mut().flatten() {
+            if let Some(inbound) = lane.inbound.as_mut().filter(|_| node.is_banned(&lane.id)) {
+                inbound.drop_buffered();
+            }
         }
     }
 

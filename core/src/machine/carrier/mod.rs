@@ -113,7 +113,8 @@ impl<M: Protocol> Carrier<M> {
             connections: OrdSet::new(),
             is_closing: false,
             knows_shutdown: false,
-            known_bans: 0,
+            // Differs from every count, so that the machine also learns of the bans that the node has restored.
+            known_bans: u64::MAX,
         }
     }
 
@@ -154,6 +155,7 @@ impl<M: Protocol> Carrier<M> {
     #[inline]
     pub fn drop_banned(&mut self, node: &node::Node) {
         if mem::replace(&mut self.known_bans, node.ban_count()) != node.ban_count() {
+            self.form.drop_banned(node);
             self.machine.drop_banned(node);
         }
     }

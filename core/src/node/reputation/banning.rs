@@ -83,13 +83,13 @@ impl Node {
         self.scores.is_graylisted(&self.config.score, self.now, peer)
     }
 
-    /// Whether a peer is banned, is not on the allow list, or has lost its connection to the ban of its network.
+    /// Whether a peer is banned, is not on the allow list, or has lost its last connection to the ban of its network.
     pub fn is_banned(&self, peer: &PeerId) -> bool {
         let is_in_banned_network = |ip| self.bans.banned_addr(self.now, ip).is_some();
         self.is_banned_id(peer) || self.expelled.ip_of(peer).is_some_and(is_in_banned_network)
     }
 
-    /// Rises with each ban and each new allow list.
+    /// Rises with each ban that begins or ends, and with each new allow list.
     #[inline]
     pub(crate) fn ban_count(&self) -> u64 {
         self.expelled.bans()
@@ -153,6 +153,7 @@ impl Node {
 
     /// Reports the end of a ban and redials the peer if it is persistent.
     fn unbanned(&mut self, ban: Ban) {
+        self.expelled.count_ban();
         self.tell(Event::Unbanned { ban });
         if let BanSubject::Peer(peer) = ban.subject {
             self.resume(peer);
@@ -192,7 +193,10 @@ impl Node {
                 for (id, peer, ip) in Vec::from_iter(within) {
                     self.close_connection(id, codes::connection::GATED);
                     if let Some(peer) = peer {
-                        self.expelled.insert(peer, ip, self.config.max_connections);
+                        // A peer that is also connected from outside the network stays welcome there.
+                        if !self.connections.iter().any(|(_, it)| it.peer == Some(peer) && it.counts_as_open()) {
+                            self.expelled.insert(peer, ip, self.config.max_connections);
+                        }
                         self.settle_peer(peer);
                     }
                 }

@@ -1,7 +1,10 @@
 //! Data transfer, closing and refusal of streams.
 
 use futures_util::future::{join, join_all};
-use septa_core::connection::{ReadError, RefuseReason, WriteError};
+use septa_core::{
+    connection::{ReadError, RefuseReason, WriteError},
+    node::Event,
+};
 
 use super::{
     pair::{each_pair, end},
@@ -50,6 +53,31 @@ pub fn every_byte_arrives_both_ways_on_many_streams(ends: &Ends) {
         )
         .await;
         end([&alice, &bob]).await;
+    });
+}
+
+/// The read fails, whether the connection is still open or the peer has left.
+pub fn a_ban_drops_the_data_that_has_arrived(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        for has_left in [false, true] {
+            let [alice, bob] = pair.connected(Setup::default()).await;
+            let mut outbound = alice.open(&bob, &[ECHO]).await.unwrap();
+            outbound.write(b"one, two").await.unwrap();
+            outbound.finish();
+            let (_, mut inbound) = bob.accept().await;
+            assert_eq!(inbound.read_up_to(3).await, Ok(Some("one".into())));
+            if has_left {
+                alice.disconnect(&bob);
+                bob.event(|event| matches!(event, Event::Closed { .. }).then_some(())).await;
+            }
+
+            bob.ban(alice.id);
+            let read = inbound.read().await;
+            assert!(matches!(read, Err(ReadError::ConnectionLost(_))), "{read:?}");
+
+            drop((outbound, inbound));
+            end([&alice, &bob]).await;
+        }
     });
 }
 

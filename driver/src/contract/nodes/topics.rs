@@ -73,6 +73,25 @@ pub fn a_validator_keeps_messages_out(ends: &Ends) {
     });
 }
 
+/// They are gone when the call returns.
+pub fn a_ban_drops_the_unread_messages(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let far = bob.subscribe(None, None);
+        let near = alice.subscribe(None, None);
+        near.wait_for_peers(1).await;
+        for number in 0..100 {
+            near.publish(&[number]).await;
+        }
+        far.recv().await;
+
+        bob.ban(alice.id);
+        assert_eq!(far.try_recv(), None);
+        end([&alice, &bob]).await;
+        assert_eq!(far.try_recv(), None);
+    });
+}
+
 /// The shutdown waits until the new peer has named its topics.
 pub fn a_message_published_just_before_a_shutdown_arrives(ends: &Ends) {
     each_pair(ends, async |pair| {

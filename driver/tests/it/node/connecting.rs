@@ -3,7 +3,7 @@
 use std::{task::Poll, time::Duration};
 
 use futures_util::{AsyncReadExt, future::join};
-use septa_core::connection::RefuseReason;
+use septa_core::{PeerId, connection::RefuseReason, node::Misbehaviour};
 use septa_driver::{
     CloseReason, Connection, Node, OpenStreamError, ReadError,
     node::{
@@ -192,6 +192,32 @@ fn streams_that_nobody_takes_are_bounded_for_each_connection_and_in_all() {
         assert_eq!(peers, [[nodes.peer(1); 3].as_slice(), &[nodes.peer(2); 2]].concat());
     });
     nodes.end();
+}
+
+#[test]
+fn the_waiting_streams_of_a_peer_that_is_out_are_not_accepted() {
+    let expulsions: [fn(&Node, PeerId, PeerId); 3] = [
+        |node, out, _| node.ban(out, None).unwrap(),
+        |node, out, _| node.report(out, Misbehaviour::ForgedData).unwrap(),
+        |node, _, other| node.set_allow_list([other]).unwrap(),
+    ];
+    for expel in expulsions {
+        let nodes = Nodes::new(calm(), 3);
+        let bob = nodes.nodes[0].clone();
+        nodes.run(async {
+            let addr = bob.listen(&nodes.addr(0)).await.unwrap();
+            let mut waiting = bob.accept(ECHO).unwrap();
+            let mut streams = Vec::new();
+            for node in &nodes.nodes[1..] {
+                node.connect_to(&addr).await.unwrap();
+                streams.push(node.open_stream(&bob.peer_id(), &[ECHO, OTHER]).await.unwrap());
+            }
+
+            expel(&bob, nodes.peer(1), nodes.peer(2));
+            assert_eq!(waiting.next().await.unwrap().peer, nodes.peer(2));
+        });
+        nodes.end();
+    }
 }
 
 /// A dialer may take itself for connected before it hears that it is not wanted.

@@ -1,12 +1,13 @@
 //! What becomes of a message whose signature holds: validation, delivery and forwarding.
 
+use alloc::vec::Vec;
 use core::mem;
 
 use septa_core::{Instant, PeerId};
 
 use super::{Gossip, count};
 use crate::gossip::{
-    Event, Loss, Ticket, Verdict,
+    Event, Loss, Message, Ticket, Verdict,
     state::{
         keys::IdKey,
         peer_set::Slot,
@@ -59,6 +60,21 @@ impl Gossip {
         self.expire_tickets();
         if let Some(verified) = self.end_ticket(ticket) {
             self.refuse(&verified, Loss::SlowValidator);
+        }
+    }
+
+    /// Drops a message that waits for a verdict. Neither a penalty nor a report of the loss follows.
+    pub(crate) fn discard(&mut self, ticket: Ticket) {
+        if self.end_ticket(ticket).is_some() {
+            count(&mut self.stats.refused, 1);
+        }
+    }
+
+    /// [Discards](Self::discard) the messages that `is_chosen` selects.
+    pub(crate) fn discard_if(&mut self, is_chosen: impl Fn(&Message) -> bool) {
+        let chosen = self.pending.messages().filter(|(_, message)| is_chosen(message));
+        for ticket in Vec::from_iter(chosen.map(|(ticket, _)| ticket)) {
+            self.discard(ticket);
         }
     }
 

@@ -61,6 +61,10 @@ impl Pending {
         Some(verified)
     }
 
+    pub(crate) fn messages(&self) -> impl Iterator<Item = (Ticket, &Message)> {
+        self.waiting.iter().map(|(ticket, (_, verified))| (*ticket, &verified.message))
+    }
+
     /// The ticket that ends first, and when.
     pub(crate) fn first(&self) -> Option<(Ticket, Instant)> {
         self.waiting.first_key_value().map(|(ticket, (deadline, _))| (*ticket, *deadline))
