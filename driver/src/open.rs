@@ -111,7 +111,9 @@ impl Node {
                 let retry_in = retry_at.map(|at| at.saturating_duration_since(self.runtime().now()));
                 ReachError::Failed { peer, attempts, retry_in }
             }
-            Unreached::Final(DialFailure::Closed(reason)) => ReachError::Lost { peer, reason: Box::new(reason) },
+            Unreached::Final(DialFailure::Closed(reason)) | Unreached::Busy(reason) => {
+                ReachError::Lost { peer, reason: Box::new(reason) }
+            }
             Unreached::Final(DialFailure::Denied(_)) => ReachError::Refused { peer, error: DialError::Banned },
             Unreached::Final(_) => match self.with_core(|core| core.only_limited_relay(&peer)) {
                 Some(circuit) => ReachError::OnlyLimitedRelay { peer, relay: circuit.relay },

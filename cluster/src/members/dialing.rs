@@ -6,12 +6,11 @@ use core::time::Duration;
 
 use septa_core::{
     Instant, PeerId,
-    connection::CloseReason,
     machine::Wish,
-    node::{DialFailure, Dialed, FailedAttempt},
+    node::{Dialed, FailedAttempt},
 };
 
-use super::{Members, message::Record, roster::Entry};
+use super::{Members, message::Record, roster::Entry, seeds::is_turned_away};
 use crate::{
     config::Config,
     view::{MAX_MEMBERS, Status},
@@ -84,7 +83,7 @@ impl Members {
 
     pub(crate) fn handle_dial_failed(&mut self, now: Instant, id: &PeerId, attempts: &[FailedAttempt]) {
         // A denial follows the handshake, so it comes from the member itself, which may only be at a limit.
-        if attempts.iter().any(|attempt| attempt.why == DialFailure::Closed(CloseReason::DeniedByRemote))
+        if attempts.iter().any(is_turned_away)
             && let Some(entry) = self.roster.get_mut(id)
         {
             entry.keep(now, self.config.loss_timeout);

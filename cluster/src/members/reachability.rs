@@ -7,12 +7,11 @@ use core::time::Duration;
 
 use septa_core::{
     Instant, PeerId,
-    connection::CloseReason,
     machine::{Peer, Wish},
-    node::{DialFailure, Dialed},
+    node::Dialed,
 };
 
-use super::Members;
+use super::{Members, seeds::is_turned_away};
 
 /// Time from the start to the first request for a dial back, and between two requests.
 pub(super) const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
@@ -59,7 +58,7 @@ impl Members {
     pub(super) fn finish_dial_back(&mut self, outcome: &Dialed) {
         let Some(dialed) = outcome.addr.without_peer() else { return };
         for (peer, link) in self.links.iter_mut().filter(|(_, link)| link.dialing_back.contains(&dialed)) {
-            let is_denied = outcome.failed.iter().any(|it| it.why == DialFailure::Closed(CloseReason::DeniedByRemote));
+            let is_denied = outcome.failed.iter().any(is_turned_away);
             let is_reached = is_denied || outcome.reached.contains(&link.id);
             link.dialing_back.retain(|addr| !is_reached && *addr != dialed);
             if link.dialing_back.is_empty() {

@@ -5,7 +5,10 @@ use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr,
-    connection::{CloseReason, DenyReason},
+    connection::{
+        CloseReason, DenyReason,
+        codes::connection::{RATE_LIMITED, RESOURCE_LIMIT},
+    },
     machine::Wish,
     multiaddr::Protocol,
     node::{DialFailure, Dialed, FailedAttempt, Scope},
@@ -99,7 +102,13 @@ impl Seed {
 
 /// Whether the attempt has failed after the handshake with another node.
 fn is_answer(attempt: &FailedAttempt) -> bool {
-    matches!(attempt.why, DialFailure::SharedIdentity | DialFailure::Closed(CloseReason::DeniedByRemote))
+    attempt.why == DialFailure::SharedIdentity || is_turned_away(attempt)
+}
+
+/// Whether the peer has denied this node, or had no room for it.
+pub(super) fn is_turned_away(attempt: &FailedAttempt) -> bool {
+    use CloseReason::{DeniedByRemote, Remote};
+    matches!(attempt.why, DialFailure::Closed(DeniedByRemote | Remote { code: RESOURCE_LIMIT | RATE_LIMITED }))
 }
 
 #[derive(Debug)]

@@ -202,6 +202,12 @@ impl Inbox {
         (self.queue.len(), self.queue.bytes())
     }
 
+    /// Returns the bytes of memory that a half-received message occupies.
+    #[inline]
+    pub(super) fn unfinished(&self) -> usize {
+        self.reader.memory_used()
+    }
+
     /// Returns the counters of received messages.
     #[inline]
     pub fn stats(&self) -> InboxStats {

@@ -244,9 +244,9 @@ impl Connection {
     /// Handles the peer's GoAway. Other implementations drop every stream when they send one, so sending the rest of
     /// our data would be pointless.
     pub(super) fn remote_go_away(&mut self, code: u32) {
-        let is_denial = code != codes::connection::SHUTDOWN && self.was_denied(1);
-        let reason = if is_denial { CloseReason::DeniedByRemote } else { CloseReason::Remote { code } };
-        self.linger(reason);
+        let reason = CloseReason::Remote { code };
+        let is_denial = code != codes::connection::SHUTDOWN && reason.limit().is_none() && self.was_denied(1);
+        self.linger(if is_denial { CloseReason::DeniedByRemote } else { reason });
     }
 
     /// Ends the connection because the peer broke a rule after the handshake.

@@ -38,6 +38,8 @@ pub mod stream {
     pub const NOT_HANDLED: u32 = 0x5e04;
     /// Septa's own: the application has dropped the stream without reading its data.
     pub(crate) const UNREAD: u32 = 0x5e05;
+    /// Septa's own: a request was handled, and its response was dropped because the peer had not read it.
+    pub(crate) const DISCARDED: u32 = 0x5e06;
     /// Septa's own: the stream is read no further. The low 16 bits count the bytes that have arrived.
     pub(crate) const RECEIPT: u32 = 0x5e5e_0000;
     /// Where that count wraps around. It is prime, since a power of two would hide the loss of whole chunks.
@@ -68,6 +70,7 @@ pub mod stream {
         match code {
             RESOURCE_LIMIT => Some("open fewer at once"),
             RATE_LIMITED => Some("wait before the next one"),
+            DISCARDED => Some("ask for fewer or shorter responses at once"),
             HANDLER_FAILED => Some("look for a panic or the event `HandlerFailed` at the peer"),
             _ => None,
         }
@@ -85,6 +88,7 @@ pub mod stream {
             SHUTDOWN => "it is shutting down",
             GATED => "its policy forbids it",
             HANDLER_FAILED => "its handler has failed",
+            DISCARDED => "it has handled the request, and dropped the response because too many were unread",
             NOT_HANDLED => "it is shutting down, and has not handled the stream",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",
             _ => return None,

@@ -231,6 +231,7 @@ impl Connection {
         match reason {
             // Unlike a GoAway, an ordinary close has no frame before it that would tell it from a denial.
             CloseReason::Remote { code: codes::connection::NO_ERROR | codes::connection::SHUTDOWN } => reason,
+            _ if reason.limit().is_some() => reason,
             CloseReason::Remote { .. } if self.role == Role::Dialer && is_early && is_unused => {
                 CloseReason::DeniedByRemote
             }

@@ -266,7 +266,11 @@ impl Connection {
         self.advance(now);
         let now = self.now;
         if self.timers.expire(Timer::Upgrade, now) {
-            let reason = if self.closes_when_secured() { CloseReason::Local } else { self.reason_of_upgrade_timeout() };
+            let reason = if self.closes_when_secured().is_some() {
+                CloseReason::Local
+            } else {
+                self.reason_of_upgrade_timeout()
+            };
             return self.closed(reason);
         }
         if self.timers.expire(Timer::WriteStall, now) {

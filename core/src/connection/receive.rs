@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::mem;
 
 use super::{
-    Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError, codes,
+    Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError,
     mux::Mux,
     negotiation::{Negotiation, YAMUX},
     phase::{Muxer, Phase, Upgrade},
@@ -208,8 +208,8 @@ impl Connection {
 
         if peer == self.credentials.peer_id() {
             self.deny(self.now, DenyReason::SelfDial);
-        } else if self.closes_when_secured() {
-            self.close(self.now, codes::connection::SHUTDOWN);
+        } else if let Some(code) = self.closes_when_secured() {
+            self.close(self.now, code);
         } else {
             self.open_if_ready();
         }

@@ -3,7 +3,12 @@
 use alloc::boxed::Box;
 use core::mem;
 
-use super::{Connection, Timer, codes::connection::SHUTDOWN, phase::Phase, watchdog::Watchdog};
+use super::{
+    Connection, Timer,
+    codes::connection::{RESOURCE_LIMIT, SHUTDOWN},
+    phase::Phase,
+    watchdog::Watchdog,
+};
 use crate::{
     Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
@@ -36,8 +41,8 @@ pub(super) struct Reporting {
     loss: Option<(u16, UndeliveredCause)>,
     /// See [`Report::lacks_ids`].
     lacks_ids: bool,
-    /// Whether the node shuts down, and the handshake goes on only so that the dialer can be told.
-    closes_when_secured: bool,
+    /// The code of a shutdown or an eviction, if the handshake goes on only so that the dialer can be told.
+    closes_when_secured: Option<u16>,
     /// See [`Connection::stale_until`].
     pub(super) stale_until: Option<Instant>,
     pub(super) watchdog: Watchdog,
@@ -74,12 +79,10 @@ impl Connection {
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Confirm => self.confirm_now(),
             ConnectionMessage::Retire { code } => self.retire(now, code),
-            ConnectionMessage::Close { code: SHUTDOWN } | ConnectionMessage::CloseBy { .. }
-                if self.role == Role::Listener
-                    && matches!(self.phase, Phase::Handshaking(_) | Phase::QuicHandshake(_)) =>
-            {
-                self.close_when_secured();
+            ConnectionMessage::Close { code: code @ (SHUTDOWN | RESOURCE_LIMIT) } if self.may_have_early_calls() => {
+                self.close_when_secured(code);
             }
+            ConnectionMessage::CloseBy { .. } if self.may_have_early_calls() => self.close_when_secured(SHUTDOWN),
             ConnectionMessage::Close { code } => self.close(now, code),
             ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
             ConnectionMessage::Abandon => self.handle_failure(now, ABANDONED),
@@ -98,18 +101,24 @@ impl Connection {
         }
     }
 
+    /// Whether the dialer can have finished its handshake, while this listener has not.
+    fn may_have_early_calls(&self) -> bool {
+        self.role == Role::Listener && matches!(self.phase, Phase::Handshaking(_) | Phase::QuicHandshake(_))
+    }
+
     /// Gives the dialer the drain timeout for its last handshake message.
     ///
     /// It may already be sending calls. Only a close after the handshake can tell it that those were not handled.
-    fn close_when_secured(&mut self) {
+    fn close_when_secured(&mut self, code: u32) {
         let Some(reporting) = &mut self.reporting else { return };
-        reporting.closes_when_secured = true;
+        reporting.closes_when_secured = u16::try_from(code).ok();
         let end = self.now.saturating_add(self.config.drain_timeout);
         self.timers.set(Timer::Upgrade, self.timers.get(Timer::Upgrade).map_or(end, |other| other.min(end)));
     }
 
-    pub(super) fn closes_when_secured(&self) -> bool {
-        self.reporting.as_ref().is_some_and(|reporting| reporting.closes_when_secured)
+    /// Returns the code with which the connection closes after its handshake, if it does.
+    pub(super) fn closes_when_secured(&self) -> Option<u32> {
+        self.reporting.as_ref()?.closes_when_secured.map(u32::from)
     }
 
     /// Asks the node to replace this connection, because it has used up its stream IDs.
@@ -226,6 +235,7 @@ impl Connection {
 
         let Some(reporting) = &mut self.reporting else { return };
         reporting.query = Some(query);
+        reporting.watchdog.has_changed |= matches!(query, Query::Census(_));
         // Without pings, silence proves nothing, so the peer counts as alive.
         reporting.input_before = can_probe.then_some(input_before);
     }
@@ -236,7 +246,7 @@ impl Connection {
             return None;
         }
         let reporting = self.reporting.as_mut()?;
-        let (Query::Probe(probe) | Query::UrgentProbe(probe)) = reporting.query.take()?;
+        let (Query::Probe(probe) | Query::UrgentProbe(probe) | Query::Census(probe)) = reporting.query.take()?;
         reporting.probe = probe;
         Some(())
     }
@@ -260,6 +270,7 @@ impl Connection {
             loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),
+            has_work: self.streams().is_some_and(|streams| streams.has_any_work()),
             moved: self.streams().map_or(0, |streams| streams.moved() as u32),
             usage: self.is_closed().then(|| Box::new(self.usage())),
         }

@@ -118,6 +118,8 @@ pub(crate) struct Report {
     pub(crate) silence: Option<Silence>,
     /// Whether every stream is open only for later messages or calls.
     pub(crate) are_streams_idle: bool,
+    /// Whether a close would cut off a call or a stream of the application.
+    pub(crate) has_work: bool,
     /// Bytes that the live streams have carried, except those of ping and identify. It wraps around.
     pub(crate) moved: u32,
     /// Only in the last report.
@@ -177,6 +179,8 @@ pub(crate) enum Query {
     Probe(u32),
     /// A probe after which an idle connection soon reports its [`Silence`].
     UrgentProbe(u32),
+    /// A probe with a further report at once, which tells whether the connection is in use.
+    Census(u32),
 }
 
 impl ToNode {

@@ -39,8 +39,9 @@ impl InboundLimits {
 
     /// Sets the rate of all peers together. Stops a crowd from occupying the machine.
     ///
-    /// Half of the burst is reserved for peers that have used at most eight requests of their own burst, so that a
-    /// flood does not lock them out. A refusal for this rate never counts against a peer. Default: none.
+    /// Half of the burst is reserved for peers that are at most eight requests ahead of an equal share of the rate, so
+    /// that a flood or a crowd does not lock them out. A refusal for this rate never counts against a peer.
+    /// Default: none.
     #[must_use]
     pub fn total(self, rate: Rate) -> Self {
         Self { total: Some(rate), ..self }

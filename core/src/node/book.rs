@@ -337,7 +337,7 @@ impl Book {
             has_connected: entry.is_redialable == Some(true),
             is_dismissed,
             is_given_up: entry.is_given_up,
-            is_dialed: false,
+            ..super::Standing::default()
         }
     }
 

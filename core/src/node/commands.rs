@@ -320,7 +320,8 @@ impl Node {
     #[doc(hidden)]
     pub fn standing(&self, id: &PeerId) -> Standing {
         let is_dialed = self.peers.get(id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
-        Standing { is_dialed, ..self.book.standing(id) }
+        let salt = u64::from_le_bytes(self.local.as_bytes().last_chunk().copied().unwrap_or_default());
+        Standing { is_dialed, salt, ..self.book.standing(id) }
     }
 
     /// Notes that a call has waited for a peer in vain. That holds until the peer next connects.

@@ -20,8 +20,9 @@ pub struct Config {
     /// makes, so that a flood from outside cannot cut it off.
     ///
     /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes only connections that
-    /// then stay unused for [`trim_grace`](Self::trim_grace), and none of a persistent or protected peer. A running
-    /// call, gossip or an open stream of the application counts as use. A silent channel does not.
+    /// then stay unused for a tenth of [`trim_grace`](Self::trim_grace), or at least 2 s, and none of a persistent or
+    /// protected peer. Their peers are not let in again for 4 s. A running call, gossip or an open stream of the
+    /// application counts as use. A silent channel does not.
     ///
     /// Gossip counts because a subscriber would otherwise miss messages without a report. Default: 768.
     pub max_inbound: usize,
@@ -99,8 +100,11 @@ pub struct Config {
     pub allow_list: Option<BTreeSet<PeerId>>,
     /// Limits of the address book. Default: [`BookLimits::default`].
     pub book: BookLimits,
-    /// Number of open connections above which the node closes some, misbehaving peers and the newest first. Peers that
-    /// the application keeps are exempt. Default: 900.
+    /// Number of open connections above which the node closes some: misbehaving peers, then idle connections, and the
+    /// newest first. Peers that the application keeps are exempt, and so are running calls and open streams.
+    ///
+    /// If `max_inbound` is above it and both watermarks have their defaults, they rise by as much as that has.
+    /// Default: 900.
     pub high_watermark: usize,
     /// Number of open connections at which it stops closing them. Default: 700.
     pub low_watermark: usize,

@@ -86,7 +86,7 @@ pub use store::{
 };
 
 use crate::{Instant, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
-use admission::{gate::Gate, idle_search::IdleSearch, listeners::WebSockets};
+use admission::{evicted::Evicted, gate::Gate, idle_search::IdleSearch, listeners::WebSockets, trimming::Census};
 use connections::table::Connections;
 use dial::{capabilities::Capabilities, dialer::Dialer};
 use paths::{local_ips::Interfaces, relaying::Relaying};
@@ -157,8 +157,11 @@ pub struct Node {
     gate: Gate,
     /// When to [trim](Self::trim) again, if there are still too many connections.
     trim_at: Option<Instant>,
+    /// Set while that waits for the reports of connections.
+    census: Option<Box<Census>>,
     /// Set for a while after a newcomer has found no place.
     idle_search: Option<Box<IdleSearch>>,
+    evicted: Evicted,
     bans: Bans,
     ban_age: BanAge,
     expelled: Expelled,
@@ -202,7 +205,9 @@ impl Node {
             capabilities: Capabilities::default(),
             gate: Gate::new(&config),
             trim_at: None,
+            census: None,
             idle_search: None,
+            evicted: Evicted::default(),
             bans: Bans::new(config.bans),
             ban_age: BanAge::new(now),
             expelled: Expelled::default(),

@@ -12,4 +12,6 @@ pub struct Standing {
     pub(crate) is_given_up: bool,
     /// Whether a dial is running. That of a connected peer's successor ends without an event if it fails.
     pub(crate) is_dialed: bool,
+    /// Differs between nodes, so that their jitter does.
+    pub(crate) salt: u64,
 }

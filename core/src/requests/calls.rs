@@ -47,16 +47,24 @@ pub(super) struct Call {
     pub(super) suspended_timeout: Option<Duration>,
     /// While it is sent: its stream, and its number there if that is multiplexed.
     pub(super) sent: Option<(StreamId, Option<RequestId>)>,
+    /// When it was last sent.
+    pub(super) sent_at: Instant,
     /// The limit at which it has waited, once it is too late to send it.
     pub(super) passed_over_at: Option<&'static str>,
     pub(super) span: Span,
 }
 
 impl Call {
-    /// Whether less than a twentieth of its timeout is left.
-    pub(super) fn is_nearly_due(&self, now: Instant) -> bool {
-        let timeout = self.deadline.saturating_duration_since(self.began);
-        self.deadline.saturating_duration_since(now).saturating_mul(20) < timeout
+    /// Returns the part of its timeout that is left at `now`, in percent.
+    pub(super) fn percent_left(&self, now: Instant) -> u8 {
+        let timeout = self.deadline.saturating_duration_since(self.began).as_nanos();
+        let left = self.deadline.saturating_duration_since(now).as_nanos();
+        u8::try_from(left.saturating_mul(100).checked_div(timeout).unwrap_or(0)).unwrap_or(u8::MAX)
+    }
+
+    pub(super) fn mark_sent(&mut self, now: Instant, stream: StreamId, number: Option<RequestId>) {
+        self.sent = Some((stream, number));
+        self.sent_at = now;
     }
 }
 

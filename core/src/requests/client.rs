@@ -82,6 +82,7 @@ impl Client {
             waiter: Waiter::default(),
             suspended_timeout: None,
             sent: None,
+            sent_at: now,
             passed_over_at: None,
             span,
         });
@@ -251,7 +252,9 @@ impl Client {
         while let Some(peer) = self.due_peers.pop() {
             self.check_current(io, peer);
             self.resume_timeouts(io, peer);
-            if let Some(until) = self.peers.get(&peer).and_then(|to| to.held_until(io, peer)) {
+            let Some(to) = self.peers.get_mut(&peer) else { continue };
+            to.pass_over_late(&mut self.calls, io.now);
+            if let Some(until) = to.held_until(io, peer) {
                 self.attempts.set(peer, until);
                 continue;
             }
@@ -320,7 +323,7 @@ impl Client {
             let number = shared.client.request_in(context, io.now, &call.body, Duration::MAX).ok()?;
             shared.calls.insert(number, id);
             shared.uncounted = shared.uncounted.saturating_add(1);
-            call.sent = Some((stream, Some(number)));
+            call.mark_sent(io.now, stream, Some(number));
             self.due_streams.push(stream);
         }
 
@@ -363,7 +366,7 @@ impl Client {
 
             let exchange = Exchange::new(call_id, requester, is_surplus);
             self.streams.insert(stream, (id, Outbound::Exchange(Box::new(exchange))));
-            call.sent = Some((stream, None));
+            call.mark_sent(io.now, stream, None);
             io.count_messages(&id, stream, MessageCounts::sent(1));
             peer.waiting.remove(&call_id);
             peer.streams = peer.streams.saturating_add(1);
@@ -484,7 +487,7 @@ impl Client {
         let Some(call) = self.calls.finish(io.now, id, Err(error)) else { return };
 
         match self.peers.get_mut(&call.peer) {
-            Some(peer) if call.sent.is_some() => peer.pass_over_late(&mut self.calls, io.now),
+            Some(peer) if call.sent.is_some() => peer.handle_timeout(&call, &mut self.calls, io.now),
             _ if was_away => io.transport.stop_waiting_for(&call.peer),
             _ => {}
         }

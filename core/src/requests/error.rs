@@ -13,7 +13,7 @@ use crate::{
     },
     connection::{
         ReadError,
-        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT, UNDECODABLE, UNSENDABLE},
+        codes::stream::{DISCARDED, NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT, UNDECODABLE, UNSENDABLE},
     },
     machine::{AcceptError, Excess},
     node::DialFailure,
@@ -231,7 +231,7 @@ crate::error_codes!(RequestError {
     Self::NotConnected { .. } | Self::Unreachable { .. } | Self::PeerShuttingDown { .. } => ("not_connected", true),
     Self::CannotConnect { cause, .. } => cause.classify(),
     Self::TimedOut { .. } => ("timed_out", true),
-    Self::Lost { .. } => ("lost", true),
+    Self::Lost { .. } | Self::Refused { why: Refusal::Reset(DISCARDED), .. } => ("lost", true),
     Self::Refused { why, .. } if why.is_for(Excess::Rate) => ("rate_limited", true),
     Self::Refused { why, .. } if why.is_for(Excess::Load) => ("overloaded", true),
     Self::Refused { why, .. } if why.is_undecodable() => ("undecodable", false),
@@ -300,8 +300,8 @@ impl fmt::Display for Refusal {
             ),
             Self::Reset(RESOURCE_LIMIT) => write!(
                 f,
-                "overloaded (code {RESOURCE_LIMIT:#x}): it is at a limit of its request rate, lag, streams or memory; \
-                 try again later"
+                "overloaded (code {RESOURCE_LIMIT:#x}): it is at a limit of its handlers, request rate, lag, streams or \
+                 memory; try again later"
             ),
             // The only rule that a request of this node can break.
             Self::Reset(PROTOCOL_VIOLATION) => write!(

@@ -99,7 +99,8 @@ impl Requests {
     /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
     ///
     /// A message ends with its half of the stream. An empty response counts as [lost](RequestError::Lost), because that
-    /// is how rust-libp2p omits one. While a request arrives, it counts with the maximum length towards the limits.
+    /// is how rust-libp2p omits one. Beyond 16 KiB, an arriving request counts with the maximum length towards
+    /// the limit of its peer.
     ///
     /// # Errors
     /// The options are not valid.
@@ -143,6 +144,17 @@ impl Requests {
         if self.server.limits.is_some() {
             self.server.stop_sharing();
         }
+    }
+
+    /// States how many requests the application can work on at once; 0 counts as 1. Further ones wait, and peers take turns.
+    ///
+    /// It replaces [`RequestOptions::max_answering_in_all`], and has no reserve. Once the requests of a peer expire while
+    /// they wait, those that could not be answered in time are refused early, with the code `overloaded`.
+    #[doc(alias("concurrency", "max_concurrent_requests", "load shedding"))]
+    pub fn set_max_handlers(&mut self, max: usize) {
+        let max = max.max(1);
+        self.setup.max_handlers = Some(max);
+        self.server.set_max_handlers(max);
     }
 
     /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.
@@ -318,6 +330,10 @@ impl Protocol for Requests {
 
     fn priority(&self) -> Priority {
         self.setup.options.priority
+    }
+
+    fn drop_banned(&mut self, node: &node::Node) {
+        self.server.drop_banned(node);
     }
 
     fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {

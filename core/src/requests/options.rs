@@ -26,19 +26,25 @@ pub struct RequestOptions {
     pub max_peers: usize,
     /// Maximum number of requests that the application has taken and not answered, of all peers. Further ones wait, and
     /// peers take turns. Stops many peers together from occupying the application when none of them does so alone.
-    /// Default: 1024.
+    ///
+    /// Unless you lower it, each peer can have four requests beyond it, up to 4,096 more in all. For a limit without that
+    /// reserve, call [`set_max_handlers`](super::Requests::set_max_handlers). Default: 1024.
     #[doc(alias = "max_inbound_requests_in_all")]
     pub max_answering_in_all: usize,
     /// Maximum number of request bytes that wait for the application, for each stream. With
-    /// [`exchanges`](super::Requests::exchanges), the limit is for each peer, and a request counts once its length is
-    /// known. The request that reaches the limit is still accepted. Stops a peer that sends requests faster than the
+    /// [`exchanges`](super::Requests::exchanges), the limit is for each peer, and a request counts once 16 KiB of it
+    /// have arrived. The request that reaches the limit is still accepted. Stops a peer that sends requests faster than the
     /// application takes them.
     ///
     /// At the limit, up to [`Config::max_held_bytes`] more are read, so that cancellations among them take effect. They
-    /// are not counted here. The rest stays in the stream's window. Default: 1 MiB.
+    /// count only towards the total. The rest stays in the stream's window. Default: 1 MiB.
     pub max_received_bytes: usize,
     /// Maximum number of request bytes that wait for the application, of all streams together. Stops many peers at once
-    /// from filling memory. Default: 64 MiB.
+    /// from filling memory.
+    ///
+    /// At the limit, the peer with the fewest bytes is read next. A peer with less than 1/4096 of the limit is read at
+    /// once, up to twice the limit in all. Half-received requests count with the bytes that have arrived, and can take as
+    /// much as the limit again to be finished. Default: 64 MiB.
     pub max_received_bytes_in_all: usize,
     /// Maximum number of a peer's streams that wait unread, beyond `max_answering`. Further ones are reset. Applies to
     /// [`exchanges`](super::Requests::exchanges) only. Stops a peer from filling memory with streams. A peer with the same

@@ -24,7 +24,7 @@ use crate::{
     collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
-        codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+        codes::stream::{DISCARDED, NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Io, Obstacle},
     node::DialFailure,
@@ -48,6 +48,7 @@ impl Attempt {
         let is_unhandled = io.transport.is_unhandled(stream);
         match (reset_code(error), error) {
             (Some(NOT_HANDLED), _) => Self::TurnedAway(Obstacle::PeerLeaving),
+            (Some(DISCARDED), _) => Self::Ended(Err(RequestError::Refused { peer, why: Refusal::Reset(DISCARDED) })),
             (_, ReadError::Refused(RefuseReason::Unsupported)) => Self::Ended(Err(RequestError::Unsupported { peer })),
             (Some(RESOURCE_LIMIT), _) if is_unhandled => Self::TurnedAway(Obstacle::PeerStreams),
             _ if is_unhandled => Self::TurnedAway(Obstacle::PeerLeaving),
@@ -228,7 +229,7 @@ impl Exchange {
 
     fn after_failure(&self, io: &mut Io<'_>, (peer, stream): (PeerId, StreamId), error: &ReadError) -> Attempt {
         // A peer that has begun to answer did not refuse.
-        if self.has_begun_response {
+        if self.has_begun_response && reset_code(error) != Some(DISCARDED) {
             return Attempt::lost(peer);
         }
         match (Attempt::of_failure(io, (peer, stream), error), reset_code(error)) {

@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::{
     calls::{Call, Calls},
-    error::RequestError,
+    error::{Refusal, RequestError},
     event::OutboundId,
     outbound::Attempt,
     setup::Setup,
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId,
     collections::OrdSet,
+    connection::codes::stream::RESOURCE_LIMIT,
     machine::{Io, Obstacle, Route, Status},
     stream_id::StreamId,
 };
@@ -19,6 +20,11 @@ use crate::{
 /// Over QUIC, the lower limit of the two ends applies.
 pub(super) const MAX_STREAMS: Obstacle = Obstacle::Own("the connection's max_streams");
 pub(super) const MAX_PENDING: Obstacle = Obstacle::Own("this node's max_pending");
+
+/// The least and the most of its timeout that a request needs in order to be sent, after others have timed out.
+const MIN_PERCENT_LEFT: (u8, u8) = (5, 50);
+/// A server without room refuses at once. One that has used up more of a request's timeout than this is overloaded.
+const MAX_PERCENT_TO_REFUSAL: u8 = 12;
 
 /// The requests to one peer. Exists while one waits or a stream is open.
 #[derive(Default)]
@@ -39,6 +45,10 @@ pub(super) struct Peer {
     pub(super) has_suspended_timeouts: bool,
     /// The number of the latest request for which that was decided.
     pub(super) last_seen_absent: u64,
+    /// The part of its timeout that a request needs in order to be sent. 0 until one has timed out, and with an empty queue.
+    min_percent_left: u8,
+    /// The limit at which requests have waited then.
+    limit: Option<&'static str>,
 }
 
 impl Peer {
@@ -54,17 +64,35 @@ impl Peer {
         io.transport.stale_until(io.now, connection)
     }
 
-    /// Takes the requests out of the queue whose deadline is near, after a request before them has timed out.
+    /// Learns from a request that has timed out after it was sent.
     ///
-    /// In a burst, each would be sent in place of one that has timed out, and end in doubt a moment later. This way
-    /// they end at their deadline as not handled.
+    /// Without this, each waiting request would be sent in place of one that has timed out, and be as late.
+    pub(super) fn handle_timeout(&mut self, call: &Call, calls: &mut Calls, now: Instant) {
+        self.limit = self.route.obstacle.and_then(limit_of).or(self.limit);
+        let (least, most) = MIN_PERCENT_LEFT;
+        // If it had most of its time, the queue is not to blame.
+        let needed = Some(call.percent_left(call.sent_at)).filter(|left| *left < most).unwrap_or(0).saturating_mul(2);
+        self.min_percent_left = self.min_percent_left.max(needed).clamp(least, most);
+        self.pass_over_late(calls, now);
+    }
+
+    /// Takes the requests out of the queue whose deadline is too near. They end at that deadline as not handled.
     pub(super) fn pass_over_late(&mut self, calls: &mut Calls, now: Instant) {
-        let Some(limit) = self.route.obstacle.and_then(limit_of) else { return };
-        while let Some(call) = self.waiting.first().and_then(|id| calls.open.get_mut(id))
-            && call.is_nearly_due(now)
+        while let Some(limit) = self.limit
+            && let Some(call) = self.waiting.first().and_then(|id| calls.open.get_mut(id))
+            && call.percent_left(now) < self.min_percent_left
         {
             call.passed_over_at = Some(limit);
             self.waiting.pop_first();
+        }
+    }
+
+    /// Forgets earlier timeouts if no request waits.
+    #[inline]
+    pub(super) fn end_overload_if_drained(&mut self) {
+        if self.waiting.is_empty() {
+            self.min_percent_left = 0;
+            self.limit = None;
         }
     }
 
@@ -89,7 +117,14 @@ impl Peer {
         (now, connection): (Instant, ConnectionId),
         attempt: Attempt,
     ) {
+        let is_late =
+            |call: &Call| call.percent_left(call.sent_at).abs_diff(call.percent_left(now)) > MAX_PERCENT_TO_REFUSAL;
         let obstacle = match attempt {
+            Attempt::TurnedAway(Obstacle::PeerAnswering) if calls.open.get(&id).is_some_and(is_late) => {
+                let Some(peer) = calls.open.get(&id).map(|call| call.peer) else { return };
+                calls.finish(now, id, Err(RequestError::Refused { peer, why: Refusal::Reset(RESOURCE_LIMIT) }));
+                return;
+            }
             Attempt::TurnedAway(obstacle) => obstacle,
             Attempt::Ended(Err(RequestError::Unsupported { .. })) if self.route.is_peer_starting(now) => {
                 Obstacle::PeerStarting
@@ -116,7 +151,14 @@ impl Peer {
     /// Explains why a request was still waiting at its deadline.
     pub(super) fn error_of_waiting(&self, call: &Call, status: Status) -> RequestError {
         let peer = call.peer;
-        if !matches!(status, Status::Established { .. }) {
+        let is_connected = matches!(status, Status::Established { .. });
+        // A peer without room looks connected until its refusal arrives.
+        if let Some(limit) = self.route.redial.limit()
+            && (!is_connected || self.route.obstacle == Some(Obstacle::PeerLeaving))
+        {
+            return RequestError::LimitReached { peer, limit };
+        }
+        if !is_connected {
             return match self.route.redial.failure().filter(|_| call.is_dial_explicit) {
                 Some(cause) => RequestError::Unreachable { peer, cause: format!("cannot connect to {peer}: {cause}") },
                 None => RequestError::NotConnected { peer },

@@ -1,11 +1,20 @@
 //! The answering side: reads peers' requests, lends them to the application, and writes its responses.
 
+mod intake;
+mod overload;
+mod responses;
 mod shared;
+mod shedding;
 mod streams;
 
 use alloc::{boxed::Box, vec::Vec};
 use core::mem;
 
+use self::{
+    intake::{Charge, Intake},
+    overload::Overload,
+    responses::{Pace, Responses, Unsent},
+};
 use super::{
     error::RespondError,
     event::{Event, InboundId, Request},
@@ -19,7 +28,7 @@ use crate::{
         Payload,
         rpc::{
             AnswerError, RequestId, ServerStats, TOO_LONG_REASON,
-            answering::{Mode, RequestStream, Scheduler, Wake},
+            answering::{Limits, Mode, RequestStream, Scheduler, Wake},
         },
     },
     collections::{OrdMap, OrdSet},
@@ -27,7 +36,9 @@ use crate::{
     grace::Grace,
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
+    node::UndeliveredCause,
     stream_id::StreamId,
+    time::earlier,
     trace::Span,
 };
 
@@ -35,10 +46,22 @@ use crate::{
 #[doc(hidden)]
 pub const DROPPED: &str = "the request was dropped";
 
+/// Requests of each peer that the application can hold beyond `max_answering_in_all`. Stops a few peers with long polls
+/// from locking the others out.
+const RESERVED_PER_PEER: usize = 4;
+/// The limit of those reserves together, which is enough for each of a node's 1,024 connections.
+const MAX_RESERVED: usize = 4096;
+
 /// Every table is bounded by the limits of the scheduler.
 pub(super) struct Server {
     scheduler: Scheduler<StreamId, StreamId>,
     streams: OrdMap<StreamId, Box<Inbound>>,
+    intake: Intake,
+    /// Set with the first stream, because its limits are those of the node.
+    responses: Option<Box<Responses>>,
+    overload: Overload,
+    /// The time of the latest round.
+    now: Instant,
     /// Streams that wait unread for a slot.
     parked: OrdSet<StreamId>,
     /// The requests that the application holds.
@@ -50,8 +73,8 @@ pub(super) struct Server {
     faults: Vec<((PeerId, ConnectionId), Fault)>,
     /// Whether the node is shutting down.
     is_draining: bool,
-    /// The number of each peer's requests that a shutdown has cut off, until the next round reports them.
-    cut_off: Vec<(PeerId, usize)>,
+    /// The numbers of responses that peers will not get, until the next round reports them.
+    losses: Vec<(PeerId, usize, UndeliveredCause)>,
     /// Whether an answer since the last round is on a stream that a close of its connection would not wait for.
     pub(super) has_urgent_answer: bool,
     has_request: bool,
@@ -63,10 +86,14 @@ pub(super) struct Server {
     pub(super) limits: Option<InboundLimits>,
     mode: Mode,
     outcomes: Tally,
+    /// The number of requests that were refused because they would have expired.
+    refused_early: u64,
 }
 
 struct Inbound {
     requests: RequestStream,
+    charge: Charge,
+    unsent: Unsent,
     /// The taken requests whose response is awaited.
     awaited: OrdMap<RequestId, InboundId>,
     /// Once the stream has ended gracefully: until when its last responses are written.
@@ -93,17 +120,34 @@ struct Taken {
 
 impl Server {
     pub(super) fn new(setup: &Setup) -> Self {
-        let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
+        let limits = setup.options.limits();
+        let mut scheduler = Scheduler::new(setup.mode, &setup.options.config, limits).without_budgets();
+        if !setup.has_length_prefix {
+            scheduler = scheduler.without_length_prefix();
+        }
+        // An application that has lowered the limit relies on it.
+        if limits.max_answering_in_all >= Limits::default().max_answering_in_all {
+            let ceiling = limits.max_answering_in_all.saturating_add(MAX_RESERVED);
+            scheduler = scheduler.with_reserve(RESERVED_PER_PEER, ceiling);
+        }
+        if let Some(max) = setup.max_handlers {
+            scheduler.set_max_handlers(max);
+        }
+
         Self {
-            scheduler: if setup.has_length_prefix { scheduler } else { scheduler.without_length_prefix() },
+            scheduler,
             streams: OrdMap::new(),
+            intake: Intake::new(&setup.options),
+            responses: None,
+            overload: Overload::default(),
+            now: Instant::EPOCH,
             parked: OrdSet::new(),
             taken: OrdMap::new(),
             last_id: 0,
             cancelled: OrdSet::new(),
             faults: Vec::new(),
             is_draining: false,
-            cut_off: Vec::new(),
+            losses: Vec::new(),
             has_urgent_answer: false,
             has_request: false,
             is_request_reported: false,
@@ -112,17 +156,25 @@ impl Server {
             limits: InboundLimits::default().resolve(setup.options.priority),
             mode: setup.mode,
             outcomes: Tally::default(),
+            refused_early: 0,
         }
     }
 
+    pub(super) fn set_max_handlers(&mut self, max: usize) {
+        self.scheduler.set_max_handlers(max);
+        self.has_request |= self.scheduler.has_turn();
+    }
+
     pub(super) fn next_request(&mut self, setup: &Setup) -> Option<Request> {
-        while let Some(stream) = self.scheduler.next_turn() {
+        self.skip_late_turns();
+        while let Some(stream) = self.scheduler.next_turn_at(self.now) {
             // The scheduler gives no turn to a stream that was removed.
             let inbound = self.streams.get_mut(&stream)?;
             let peer = inbound.requests.key().peer();
             let id = InboundId(self.last_id.saturating_add(1));
 
             let mut request = None;
+            inbound.requests.now = self.now;
             if let Some((on_stream, body)) = inbound.requests.take_request() {
                 self.last_id = id.0;
                 inbound.awaited.insert(on_stream, id);
@@ -138,13 +190,16 @@ impl Server {
                 request = Some(Request { id, peer, body });
             }
 
-            self.with(stream, |_, _| ());
+            self.settle(stream, |_, _| ());
             if request.is_some() {
                 return request;
             }
             self.scheduler.release(&peer);
         }
 
+        if !self.overload.is_empty() && self.scheduler.is_idle() {
+            self.overload.handle_idle(|peer| self.scheduler.is_at_max(peer));
+        }
         self.has_request = false;
         self.is_request_reported = false;
         None
@@ -178,6 +233,9 @@ impl Server {
         inbound.awaited.remove(&taken.id);
         inbound.has_response |= answer.is_ok();
         self.has_urgent_answer |= !inbound.hold.is_set();
+        if let (Ok(Payload::Shared(body)), Some(responses)) = (answer, &mut self.responses) {
+            responses.add_buffer(&mut inbound.unsent, body);
+        }
 
         let is_shared = inbound.shared.is_some();
         let code = (is_shared && answer.is_err()).then(|| reason_of(mem::replace(&mut inbound.refusal_code, NO_ERROR)));
@@ -188,7 +246,7 @@ impl Server {
 
         // A shared stream must end a request as an exchange would, which has no place for a reason.
         let fallback = if answer.is_ok() && !is_shared { TOO_LONG_REASON } else { DROPPED };
-        let answered = self.with(taken.stream, |requests, wake| {
+        let answered = self.settle(taken.stream, |requests, wake| {
             let answered = match answer {
                 Ok(body) => requests.respond(taken.id, body),
                 Err(reason) => requests.refuse(taken.id, code.as_deref().unwrap_or(reason), wake),
@@ -198,8 +256,10 @@ impl Server {
             }
             answered
         });
+        // At once, because many handlers can answer before the next round.
+        let is_dropped = self.shed_responses().contains(&taken.peer);
         match answered {
-            Some(Ok(())) => Ok(()),
+            Some(Ok(())) if !is_dropped => Ok(()),
             Some(Err(AnswerError::TooLong(error))) => Err(error.into()),
             _ => Err(RespondError::Cancelled),
         }
@@ -240,6 +300,8 @@ impl Server {
             let help = "Requests of peers that the application has taken and ended.";
             metrics.add("septa_requests_served_total", help, &[protocol, ("outcome", outcome)], count);
         }
+        let help = "Requests of peers that were refused because they would have expired in the queue.";
+        metrics.add("septa_requests_shed_total", help, &[protocol], self.refused_early);
         let help = "Requests of peers that the application holds.";
         metrics.add("septa_requests_answering", help, &[protocol], self.taken.len());
         let waiting = self.streams.values().map(|inbound| inbound.requests.stats().waiting);
@@ -255,7 +317,10 @@ impl Server {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        if self.due.len() > 0 || !self.cut_off.is_empty() { Some(Instant::EPOCH) } else { self.deadlines.next() }
+        if self.due.len() > 0 || !self.losses.is_empty() || self.intake.is_due() {
+            return Some(Instant::EPOCH);
+        }
+        earlier(self.deadlines.next(), self.responses.as_ref().and_then(|responses| responses.recheck_at))
     }
 
     /// Refuses the requests that the application has not taken, because the node shuts down.
@@ -273,7 +338,7 @@ impl Server {
                 let count = counts.entry(taken.peer).or_default();
                 *count = count.saturating_add(1);
             }
-            self.cut_off = counts.iter().map(|(peer, count)| (*peer, *count)).collect();
+            self.losses.extend(counts.iter().map(|(peer, count)| (*peer, *count, UndeliveredCause::Unanswered)));
         }
         for stream in self.stop_taking() {
             self.settle(stream, |requests, wake| requests.close(wake));
@@ -298,33 +363,17 @@ impl Server {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.streams.is_empty() && self.parked.is_empty() && self.cut_off.is_empty()
+        self.streams.is_empty() && self.parked.is_empty() && self.losses.is_empty()
     }
 
-    /// Changes a stream, and resumes those for which that has made room.
-    fn with<T>(
-        &mut self,
-        stream: StreamId,
-        change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
-    ) -> Option<T> {
-        let result = self.settle(stream, change);
-        self.resume_stalled();
-        result
-    }
-
-    fn resume_stalled(&mut self) {
-        while let Some(stream) = self.scheduler.next_to_resume() {
-            self.settle(stream, |requests, _| requests.resume());
-        }
-    }
-
-    /// Changes a stream, and passes the results on to the scheduler and the application.
+    /// Changes a stream, and passes the results on to the accounts, the scheduler and the application.
     fn settle<T>(
         &mut self,
         stream: StreamId,
         change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
     ) -> Option<T> {
-        let Inbound { requests, awaited, .. } = &mut **self.streams.get_mut(&stream)?;
+        let Inbound { requests, awaited, charge, unsent, .. } = &mut **self.streams.get_mut(&stream)?;
+        requests.now = self.now;
         requests.set_checked(self.limits.is_some() && self.mode == Mode::Multiplexed);
         let wake = &mut |wake| match wake {
             Wake::Stream => self.due.push(stream),
@@ -334,19 +383,29 @@ impl Server {
         let changes = requests.settle(wake);
         let key = requests.key();
 
+        let load = requests.load();
+        self.intake.update(key.peer(), charge, load, &mut self.due);
+        let has_abandoned = requests.abandoned.is_some();
+        if let Some(responses) = &mut self.responses {
+            let pace = responses.update(key.peer(), unsent, load.unsent);
+            self.set_pace(key.peer(), pace);
+        }
+
         if changes.has_request {
             self.has_request |= self.scheduler.announce(&key);
         }
-
-        if changes.is_stalled {
-            self.scheduler.stall(&key);
-        }
-        if changes.frees_peer {
-            for stream in self.scheduler.streams_of(&key.peer()) {
-                self.settle(stream, unchanged);
-            }
+        if has_abandoned {
+            self.learn_timeout(stream);
         }
         Some(result)
+    }
+
+    #[inline]
+    fn set_pace(&mut self, peer: PeerId, pace: Pace) {
+        if pace != Pace::Unchanged {
+            self.scheduler.set_paused(&peer, pace == Pace::Paused);
+            self.has_request |= self.scheduler.has_turn();
+        }
     }
 }
 
@@ -354,6 +413,8 @@ impl Inbound {
     fn new(requests: RequestStream, not_before: Option<Instant>) -> Self {
         Self {
             requests,
+            charge: Charge::default(),
+            unsent: Unsent::default(),
             awaited: OrdMap::new(),
             flush_until: None,
             flush_grace: Grace::default(),
@@ -374,5 +435,3 @@ impl Inbound {
         self.awaited.get(&taken.id) == Some(&id)
     }
 }
-
-fn unchanged(_: &mut RequestStream, _: &mut dyn FnMut(Wake)) {}

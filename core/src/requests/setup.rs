@@ -24,6 +24,8 @@ pub(super) struct Setup {
     pub(super) max_response_len: usize,
     /// Number of inbound streams at which further peers are refused. Set only on a host with a bounded heap.
     pub(super) max_inbound_streams: usize,
+    /// The application's own limit on the requests that it holds.
+    pub(super) max_handlers: Option<usize>,
     /// A further limit of [`safe_exchanges`](Self::safe_exchanges), for protocols that other implementations speak.
     pub(super) max_foreign_exchanges: usize,
     /// The protocol and that of a [shared stream](super::sharing), if exchanges can move to one.
@@ -52,6 +54,7 @@ impl Setup {
             options,
             max_response_len,
             max_inbound_streams: usize::MAX,
+            max_handlers: None,
             max_foreign_exchanges: usize::MAX,
             sharing: None,
             tracing: None,
@@ -74,6 +77,11 @@ impl Setup {
     pub(super) fn max_exchanges(&self) -> usize {
         let config = &self.options.config;
         config.max_answering.min(config.max_pending).max(self.safe_exchanges())
+    }
+
+    /// Whether the requests run on a host with a bounded heap.
+    pub(super) fn is_bounded(&self) -> bool {
+        self.max_inbound_streams < usize::MAX
     }
 
     pub(super) fn propagator(&self) -> Option<Propagator> {

@@ -9,7 +9,15 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, multiaddr::Transport, node::Race};
+use septa_core::{
+    ExpectedPeer, Instant, Link, Multiaddr,
+    connection::{
+        CloseReason,
+        codes::connection::{RATE_LIMITED, RESOURCE_LIMIT},
+    },
+    multiaddr::Transport,
+    node::Race,
+};
 
 use super::{
     inner::{EndpointInner, NoSlot, Slot},
@@ -154,7 +162,7 @@ async fn attempt(
         |inner| &mut inner.phase,
         |inner| match (inner.opened(), inner.reason().or_else(|| inner.over())) {
             // This end can consider itself connected before it learns that the peer refused it.
-            (opened, Some(reason)) if opened.is_none() || reason.is_denial() => Some(Err(reason)),
+            (opened, Some(reason)) if opened.is_none() || is_refusal(&reason) => Some(Err(reason)),
             (Some(peer), _) => Some(Ok(peer)),
             (None, _) => None,
         },
@@ -164,6 +172,11 @@ async fn attempt(
         Err(_) if endpoint.is_shut_down() => Err(ConnectError::ShutDown),
         Err(reason) => Err(ConnectError::Upgrade { addr, reason: Box::new(reason) }),
     }
+}
+
+/// Whether the peer has denied this end, or has no room for it.
+fn is_refusal(reason: &CloseReason) -> bool {
+    reason.is_denial() || matches!(reason, CloseReason::Remote { code: RESOURCE_LIMIT | RATE_LIMITED })
 }
 
 /// Combines the caller's expectation with the peer ID in the address.

@@ -114,7 +114,8 @@ impl Node {
     /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
     ///
     /// A message ends with its half of the stream. An empty response counts as [lost](RequestError::Lost), because that
-    /// is how rust-libp2p omits one. While a request arrives, it counts with the maximum length towards the limits.
+    /// is how rust-libp2p omits one. Beyond 16 KiB, an arriving request counts with the maximum length towards
+    /// the limit of its peer.
     ///
     /// # Errors
     /// See [`RequestsError`].
@@ -161,6 +162,15 @@ impl Requests {
     /// Limits how fast peers can ask. Only the application knows what a request costs. Default: no rates.
     pub fn set_inbound_limits(&self, limits: InboundLimits) {
         self.machine.with(|requests| requests.set_inbound_limits(limits));
+    }
+
+    /// States how many requests the application can work on at once; 0 counts as 1. Further ones wait, and peers take turns.
+    ///
+    /// It replaces [`RequestOptions::max_answering_in_all`], and has no reserve. Once the requests of a peer expire while
+    /// they wait, those that could not be answered in time are refused early, with the code `overloaded`.
+    #[doc(alias("concurrency", "max_concurrent_requests", "load shedding"))]
+    pub fn set_max_handlers(&self, max: usize) {
+        self.machine.with(|requests| requests.set_max_handlers(max));
     }
 
     /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.

@@ -140,6 +140,12 @@ impl<Q, R> TypedRequests<Q, R> {
         Self { requests: self.requests.clone(), cancels_handlers: true, ..*self }
     }
 
+    /// States how many handlers run at once, for all clones; see [`Requests::set_max_handlers`].
+    #[doc(alias("concurrency", "max_concurrent_requests", "load shedding"))]
+    pub fn set_max_handlers(&self, max: usize) {
+        self.requests.set_max_handlers(max);
+    }
+
     /// Returns the handle for bytes, which has the counters, the rate limits and `close`.
     pub fn untyped(&self) -> &Requests {
         &self.requests
@@ -181,9 +187,11 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     /// A server with state is simpler with [`next`](Self::next). Here, share it in an [`Arc`], as [`Node::serve`] shows:
     /// each call of `handler` gets its own copy of a captured number.
     ///
-    /// By default, at most 224 handlers run for one peer and 1,024 in all; further requests wait. A handler runs to its
-    /// end even if the peer cancels, unless you use [`with_cancellation`](Self::with_cancellation). If it panics, only
-    /// its request is refused.
+    /// By default, at most 224 handlers run for one peer. Beyond 1,024 in all, each peer can have four, and further
+    /// requests wait. If the handlers share a scarce resource, [state how many can run](Self::set_max_handlers).
+    ///
+    /// A handler runs to its end even if the peer cancels, unless you use [`with_cancellation`](Self::with_cancellation).
+    /// If it panics, only its request is refused.
     ///
     /// Serving goes on when this handle is dropped. A [shutdown](Node::shutdown) waits for the running handlers until
     /// its deadline, whereas [`close`](Requests::close) drops them and refuses their requests. A program that only

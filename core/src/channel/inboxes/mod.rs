@@ -39,7 +39,7 @@ mod duplex;
 mod interface;
 mod peer;
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 use core::mem;
 
 use bytes::Bytes;
@@ -48,12 +48,13 @@ pub use interface::{AddError, Delivery, Ended, InboxKey, Opener, ReadStep, Reade
 use self::peer::{Entry, Next, Peer, Watch};
 use super::{
     Config, Epoch, Inbox, InboxStats, Message, TotalLimits,
-    capacity::{Capacity, MAX_BOUNDED_STREAMS_PER_PEER, Resume, StreamCapacity},
+    capacity::{MAX_BOUNDED_STREAMS_PER_PEER, MAX_STREAMS_PER_PEER, StreamCapacity},
     message,
 };
 use crate::{
     ConnectionId, PeerId,
     collections::{OrdMap, OrdSet},
+    shares::Shares,
 };
 
 /// Maximum number of losses that wait to be delivered; further ones are discarded.
@@ -65,17 +66,19 @@ pub const MAX_LOST: usize = 1024;
 ///
 /// Peers take turns, one message each. A stream that a peer has finished is delivered before that peer's later ones.
 ///
-/// Memory is bounded by the [`TotalLimits`], by [`MAX_STREAMS_PER_PEER`](super::MAX_STREAMS_PER_PEER) and by the limits
-/// of each [`Inbox`]. The total of bytes counts whole messages and is checked in [`poll_read`](Self::poll_read), so it
-/// can be exceeded by:
+/// Memory is bounded by the [`TotalLimits`], by [`MAX_STREAMS_PER_PEER`] and by the limits of each [`Inbox`]. The total
+/// of bytes is checked in [`poll_read`](Self::poll_read). Whole messages can exceed it by:
 ///
 /// * for each read in progress, the messages of one chunk, or the one that a chunk completes;
-/// * the messages of one chunk of the one peer that is read at the limit;
-/// * for each stream, the rest of its last chunk when its inbox was full.
+/// * for each peer, its reserve of 1/4096 of the limit and the messages of one chunk;
+/// * messages that wait for an earlier stream of their peer to be read.
 #[derive(Debug)]
 pub struct Inboxes<S> {
     config: Config,
-    capacity: Capacity,
+    limits: TotalLimits,
+    max_streams_per_peer: usize,
+    /// The bytes that each peer holds.
+    account: Shares<PeerId>,
     peers: OrdMap<PeerId, Peer<S>>,
     last_number: u64,
     /// Peers with a message to take, each once, in the order in which they are served.
@@ -94,7 +97,9 @@ impl<S> Inboxes<S> {
     pub fn new(config: &Config, limits: TotalLimits) -> Self {
         Self {
             config: config.clone(),
-            capacity: Capacity::new(limits),
+            limits,
+            max_streams_per_peer: MAX_STREAMS_PER_PEER,
+            account: Shares::of_bytes(limits.max_received_bytes, config.max_message_len),
             peers: OrdMap::new(),
             last_number: 0,
             ready: VecDeque::new(),
@@ -108,9 +113,8 @@ impl<S> Inboxes<S> {
 
     /// Applies the limits of a bounded heap, before the first stream.
     pub(super) fn bound(&mut self, config: &Config, limits: TotalLimits) {
-        self.config = config.clone();
-        self.capacity = Capacity::new(limits);
-        self.capacity.max_streams_per_peer = MAX_BOUNDED_STREAMS_PER_PEER;
+        *self = Self { is_closed: self.is_closed, ..Self::new(config, limits) };
+        self.max_streams_per_peer = MAX_BOUNDED_STREAMS_PER_PEER;
         self.max_lost = limits.max_peers.saturating_mul(4);
     }
 
@@ -134,7 +138,9 @@ impl<S> Inboxes<S> {
             return Err(AddError::Duplicate);
         }
         let streams = self.peers.get(&peer).map_or(0, |peer| peer.streams_used(&StreamCapacity::new(&self.config)));
-        if !self.capacity.admits_stream(self.peers.len(), streams) {
+        let has_room =
+            if streams == 0 { self.limits.admits_peer(self.peers.len()) } else { streams < self.max_streams_per_peer };
+        if !has_room {
             return Err(AddError::Full);
         }
         self.last_number = self.last_number.saturating_add(1);
@@ -146,22 +152,13 @@ impl<S> Inboxes<S> {
 
     /// Decides whether to read a chunk from a stream. If not, its reader is woken later. Call before every read.
     ///
-    /// To avoid a deadlock at the memory limit, one peer at a time can still drain a finished stream that blocks its
-    /// later ones.
+    /// At the memory limit, the peer that holds the least is read first. Others wait until its woken reader has called.
     ///
     /// # Errors
     /// See [`Stopped`].
     pub fn poll_read(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) -> Result<ReadStep<'_, S>, Stopped> {
+        let has_room = (self.account.is_ample() && self.account.waiting() == 0) || self.ask(key, readers);
         let peer = self.peers.get_mut(&key.peer).filter(|_| !self.is_closed).ok_or(Stopped::Closed)?;
-        let mut has_room = self.capacity.try_read();
-        if !has_room && let Next::BlockedBy(blocking) = peer.next(readers) {
-            if blocking.number == key.number {
-                has_room = self.capacity.try_read_blocking(key.peer);
-            } else {
-                // That stream may have begun to block others while its reader slept, and no other code wakes it.
-                blocking.wake(readers);
-            }
-        }
         let entry = peer.entry(key).ok_or(Stopped::Closed)?;
         let stream = entry.stream.as_mut().ok_or(Stopped::Closed)?;
         if entry.inbox.failure().is_some() || entry.is_rejected {
@@ -228,8 +225,7 @@ impl<S> Inboxes<S> {
             };
             let before = entry.cost();
             let message = entry.inbox.recv();
-
-            self.capacity.update(before, entry.cost());
+            let after = entry.cost();
             if entry.inbox.wants_input() || entry.inbox.failure().is_some() {
                 entry.wake(readers);
             }
@@ -238,6 +234,7 @@ impl<S> Inboxes<S> {
             let connection = entry.connection;
             let is_drained = entry.is_drained();
             let has_more = entry.has_messages();
+            peer.update(&mut self.account, before, after);
             if peer.watch.is_met(has_more) {
                 peer.watch = Watch::Last;
                 self.taken.insert(id);
@@ -251,7 +248,7 @@ impl<S> Inboxes<S> {
             }
 
             if is_drained {
-                self.remove_drained(&id);
+                self.remove_drained(&id, readers);
             }
             self.resume(readers);
             if let Ok(message) = message {
@@ -274,13 +271,15 @@ impl<S> Inboxes<S> {
     #[inline]
     pub(super) fn recv_run(&mut self, max: usize, mut take: impl FnMut(PeerId, Message)) {
         let Some(&id) = self.ready.front().filter(|_| self.ready.len() == 1 && self.lost.is_empty()) else { return };
-        let Some(entry) = self.peers.get_mut(&id).and_then(|peer| peer.entries.front_mut()) else { return };
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let Some(entry) = peer.entries.front_mut() else { return };
         let before = entry.cost();
         for _ in 0..max.min(entry.inbox.level().0.saturating_sub(1)) {
             let Ok(message) = entry.inbox.recv() else { break };
             take(id, message);
         }
-        self.capacity.update(before, entry.cost());
+        let after = entry.cost();
+        peer.update(&mut self.account, before, after);
     }
 
     /// Rejects a message that the caller could not decode: drops the later ones of its stream, and stops the reader.
@@ -290,12 +289,17 @@ impl<S> Inboxes<S> {
         if let Some(entry) = self.entry(key) {
             entry.is_rejected = true;
             entry.is_too_long = is_too_long;
-            let before = entry.cost();
             while entry.inbox.recv().is_ok() {}
             entry.wake(readers);
-            self.capacity.update(before, 0);
         }
         self.unblock(&key.peer, readers);
+    }
+
+    /// Returns the streams, open or not, of the peers that `is_selected`.
+    pub(super) fn keys_of(&self, is_selected: impl Fn(&PeerId) -> bool) -> Vec<InboxKey> {
+        let peers = self.peers.iter().filter(|(id, _)| is_selected(id));
+        let keys = peers.flat_map(|(id, peer)| peer.entries.iter().map(|it| InboxKey { number: it.number, peer: *id }));
+        keys.collect()
     }
 
     /// Queues a [`Delivery::Lost`], unless [`MAX_LOST`] are queued or the channel is closed.
@@ -355,18 +359,22 @@ impl<S> Inboxes<S> {
         if entry.is_rejected {
             return Err(Stopped::Violation);
         }
-        let before = entry.cost();
         let result = input(&mut entry.inbox);
-        self.capacity.update(before, entry.cost());
-        if entry.has_messages() {
+        let has_messages = entry.has_messages();
+        peer.recount(&mut self.account, readers);
+        if has_messages {
             self.enqueue(&key.peer, readers);
         }
+        self.resume(readers);
         result.map_err(|_| Stopped::Violation)
     }
 
     /// Lets the later streams of a peer proceed, after one has ended or dropped its messages.
     fn unblock(&mut self, id: &PeerId, readers: &mut impl Readers<S>) {
-        self.remove_drained(id);
+        self.remove_drained(id, readers);
+        if let Some(peer) = self.peers.get_mut(id) {
+            peer.wake_readers(readers);
+        }
         self.resume(readers);
         self.enqueue(id, readers);
     }
@@ -386,12 +394,14 @@ impl<S> Inboxes<S> {
     }
 
     #[inline(never)]
-    fn remove_drained(&mut self, id: &PeerId) {
+    fn remove_drained(&mut self, id: &PeerId, readers: &impl Readers<S>) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         let drained = peer.entries.iter().filter(|entry| entry.is_drained());
         self.past = drained.map(Entry::stats).fold(self.past, InboxStats::plus);
         peer.entries.retain(|entry| !entry.is_drained());
+        peer.recount(&mut self.account, readers);
         if peer.entries.is_empty() {
+            self.account.close(&mut peer.share);
             if peer.is_queued {
                 // Otherwise a peer that returns before its next turn would have two turns in each round.
                 self.ready.retain(|queued| queued != id);
@@ -400,19 +410,41 @@ impl<S> Inboxes<S> {
         }
     }
 
-    /// Wakes the readers that the memory limit no longer stops.
+    /// Decides whether a stream can be read while memory is short. If not, its peer waits in line.
+    #[inline(never)]
+    fn ask(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) -> bool {
+        let Some(peer) = self.peers.get_mut(&key.peer) else { return false };
+        peer.recount(&mut self.account, readers);
+
+        let mut wants_input = peer.entry(key).is_some_and(|entry| entry.wants_input());
+        if !self.account.has_room(&peer.share)
+            && let Next::BlockedBy(blocking) = peer.next(readers)
+            && blocking.number != key.number
+        {
+            // An overdraft is for the stream that frees memory. Its reader may have slept while it began to block.
+            blocking.wake(readers);
+            wants_input = false;
+        }
+
+        let was_waiting = peer.share.is_waiting();
+        let has_room = wants_input && self.account.ask(key.peer, &mut peer.share);
+        if has_room && was_waiting {
+            // The peer may have been in line for another of its streams.
+            peer.wake_readers(readers);
+        }
+        self.resume(readers);
+        has_room
+    }
+
+    /// Wakes the readers of the peer whose turn it is, if there is room.
     #[inline]
     fn resume(&mut self, readers: &mut impl Readers<S>) {
-        match self.capacity.resume(|id| self.peers.get(id).is_some_and(Peer::has_messages)) {
-            Resume::None => {}
-            Resume::All => self.wake_all(readers),
-            Resume::Blocking => {
-                for peer in self.peers.values_mut() {
-                    if let Next::BlockedBy(entry) = peer.next(readers) {
-                        entry.wake(readers);
-                    }
-                }
+        while let Some(id) = self.account.next_turn() {
+            let Some(peer) = self.peers.get_mut(&id) else { return };
+            if peer.wake_readers(readers) {
+                return;
             }
+            self.account.leave(&mut peer.share);
         }
     }
 

@@ -5,11 +5,12 @@ use core::mem;
 
 use super::{InboxKey, Opener, Readers};
 use crate::{
-    ConnectionId,
+    ConnectionId, PeerId,
     channel::{
         Inbox, InboxStats,
         capacity::{self, STREAM_PARTS, StreamCapacity},
     },
+    shares::{Share, Shares},
 };
 
 #[derive(Debug)]
@@ -19,6 +20,7 @@ pub(super) struct Peer<S> {
     /// The peer is queued for its turn.
     pub(super) is_queued: bool,
     pub(super) watch: Watch,
+    pub(super) share: Share,
 }
 
 /// Which of a peer's messages is noted when the application takes it.
@@ -73,7 +75,7 @@ pub(super) enum Next<'a, S> {
 
 impl<S> Peer<S> {
     pub(super) fn new() -> Self {
-        Self { entries: VecDeque::new(), is_queued: false, watch: Watch::None }
+        Self { entries: VecDeque::new(), is_queued: false, watch: Watch::None, share: Share::default() }
     }
 
     /// Counts the streams for [`MAX_STREAMS_PER_PEER`](capacity::MAX_STREAMS_PER_PEER).
@@ -107,9 +109,40 @@ impl<S> Peer<S> {
         Next::Empty
     }
 
+    /// Charges the account with all that the peer's streams hold.
+    pub(super) fn recount(&mut self, account: &mut Shares<PeerId>, readers: &impl Readers<S>) {
+        let mut held = 0_usize;
+        let mut unfinished = 0_usize;
+        for entry in &self.entries {
+            held = held.saturating_add(entry.cost()).saturating_add(entry.inbox.unfinished());
+            if entry.stream.is_some() {
+                unfinished = unfinished.saturating_add(entry.inbox.unfinished());
+            }
+        }
+
+        // Blocked messages, too, cannot be taken until more is read.
+        if self.entries.len() > 1 && matches!(self.next(readers), Next::BlockedBy(_)) {
+            unfinished = held;
+        }
+        account.set(&mut self.share, held, unfinished);
+    }
+
+    /// Records that taking messages has changed the cost of one stream.
     #[inline]
-    pub(super) fn has_messages(&self) -> bool {
-        self.entries.iter().any(Entry::has_messages)
+    pub(super) fn update(&mut self, account: &mut Shares<PeerId>, before: usize, after: usize) {
+        let held = self.share.held().saturating_add(after).saturating_sub(before);
+        let unfinished = self.share.unfinished();
+        account.set(&mut self.share, held, unfinished);
+    }
+
+    /// Wakes the readers that only the channel's limit can have stopped. False if there are none.
+    pub(super) fn wake_readers(&mut self, readers: &mut impl Readers<S>) -> bool {
+        let mut has_any = false;
+        for entry in self.entries.iter_mut().filter(|entry| entry.wants_input()) {
+            entry.wake(readers);
+            has_any = true;
+        }
+        has_any
     }
 
     pub(super) fn entry(&mut self, key: &InboxKey) -> Option<&mut Entry<S>> {
@@ -136,6 +169,10 @@ impl<S> Entry<S> {
     #[inline]
     pub(super) fn has_messages(&self) -> bool {
         self.inbox.level().0 > 0
+    }
+
+    pub(super) fn wants_input(&self) -> bool {
+        self.stream.is_some() && !self.is_rejected && self.inbox.wants_input()
     }
 
     /// Whether the stream has ended and all its messages were taken.

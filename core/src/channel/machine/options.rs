@@ -26,8 +26,9 @@ pub struct ChannelOptions {
     /// alone is limited by [`max_received_bytes`](Config::max_received_bytes) on each stream.
     ///
     /// The limit is checked before each chunk of up to 64 KiB is read, so the messages of that chunk can exceed it. At
-    /// the limit, reading stops and the peers' windows fill. To avoid a deadlock, one peer at a time is still read,
-    /// chunk by chunk: one that has finished a stream which blocks its later ones. Default: 64 MiB.
+    /// the limit, the peers' windows fill, and the peer with the fewest bytes is read next. A peer with less than 1/4096
+    /// of the limit is read at once, up to twice the limit in all. Half-received messages count too, and can take as
+    /// much as the limit again to be finished. Default: 64 MiB.
     pub max_received_bytes: usize,
     /// How long messages are kept for a peer that is not connected. Then they are handed back, and waiting senders get
     /// an error. Stops peers that send a request and disconnect from filling the channel. Default: 10 min.

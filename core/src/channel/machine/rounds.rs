@@ -31,6 +31,10 @@ impl Protocol for Channel {
         &self.setup.served
     }
 
+    fn drop_banned(&mut self, node: &node::Node) {
+        self.streams.drop_banned(node);
+    }
+
     #[inline]
     fn poll_event(&mut self) -> Option<Event> {
         if self.streams.readers.is_readable && !mem::replace(&mut self.is_readable_reported, true) {

@@ -18,10 +18,10 @@ use crate::{
     collections::{OrdMap, OrdSet},
     connection::{
         Tracking,
-        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+        codes::stream::{GATED, NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     },
     machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
-    node::MessageCounts,
+    node::{MessageCounts, Node},
     stream_id::StreamId,
 };
 
@@ -58,6 +58,8 @@ struct Entry {
     is_discarding: bool,
     /// The last chunk was a full block.
     is_busy: bool,
+    /// The peer is banned, and its messages were dropped.
+    is_banned: bool,
     /// The received messages that are in the totals of the peer.
     counted: u64,
 }
@@ -150,6 +152,17 @@ impl Streams {
         self.inboxes.close(&mut self.readers);
         for stream in self.receipts.keys() {
             self.readers.due.push(*stream);
+        }
+    }
+
+    /// Drops the untaken messages of banned peers without acknowledging them. The next round resets their streams.
+    pub(super) fn drop_banned(&mut self, node: &Node) {
+        for entry in self.table.values_mut() {
+            entry.is_banned |= node.is_banned(&entry.peer);
+        }
+        for key in self.inboxes.keys_of(|peer| node.is_banned(peer)) {
+            self.forget_session(&key);
+            self.inboxes.reject(&key, false, &mut self.readers);
         }
     }
 
@@ -398,7 +411,9 @@ impl Streams {
     }
 
     fn release(&mut self, io: &mut Io<'_>, stream: StreamId, reset: Option<u32>) {
-        self.table.remove(&stream);
+        // The code of a violation would make the sender blame its messages.
+        let is_banned = self.table.remove(&stream).is_some_and(|entry| entry.is_banned);
+        let reset = reset.map(|code| if is_banned { GATED } else { code });
         if let Some(receipts) = self.receipts.remove(&stream) {
             self.sessions.detach(receipts.session);
             self.delayed.stop(stream);
@@ -414,6 +429,7 @@ impl Streams {
             is_at_end: false,
             is_discarding: false,
             is_busy: false,
+            is_banned: false,
             counted: 0,
         };
         self.table.entry(stream).or_insert(new)

@@ -328,6 +328,18 @@ impl Responder {
         }
     }
 
+    /// Returns the bytes of memory that the request occupies while it arrives.
+    #[inline]
+    pub(super) fn arriving_bytes(&self) -> usize {
+        self.incoming.unprefixed.as_ref().map_or(self.incoming.reader.memory_used(), Vec::capacity)
+    }
+
+    /// Returns the bytes of the response, until all of it was handed out.
+    #[inline]
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.queue.level().bytes
+    }
+
     /// Answers the request that [`poll_request`](Self::poll_request) has returned.
     ///
     /// # Errors

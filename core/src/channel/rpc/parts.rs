@@ -14,6 +14,8 @@ pub(crate) const PART_LEN: usize = 16 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Unsent {
     rests: VecDeque<(RequestId, Bytes)>,
+    /// The sum of their lengths.
+    bytes: usize,
     /// Bytes of short responses that have passed since the last part.
     passed: usize,
 }
@@ -23,7 +25,13 @@ impl Unsent {
         self.rests.len()
     }
 
+    #[inline]
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn push(&mut self, id: RequestId, body: Bytes) {
+        self.bytes = self.bytes.saturating_add(body.len());
         self.rests.push_back((id, body));
     }
 
@@ -37,6 +45,7 @@ impl Unsent {
     pub(super) fn pop_part(&mut self) -> Option<(Kind, RequestId, Bytes)> {
         self.passed = 0;
         let (id, mut rest) = self.rests.pop_front()?;
+        self.bytes = self.bytes.saturating_sub(rest.len().min(PART_LEN));
         if rest.len() <= PART_LEN {
             return Some((Kind::Response, id, rest));
         }
@@ -47,13 +56,19 @@ impl Unsent {
     }
 
     pub(super) fn remove(&mut self, id: RequestId) {
-        self.rests.retain(|(other, _)| *other != id);
+        self.remove_first(|(other, _)| *other == id);
     }
 
     /// Drops a response of which more than `len` bytes are left.
     pub(super) fn pop_longer(&mut self, len: usize) -> Option<RequestId> {
-        let index = self.rests.iter().position(|(_, rest)| rest.len() > len)?;
-        self.rests.remove(index).map(|(id, _)| id)
+        self.remove_first(|(_, rest)| rest.len() > len)
+    }
+
+    fn remove_first(&mut self, is_wanted: impl Fn(&(RequestId, Bytes)) -> bool) -> Option<RequestId> {
+        let index = self.rests.iter().position(is_wanted)?;
+        let (id, rest) = self.rests.remove(index)?;
+        self.bytes = self.bytes.saturating_sub(rest.len());
+        Some(id)
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     parts::{PART_LEN, Unsent},
 };
 use crate::{
+    Instant,
     collections::{OrdMap, OrdSet},
     trace::TraceContext,
 };
@@ -105,8 +106,8 @@ pub struct Server {
     answering: OrdSet<RequestId>,
     /// The expected number of the next request.
     next: RequestId,
-    /// Requests that are held because there was no room.
-    held: OrdMap<RequestId, Bytes>,
+    /// Requests that are held because there was no room, with the time of their arrival.
+    held: OrdMap<RequestId, (Bytes, Instant)>,
     held_bytes: usize,
     max_held: usize,
     max_held_bytes: usize,
@@ -181,13 +182,32 @@ impl Server {
     }
 
     /// Ends the responses of which more than `len` bytes are left with an error. Returns their number.
-    pub(super) fn drop_parts(&mut self, len: usize) -> usize {
+    pub(super) fn drop_parts(&mut self, len: usize, reason: &str) -> usize {
         let before = self.long_responses();
         while let Some(id) = self.unsent.as_mut().and_then(|unsent| unsent.pop_longer(len)) {
-            self.queue.push(Head::new(Kind::Error, id).as_bytes(), Payload::Copied(&[]));
+            self.queue.push(Head::new(Kind::Error, id).as_bytes(), Payload::Copied(reason.as_bytes()));
         }
         self.update_gate();
         before.saturating_sub(self.long_responses())
+    }
+
+    /// Drops all responses, also one that was begun. The stream must be reset.
+    pub(super) fn discard_output(&mut self) {
+        self.queue.clear();
+        self.unsent = None;
+        self.update_gate();
+    }
+
+    /// Returns the bytes of the held requests, and those of the one that is arriving.
+    #[inline]
+    pub(super) fn received_bytes(&self) -> (usize, usize) {
+        (self.held_bytes, self.reader.memory_used())
+    }
+
+    /// Returns the bytes of the responses that were not completely handed out.
+    #[inline]
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.queue.level().bytes.saturating_add(self.unsent.as_ref().map_or(0, Unsent::bytes))
     }
 
     /// Promises the peer that no request from `first` on is handled. Each must still be refused.
@@ -225,19 +245,7 @@ impl Server {
     #[must_use]
     #[doc(alias = "poll_request")]
     pub fn poll_asked(&mut self) -> Option<Asked> {
-        loop {
-            if self.has_room()
-                && let Some((id, body)) = self.held.pop_first()
-            {
-                self.held_bytes = self.held_bytes.saturating_sub(body.len());
-                self.answering.insert(id);
-                self.stats.requests = self.stats.requests.saturating_add(1);
-                return Some(Asked::Request { id, body });
-            }
-            if let Read::Cancelled(id) = self.read()? {
-                return Some(Asked::Cancelled { id });
-            }
-        }
+        Some(self.poll_dated(Instant::EPOCH, true)?.0)
     }
 
     /// Returns the next cancelled request, for a caller that has no room for requests.
@@ -245,9 +253,24 @@ impl Server {
     /// Works like [`poll_asked`](Self::poll_asked), but requests stay held. `None` if more input is needed.
     #[must_use]
     pub fn poll_cancelled(&mut self) -> Option<RequestId> {
+        let (Asked::Cancelled { id }, _) = self.poll_dated(Instant::EPOCH, false)? else { return None };
+        Some(id)
+    }
+
+    /// Works like [`poll_asked`](Self::poll_asked), and adds the `now` of the call that has read the request.
+    pub(super) fn poll_dated(&mut self, now: Instant, takes_requests: bool) -> Option<(Asked, Instant)> {
         loop {
-            if let Read::Cancelled(id) = self.read()? {
-                return Some(id);
+            if takes_requests
+                && self.has_room()
+                && let Some((id, (body, arrived))) = self.held.pop_first()
+            {
+                self.held_bytes = self.held_bytes.saturating_sub(body.len());
+                self.answering.insert(id);
+                self.stats.requests = self.stats.requests.saturating_add(1);
+                return Some((Asked::Request { id, body }, arrived));
+            }
+            if let Read::Cancelled(id) = self.read(now)? {
+                return Some((Asked::Cancelled { id }, now));
             }
         }
     }
@@ -354,7 +377,7 @@ impl Server {
         }
 
         let held = self.held.remove(&id);
-        self.held_bytes = self.held_bytes.saturating_sub(held.as_ref().map_or(0, Bytes::len));
+        self.held_bytes = self.held_bytes.saturating_sub(held.as_ref().map_or(0, |(body, _)| body.len()));
         let is_answered = self.answering.remove(&id);
         let count = match held.is_some() || is_answered {
             true => &mut self.stats.cancelled,
@@ -366,7 +389,7 @@ impl Server {
 
     /// Processes input up to the next request or relevant cancellation. `None` if more input is needed, or no more can
     /// be taken.
-    fn read(&mut self) -> Option<Read> {
+    fn read(&mut self, now: Instant) -> Option<Read> {
         while self.state == State::Open && self.can_hold() {
             match self.reader.next() {
                 Ok(Some(Frame::Cancel(id))) => {
@@ -377,7 +400,7 @@ impl Server {
                 Ok(Some(Frame::Request(id, body))) if id == self.next => {
                     self.next = RequestId(id.0.saturating_add(1));
                     self.held_bytes = self.held_bytes.saturating_add(body.len());
-                    self.held.insert(id, body);
+                    self.held.insert(id, (body, now));
                     return Some(Read::Held);
                 }
                 Ok(Some(Frame::Request(got, _))) => self.fail(Error::UnexpectedNumber { expected: self.next, got }),

@@ -9,6 +9,7 @@ use crate::{
     channel::{
         Config, Epoch, MAX_STREAMS_PER_PEER, MESSAGE_OVERHEAD, TotalLimits,
         inboxes::{AddError, Delivery, InboxKey, Inboxes, MAX_LOST, Opener, Readers, Stopped},
+        message,
     },
 };
 
@@ -125,17 +126,34 @@ fn an_ended_stream_counts_by_how_full_it_is() {
 }
 
 #[test]
-fn reading_stops_at_the_limit_and_resumes_at_half() {
-    let mut channel = Channel::new(4);
-    let [busy, other] = [0, 1].map(|from| channel.open(from).unwrap());
+fn at_the_limit_the_peer_with_the_fewest_bytes_is_read_next() {
+    let mut channel = Channel::new(5);
+    let [busy, other, quiet] = [0, 1, 2].map(|from| channel.open(from).unwrap());
     channel.deliver(busy, b"abc");
-    assert_eq!(channel.poll(other), Ok(true));
-    channel.deliver(busy, b"d");
-    assert_eq!(channel.poll(other), Ok(false));
+    channel.deliver(other, b"12");
+    assert_eq!([busy, other, quiet].map(|stream| channel.poll(stream)), [Ok(false); 3]);
+
     channel.recv();
-    assert!(channel.io.woken.is_empty());
-    channel.recv();
-    assert_eq!(channel.io.woken, [other]);
+    assert!(channel.io.woken.contains(&quiet));
+    assert_eq!([busy, other, quiet].map(|stream| channel.poll(stream)), [Ok(false), Ok(false), Ok(true)]);
+}
+
+#[test]
+fn a_quiet_peer_has_a_reserve_and_half_received_messages_count() {
+    let limits = TotalLimits { max_received_bytes: 100_000, ..TotalLimits::default() };
+    let mut channel = Channel { inboxes: Inboxes::new(&Config::default(), limits), ..Channel::new(1) };
+    let [first, second, quiet] = [0, 1, 2].map(|from| channel.open(from).unwrap());
+    let long = message::encode(&[&[7; 100_000]], usize::MAX).unwrap();
+    for stream in [first, second] {
+        let mut start = long[..60_000].to_vec().into();
+        channel.inboxes.handle_chunk(&channel.keys[stream], &mut start, &mut channel.io).unwrap();
+    }
+    assert_eq!([first, second, quiet].map(|stream| channel.poll(stream)), [Ok(true), Ok(false), Ok(true)]);
+
+    let mut rest = long[60_000..].to_vec().into();
+    channel.inboxes.handle_chunk(&channel.keys[first], &mut rest, &mut channel.io).unwrap();
+    assert_eq!(channel.recv(), Some(7));
+    assert_eq!(channel.poll(second), Ok(true));
 }
 
 #[test]

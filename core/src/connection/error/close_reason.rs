@@ -6,7 +6,10 @@ use core::fmt;
 use crate::{
     ProtocolId,
     channel::handshake::{self, Party},
-    connection::{codes::Named, error::RefuseReason},
+    connection::{
+        codes::{Named, connection as codes},
+        error::RefuseReason,
+    },
     multistream, noise, pnet, tls, websocket, yamux,
 };
 
@@ -59,7 +62,7 @@ pub enum CloseReason {
     #[error("denied: {0}")]
     Denied(DenyReason),
     /// The listener ended the connection right after the handshake, before any Yamux frame of its own: it does not
-    /// want this peer now.
+    /// want this peer now. A listener that names a limit instead is [`Remote`](Self::Remote), with that code.
     ///
     /// An end later than [`DENIAL_WINDOW`](crate::connection::DENIAL_WINDOW) after
     /// [`Event::Open`](crate::connection::Event::Open) is [`Remote`](Self::Remote) or [`Eof`](Self::Eof), because
@@ -101,7 +104,7 @@ crate::error_hints!(CloseReason {
     Self::Denied(reason) => reason.hint()?,
     Self::HandshakeRefused(error) => error.hint()?,
     Self::Protocol(error) => error.hint()?,
-    Self::Remote { code } => crate::connection::codes::connection::hint(*code)?,
+    Self::Remote { code } => codes::hint(*code)?,
     Self::NothingInCommon(layer) => layer.hint(),
     Self::NoiseProtocolMismatch { .. } => "both ends need the same noise_protocol",
 });
@@ -111,6 +114,28 @@ impl CloseReason {
     /// A dialer can learn this after the connection has opened at its end.
     pub fn is_denial(&self) -> bool {
         matches!(self, Self::DeniedByRemote | Self::Protocol(ProtocolError::Tls(tls::Error::CertificateRefused(_))))
+    }
+
+    /// Returns the limit of the peer that has ended the connection, if the peer has named one.
+    pub(crate) fn limit(&self) -> Option<&'static str> {
+        match self {
+            Self::Remote { code: codes::RESOURCE_LIMIT } => Some("the peer's limit of connections"),
+            Self::Remote { code: codes::RATE_LIMITED } => Some("the peer's rate of connections"),
+            _ => None,
+        }
+    }
+
+    /// Whether a handshake that has ended this way can have met a limit. A node checks most before it sends anything.
+    pub(crate) fn may_be_limit(&self) -> bool {
+        let is_unanswered = matches!(
+            self,
+            Self::Eof
+                | Self::Io
+                | Self::DeniedByRemote
+                | Self::Protocol(ProtocolError::PrivateNetwork(pnet::Error::Ended))
+                | Self::Protocol(ProtocolError::WebSocket(websocket::Error::NoResponse))
+        );
+        is_unanswered || self.limit().is_some()
     }
 }
 
@@ -249,10 +274,10 @@ crate::error_hints!(DenyReason {});
 impl DenyReason {
     /// Returns the GoAway code that tells the peer the reason.
     pub(in crate::connection) fn go_away_code(self) -> u32 {
-        use crate::connection::codes::connection as codes;
         match self {
             Self::Banned | Self::SelfDial | Self::Cooldown => codes::GATED,
-            Self::Limit | Self::RateLimited => codes::RESOURCE_LIMIT,
+            Self::Limit => codes::RESOURCE_LIMIT,
+            Self::RateLimited => codes::RATE_LIMITED,
             Self::Duplicate => codes::SUPPLANTED,
             Self::ShuttingDown => codes::SHUTDOWN,
         }

@@ -10,6 +10,11 @@ impl Streams {
         let has_released = self.session.stream_count() > self.entries.len();
         !has_released && !self.has_queued_data() && self.entries.values().all(|entry| is_idle(entry))
     }
+
+    /// Whether a call runs, or the application has an open stream. Gossip and channels continue on a new connection.
+    pub(in crate::connection) fn has_any_work(&self) -> bool {
+        self.entries.iter().any(|(id, entry)| self.has_work(*id, entry))
+    }
 }
 
 /// Any other stream can be silent because it waits for data, as a long poll, a subscription or a circuit does.

@@ -71,7 +71,7 @@ impl Streams {
     }
 
     /// Whether closing would cut off the application. Built-in protocols and channels continue on another connection.
-    fn has_work(&self, id: StreamId, entry: &Entry) -> bool {
+    pub(super) fn has_work(&self, id: StreamId, entry: &Entry) -> bool {
         let is_open = self.session.is_receiving(id) || self.session.is_sending(id);
         entry.purpose.is_of_application() && !entry.is_idle && !is_basic(entry) && is_open
     }

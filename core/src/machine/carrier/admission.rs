@@ -5,7 +5,7 @@ mod tests;
 
 use core::time::Duration;
 
-use super::schedule::Deadlines;
+use super::{demand::Demand, schedule::Deadlines};
 use crate::{
     Instant, PeerId,
     connection::codes::stream::{RATE_LIMITED, RESOURCE_LIMIT},
@@ -16,15 +16,13 @@ use crate::{
 
 /// Longest delay of a request that comes too early. It bounds the requests that a peer has beyond its rate.
 pub(super) const MAX_DELAY: Duration = Duration::from_millis(100);
-/// A peer that has used fewer of its tokens than this can use the reserve of the total rate.
-const QUIET_TOKENS: u32 = 8;
 /// Time between two reports of a peer. Refusals that end within it are not reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two measurements of the lag, while requests arrive.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of peers in each table. Stops a flood of identities from filling memory. At the limit, the entry that
 /// would expire first is dropped.
-const MAX_PEERS: usize = 4096;
+pub(super) const MAX_PEERS: usize = 4096;
 
 /// Makes a request wait in place of a refusal. Returns false if it cannot.
 pub(super) type Wait<'a> = &'a dyn Fn(&mut dyn Transport) -> bool;
@@ -63,6 +61,8 @@ pub(super) struct Admission {
     /// When each peer's bucket is full again. A full one needs no entry.
     buckets: Deadlines<PeerId>,
     total_full_at: Option<Instant>,
+    /// Set once a request has counted against the total rate.
+    demand: Option<Demand>,
     /// Peers that were refused lately. Each stays for two intervals from its first refusal or its last report.
     offenders: Deadlines<PeerId>,
     /// A deadline that exists only to see how late it is handled.
@@ -112,12 +112,7 @@ impl Admission {
         report: impl FnOnce(&Wish),
     ) -> Verdict {
         // The peer's tokens go first, so that a flood counts against it even while the node refuses everyone.
-        let Some((delay, is_quiet)) = self.take_own(now, limits.per_peer.or(limits.total), peer) else {
-            // Without a rate of its own, the peer has a bucket only to tell whether it is quiet.
-            if limits.per_peer.is_none() {
-                self.limited.count("total_rate");
-                return Verdict::Refuse(Excess::Load);
-            }
+        let Some(delay) = self.take_own(now, limits.per_peer, peer) else {
             if limits.reports && self.is_persistent(now, peer) {
                 report(&Wish::ReportAs(peer, Misbehaviour::TooManyRequests));
             }
@@ -126,7 +121,7 @@ impl Admission {
         };
         let (verdict, label) = if limits.max_lag.is_some_and(|max| self.lags(now, max)) {
             (Verdict::Refuse(Excess::Load), "lag")
-        } else if limits.total.is_some_and(|total| !self.take_total(now, total, is_quiet)) {
+        } else if limits.total.is_some_and(|total| !self.take_total(now, total, peer)) {
             (Verdict::Refuse(Excess::Load), "total_rate")
         } else if delay.is_zero() {
             return Verdict::Admit;
@@ -137,18 +132,21 @@ impl Admission {
         verdict
     }
 
-    /// Takes a token of the peer, if need be in advance. Returns the time until it is due, and whether the peer is quiet.
-    fn take_own(&mut self, now: Instant, rate: Option<Rate>, peer: PeerId) -> Option<(Duration, bool)> {
-        let Some(rate) = rate else { return Some((Duration::ZERO, true)) };
+    /// Takes a token of the peer, if need be in advance. Returns the time until it is due.
+    fn take_own(&mut self, now: Instant, rate: Option<Rate>, peer: PeerId) -> Option<Duration> {
+        let Some(rate) = rate else { return Some(Duration::ZERO) };
         let full_at = self.buckets.get(peer).map_or(now, |full_at| full_at.max(now)).saturating_add(rate.interval);
         let used = full_at.saturating_duration_since(now);
         let delay = Some(used.saturating_sub(rate.fill_time())).filter(|delay| *delay <= MAX_DELAY)?;
         remember(&mut self.buckets, now, peer, full_at);
-        Some((delay, used <= rate.interval.saturating_mul(QUIET_TOKENS.min(rate.burst))))
+        Some(delay)
     }
 
-    fn take_total(&mut self, now: Instant, rate: Rate, is_quiet: bool) -> bool {
-        let rate = if is_quiet { rate } else { Rate { burst: rate.burst.div_ceil(2), ..rate } };
+    /// Takes a token of the total rate. The last half of its burst is only for peers within their share.
+    fn take_total(&mut self, now: Instant, rate: Rate, peer: PeerId) -> bool {
+        self.demand.take_if(|demand| demand.rate() != rate);
+        let is_within_share = self.demand.get_or_insert_with(|| Demand::new(now, rate)).count(now, peer);
+        let rate = if is_within_share { rate } else { Rate { burst: rate.burst.div_ceil(2), ..rate } };
         let taken = rate.take(self.total_full_at.unwrap_or(now), now);
         self.total_full_at = taken.or(self.total_full_at);
         taken.is_some()

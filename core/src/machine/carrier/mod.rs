@@ -3,6 +3,7 @@
 mod admission;
 mod conversation;
 mod delivery;
+mod demand;
 mod dialogues;
 mod exchanges;
 mod form;

@@ -65,12 +65,13 @@ impl Peers {
                 self.dialing.entry(*peer).and_modify(|known| known.opened = Some(endpoints.remote.clone()));
                 self.handle_change(*peer);
             }
-            Event::Closed { peer: Some(peer), reason: CloseReason::DeniedByRemote, .. } => {
+            Event::Closed { peer: Some(peer), reason, .. }
+                if *reason == CloseReason::DeniedByRemote || reason.limit().is_some() =>
+            {
                 if let Some(known) = self.dialing.get_mut(peer)
                     && let Some(addr) = known.opened.take()
                 {
-                    known.attempts =
-                        [FailedAttempt { addr, why: DialFailure::Closed(CloseReason::DeniedByRemote) }].into();
+                    known.attempts = [FailedAttempt { addr, why: DialFailure::Closed(reason.clone()) }].into();
                 }
                 self.handle_change(*peer);
             }

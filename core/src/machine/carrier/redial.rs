@@ -6,7 +6,7 @@ use core::{fmt, time::Duration};
 use super::unmanaged::Io;
 use crate::{
     Instant, PeerId,
-    connection::DenyReason,
+    connection::{CloseReason, DenyReason},
     machine::Status,
     node::{DialError, DialFailure, Event, FailedAttempt},
 };
@@ -15,6 +15,11 @@ use crate::{
 const BACKLOG_PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 /// The pauses for a call are shorter, because its deadline is near.
 const CALL_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// The pauses for a call to a peer that is at a limit. The longest spreads a thousand callers over its rate of handshakes.
+const BUSY_PAUSE: (Duration, Duration) = (CALL_PAUSE.0, Duration::from_secs(4));
+
+/// Spreads the bits of a number over its highest ones (Knuth's multiplicative hash).
+const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Denials in a row that count as final. A cut or a shutdown right after the handshake looks like a single one.
 const MAX_DENIALS: u8 = 3;
@@ -28,6 +33,10 @@ pub(crate) struct Redial {
     /// The end of the pause, while one is running.
     pub(crate) next: Option<Instant>,
     denials: u8,
+    /// Whether the latest dial or connection has ended as at a limit of the peer.
+    is_busy: bool,
+    /// The limit that the peer has last named, unless it has failed for another cause since.
+    limit: Option<&'static str>,
     /// Whether the node knows that a call waits for the current dial.
     is_dial_claimed: bool,
     /// Boxed, because a peer is usually connected.
@@ -50,6 +59,8 @@ pub enum Unreached {
     },
     /// The peer was reached, or is banned, and another dial would not help.
     Final(DialFailure),
+    /// The peer has closed the connection because it is at a limit.
+    Busy(CloseReason),
 }
 
 impl Redial {
@@ -62,12 +73,21 @@ impl Redial {
                 if !attempts.iter().any(|attempt| matches!(attempt.why, DialFailure::Closed(_))) {
                     self.denials = 0;
                 }
+                let mut reasons = attempts.iter().filter_map(close_reason);
+                self.is_busy = reasons.clone().any(CloseReason::may_be_limit);
+                self.limit = reasons.find_map(CloseReason::limit).or(self.limit).filter(|_| self.is_busy);
                 self.fail(Unreached::Failed { attempts: attempts.clone(), retry_at: *retry_at });
             }
             Event::Opened { .. } => self.failure = None,
             Event::Closed { was_open: true, reason, .. } => {
                 self.is_dial_claimed = false;
                 self.denials = if reason.is_denial() { self.denials.saturating_add(1) } else { 0 };
+                self.limit = reason.limit();
+                self.is_busy = self.limit.is_some();
+                if self.is_busy {
+                    self.fail(Unreached::Busy(reason.clone()));
+                }
+
                 // After a pause, a peer that crashes again and again would be back each time.
                 if self.denials == 1 {
                     self.next = None;
@@ -99,7 +119,7 @@ impl Redial {
             if self.denials > 0 && self.failure.is_none() {
                 let _ = io.transport.dial_for_call(io.now, peer, false);
             }
-            self.begin_pause(io.now, BACKLOG_PAUSE);
+            self.begin_pause(io, peer, BACKLOG_PAUSE);
         }
         self.next.is_some()
     }
@@ -126,8 +146,18 @@ impl Redial {
             Err(DialError::Banned) => self.fail(Unreached::Final(DialFailure::Denied(DenyReason::Banned))),
             Err(error) => self.fail(Unreached::NotDialed(error)),
         }
-        self.begin_pause(io.now, CALL_PAUSE);
+        self.begin_pause(io, peer, if self.is_busy { BUSY_PAUSE } else { CALL_PAUSE });
         true
+    }
+
+    /// Whether the peer runs, and seems to have no room for this node.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    /// The limit that the peer has named for that.
+    pub(crate) fn limit(&self) -> Option<&'static str> {
+        self.limit
     }
 
     /// The latest failure since the peer was connected.
@@ -156,10 +186,17 @@ impl Redial {
         self.is_failure_new = true;
     }
 
-    fn begin_pause(&mut self, now: Instant, (first, longest): (Duration, Duration)) {
+    /// Pauses for between half of the doubled time and all of it, so that a server's clients do not dial together.
+    fn begin_pause(&mut self, io: &mut Io<'_>, peer: PeerId, (first, longest): (Duration, Duration)) {
         self.pause = self.pause.saturating_mul(2).clamp(first, longest);
-        self.next = Some(now.saturating_add(self.pause));
+        let [random, ..] = (io.transport.standing(&peer).salt ^ io.now.as_nanos()).wrapping_mul(MIXER).to_be_bytes();
+        let jitter = self.pause.checked_div(512).unwrap_or_default().saturating_mul(random.into());
+        self.next = Some(io.now.saturating_add(self.pause.saturating_sub(jitter)));
     }
+}
+
+fn close_reason(attempt: &FailedAttempt) -> Option<&CloseReason> {
+    if let DialFailure::Closed(reason) = &attempt.why { Some(reason) } else { None }
 }
 
 impl Unreached {
@@ -172,7 +209,7 @@ impl Unreached {
             {
                 Some(&attempts.first()?.why)
             }
-            Self::Failed { .. } | Self::NotDialed(_) => None,
+            Self::Failed { .. } | Self::NotDialed(_) | Self::Busy(_) => None,
         }
     }
 }
@@ -182,11 +219,19 @@ impl fmt::Display for Unreached {
         match self {
             Self::NotDialed(error) => error.fmt(f),
             Self::Final(cause) => cause.fmt(f),
+            Self::Busy(reason) => reason.fmt(f),
             Self::Failed { attempts, .. } if attempts.is_empty() => DialError::NoAddresses.fmt(f),
             Self::Failed { attempts, .. } => {
                 for (index, FailedAttempt { addr, why }) in attempts.iter().enumerate() {
                     let separator = if index == 0 { "" } else { "; " };
                     write!(f, "{separator}{addr}: {why}")?;
+                }
+                if attempts
+                    .iter()
+                    .filter_map(close_reason)
+                    .any(|reason| reason.may_be_limit() && reason.limit().is_none())
+                {
+                    f.write_str(" (a node does that at its limit or rate of connections, and to a banned address)")?;
                 }
                 Ok(())
             }
@@ -197,6 +242,7 @@ impl fmt::Display for Unreached {
 crate::error_codes!(Unreached {
     Self::NotDialed(error) => error.classify(),
     Self::Final(cause) => cause.classify(),
+    Self::Busy(reason) => reason.classify(),
     // One address that may work later is enough.
     Self::Failed { attempts, .. } => {
         let best = attempts.iter().find(|attempt| attempt.why.is_retriable()).or(attempts.first());

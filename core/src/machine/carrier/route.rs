@@ -91,14 +91,16 @@ impl Route {
             return None;
         }
         let standing = io.transport.standing(&peer);
-        self.waiting.update(standing, last_call, self.redial.take_new_failure().map(setback_of));
+        let is_busy = self.redial.is_busy();
+        let failure = self.redial.take_new_failure().map(|failure| setback_of(failure, is_busy));
+        self.waiting.update(standing, last_call, failure);
 
         if !self.is_absent {
             Some(Setback::Leaving)
         } else if standing.is_dismissed && !self.is_dial_explicit {
             Some(Setback::Dismissed)
         } else {
-            self.redial.failure().map(setback_of)
+            self.redial.failure().map(|failure| setback_of(failure, is_busy))
         }
     }
 
@@ -147,9 +149,10 @@ impl Route {
     }
 }
 
-fn setback_of(failure: &Unreached) -> Setback {
+fn setback_of(failure: &Unreached, is_busy: bool) -> Setback {
     match failure {
         Unreached::NotDialed(_) => Setback::NotDialed,
-        Unreached::Failed { .. } | Unreached::Final(_) => Setback::DialFailed,
+        _ if is_busy => Setback::Busy,
+        Unreached::Failed { .. } | Unreached::Final(_) | Unreached::Busy(_) => Setback::DialFailed,
     }
 }

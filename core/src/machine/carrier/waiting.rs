@@ -23,6 +23,8 @@ pub(crate) enum Setback {
     NotDialed,
     /// Each address has failed.
     DialFailed,
+    /// The peer has no room for a connection.
+    Busy,
 }
 
 /// One call's part in the rule.
@@ -81,7 +83,7 @@ impl Waiting {
     pub(super) fn update(&mut self, standing: Standing, last_call: u64, failure: Option<Setback>) {
         match failure {
             // Only the calls of the last update have certainly been made before that dial has ended.
-            Some(Setback::DialFailed) => self.last_failed_call = self.last_call,
+            Some(Setback::DialFailed | Setback::Busy) => self.last_failed_call = self.last_call,
             Some(_) => self.last_failed_call = last_call,
             None => {}
         }
@@ -134,11 +136,12 @@ impl Waiting {
         waiter: &mut Waiter,
         defaults: Defaults,
     ) -> Decision {
-        let is_reachable = matches!(setback, Setback::Leaving | Setback::DialFailed);
+        let is_reachable = matches!(setback, Setback::Leaving | Setback::DialFailed | Setback::Busy);
         let waits = match waiter.wait_for_ready {
             Some(true) => return Decision::Wait,
             Some(false) => false,
-            None if defaults.needs_known_peer => is_reachable && self.is_expected(call),
+            // A busy peer shows that its address is right.
+            None if defaults.needs_known_peer && setback != Setback::Busy => is_reachable && self.is_expected(call),
             // Without a dial, the peer can only come by itself. Failing at once would make a loop of retries spin.
             None => !is_reachable || self.standing.is_kept || call <= self.last_early_call,
         };

@@ -200,7 +200,7 @@ impl Node {
                 && known.is_some_and(|peer| peer.connections.iter().any(|other| self.makes_needless(other, id))))
         {
             Err(DenyReason::Duplicate)
-        } else if others >= self.config.max_per_peer {
+        } else if others >= self.config.max_per_peer || (role == Role::Listener && self.would_crowd_out(&peer)) {
             Err(DenyReason::Limit)
         } else if is_reserved && !self.make_room_for(&peer, role) {
             self.limit_reached(self.full().unwrap_or(LimitName::Connections));

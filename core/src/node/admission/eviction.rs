@@ -104,7 +104,7 @@ impl Node {
     }
 
     /// Selects the most dispensable connection, in the order of [`trim`](Self::trim). Connections that another one has
-    /// replaced come first, and those within their grace period last.
+    /// replaced come first, then those without work, and of these the ones within their grace period last.
     fn victim(&self, must_be_inbound: bool) -> Option<ConnectionId> {
         let candidates = self.connections.iter().filter(|(_, entry)| !must_be_inbound || entry.role == Role::Listener);
         let places = candidates.filter_map(|(id, entry)| {
@@ -114,7 +114,7 @@ impl Node {
                 return None;
             }
             let is_young = since.saturating_add(self.config.trim_grace) > self.now;
-            Some((entry.is_present(), is_young, self.trim_rank(&peer, since), *id))
+            Some((entry.is_present(), self.has_work(*id), is_young, self.trim_rank(&peer, since), *id))
         });
         places.min().map(|(.., id)| id)
     }

@@ -37,6 +37,11 @@ impl IdleSearch {
         self.unused.keys().copied().collect()
     }
 
+    /// Whether the second round can find no more.
+    pub(super) fn is_done(&self) -> bool {
+        self.is_second_round && (self.wanted == 0 || self.unused.is_empty())
+    }
+
     /// Returns true if the connection has not been used since the first round, and is to be closed.
     pub(super) fn handle_report(&mut self, id: ConnectionId, report: &Report) -> bool {
         let stats = &report.stats;

@@ -1,6 +1,7 @@
 //! Decides which connections a node takes, and which it closes to make room.
 
 mod admitting;
+pub(super) mod evicted;
 mod eviction;
 pub(super) mod gate;
 pub(super) mod idle_search;

@@ -133,7 +133,7 @@ impl Node {
             self.retire_connection(id, codes::connection::NO_ERROR);
         }
         self.store_report(id, report);
-        self.trim_if_idle(id);
+        self.trim_after_report(id);
         if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
             self.settle_duplicates(peer);
             self.settle_failover(peer);

@@ -66,7 +66,7 @@ pub enum UndeliveredCause {
     #[error("the shutdown has cut off work on requests; {}", self.advice())]
     Unanswered,
     /// The peer has turned this node away several times in a row.
-    #[error("the peer denies this node: it is full, or its bans or its allow-list keep this node out")]
+    #[error("the peer denies this node: its bans or its allow-list probably keep this node out")]
     Denied,
     /// Another peer has answered at the peer's addresses.
     #[error("another peer answers at its address; {}", self.advice())]

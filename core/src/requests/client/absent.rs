@@ -34,7 +34,11 @@ impl Client {
 
     /// Fails the waiting requests of a peer that no further attempt would help, and schedules one for the rest.
     pub(super) fn wait_or_give_up(&mut self, io: &mut Io<'_>, setup: &Setup, id: PeerId) {
-        let Some(peer) = self.peers.get_mut(&id).filter(|peer| !peer.waiting.is_empty()) else { return };
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        peer.end_overload_if_drained();
+        if peer.waiting.is_empty() {
+            return self.forget_if_idle(id);
+        }
         if peer.current.is_none() {
             for (call, error) in peer.take_ended(io, setup, id, &mut self.calls) {
                 self.calls.finish(io.now, call, Err(error));
@@ -44,10 +48,10 @@ impl Client {
         self.forget_if_idle(id);
     }
 
-    /// Starts the timeouts that have awaited the peer's connection, if it has one now.
+    /// Starts the timeouts that have awaited the peer's first dial, if that has reached the peer.
     pub(super) fn resume_timeouts(&mut self, io: &mut Io<'_>, id: PeerId) {
         let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.has_suspended_timeouts) else { return };
-        if !matches!(io.transport.status(&id), Status::Established { .. }) {
+        if !matches!(io.transport.status(&id), Status::Established { .. }) && !peer.route.redial.is_busy() {
             return;
         }
 
@@ -80,7 +84,10 @@ impl Peer {
 
         let Some(&last) = self.waiting.iter().next_back() else { return Vec::new() };
         let setback = self.route.setback(io, id, last.0);
-        if setup.binding.is_some_and(|binding| !binding.times_first_dial) && self.route.is_absent() {
+        if setup.binding.is_some_and(|binding| !binding.times_first_dial)
+            && self.route.is_absent()
+            && !self.route.redial.is_busy()
+        {
             self.suspend_timeouts(calls, last);
         }
         let Some(setback) = setback.filter(|_| self.route.waiting.begin_decisions(io.now)) else { return Vec::new() };
@@ -126,6 +133,9 @@ impl Peer {
             peer,
             cause: format!("cannot connect to {peer}: {cause}"),
         };
+        if let Some(limit) = self.route.redial.limit().filter(|_| !defaults.needs_known_peer) {
+            return RequestError::LimitReached { peer, limit };
+        }
         match (setback, self.route.redial.failure()) {
             // The bindings take the other error for a timeout.
             (Setback::Leaving, _) if defaults.needs_known_peer => unreachable(&"it is shutting down"),

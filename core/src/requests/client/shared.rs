@@ -63,7 +63,7 @@ impl Client {
             shared.calls.insert(number, call_id);
             shared.uncounted = shared.uncounted.saturating_add(1);
             sharing.is_used = true;
-            call.sent = Some((stream, Some(number)));
+            call.mark_sent(io.now, stream, Some(number));
             self.due_streams.push(stream);
         }
         Some(shared.calls.len())

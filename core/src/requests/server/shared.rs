@@ -7,11 +7,17 @@ use super::{Inbound, Server};
 use crate::{
     Instant, PeerId,
     channel::{rpc::answering::Ending, transmit::Source},
-    connection::{Tracking, codes::stream::NOT_HANDLED},
+    connection::{
+        Tracking,
+        codes::stream::{DISCARDED, NOT_HANDLED},
+    },
     grace::Grace,
     machine::{Io, report_loss},
     node::UndeliveredCause,
-    requests::{setup::Setup, sharing::READY},
+    requests::{
+        setup::Setup,
+        sharing::{READY, reason_of},
+    },
     stream_id::StreamId,
 };
 
@@ -46,7 +52,7 @@ impl Server {
             stream
         });
         if let Some(replaced) = admitted.and_then(|admitted| admitted.replaced) {
-            self.with(replaced, |requests, wake| requests.end(Ending::Lost, wake));
+            self.settle(replaced, |requests, wake| requests.end(Ending::Lost, wake));
         }
         io.transport.set_priority(stream, setup.options.priority);
         self.due.push(stream);
@@ -56,7 +62,7 @@ impl Server {
     pub(in crate::requests) fn stop_sharing(&mut self) {
         let shared = self.streams.iter().filter(|(_, inbound)| inbound.shared.is_some());
         for stream in shared.map(|(stream, _)| *stream).collect::<Vec<_>>() {
-            self.with(stream, |requests, wake| requests.go_away(wake));
+            self.settle(stream, |requests, wake| requests.go_away(wake));
         }
     }
 
@@ -86,7 +92,7 @@ impl Server {
             None => shared.grace = Grace::default(),
         }
         if shared.deadline.take_if(|deadline| *deadline <= io.now).is_some() {
-            let count = requests.drop_parts(MAX_UNREAD_LEN);
+            let count = requests.drop_parts(MAX_UNREAD_LEN, &reason_of(DISCARDED));
             if count > 0 {
                 let peer = requests.key().peer();
                 report_loss(io.transport, Some(peer), Some(&setup.protocol), count, UndeliveredCause::NotTaken);

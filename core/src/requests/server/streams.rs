@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 use core::{mem, task::Poll, time::Duration};
 
-use super::{Inbound, Server};
+use super::{Inbound, Server, responses::Responses};
 use crate::{
     Instant, PeerId,
     channel::{
@@ -12,7 +12,7 @@ use crate::{
     },
     connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     grace::Grace,
-    machine::{InboundLimits, Io, Verdict, report_loss},
+    machine::{Failure, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
     requests::setup::{CHUNKS_PER_TURN, Setup},
     stream_id::StreamId,
@@ -35,6 +35,9 @@ impl Server {
     pub(in crate::requests) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
         if self.is_draining {
             return io.transport.release(stream, Some(NOT_HANDLED));
+        }
+        if self.responses.is_none() && !setup.is_bounded() {
+            self.responses = Some(Box::new(Responses::new(io.transport.memory(), setup.max_response_len)));
         }
         if let Some([_, shared]) = &setup.sharing
             && matches!(io.transport.poll_protocol(stream), Poll::Ready(Ok(agreed)) if agreed == *shared)
@@ -81,12 +84,16 @@ impl Server {
     /// Gives each stream that is due one turn.
     pub(in crate::requests) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
         self.has_urgent_answer = false;
+        self.now = io.now;
+        self.shed_responses();
         for (from, fault) in self.faults.drain(..) {
             fault.report(io, from, &setup.protocol);
         }
-        for (peer, count) in self.cut_off.drain(..) {
-            report_loss(io.transport, Some(peer), Some(&setup.protocol), count, UndeliveredCause::Unanswered);
+        for (peer, count, cause) in self.losses.drain(..) {
+            report_loss(io.transport, Some(peer), Some(&setup.protocol), count, cause);
         }
+
+        self.intake.resume(&mut self.due);
         while let Some(stream) = self.deadlines.pop_due(io.now) {
             self.due.push(stream);
         }
@@ -112,6 +119,9 @@ impl Server {
         while let Some((permit, stream)) = self.scheduler.next_unparked() {
             self.parked.remove(&stream);
             self.admit(io, setup, permit, stream, None);
+        }
+        if let Some(responses) = &mut self.responses {
+            responses.schedule_recheck(io.now);
         }
     }
 
@@ -147,7 +157,7 @@ impl Server {
         };
 
         if let Some(replaced) = admitted.replaced {
-            self.with(replaced, |requests, wake| requests.end(Ending::Lost, wake));
+            self.settle(replaced, |requests, wake| requests.end(Ending::Lost, wake));
         }
         io.transport.set_priority(stream, setup.options.priority);
         self.due.push(stream);
@@ -158,7 +168,7 @@ impl Server {
         // Named requests fail instead of being sent again, because a server can end its callers' wait by a disconnect.
         let inbound = self.streams.get(&stream)?;
         if inbound.shared.is_some() && inbound.requests.takes_more() && io.transport.is_closing(stream) {
-            self.with(stream, |requests, wake| requests.go_away(wake));
+            self.settle(stream, |requests, wake| requests.go_away(wake));
         }
         self.write_parts(io, setup, stream);
 
@@ -173,30 +183,49 @@ impl Server {
         }
         for _ in 0..CHUNKS_PER_TURN {
             let not_before = self.limits.and_then(|limits| self.check_rates(io, limits, stream));
-            let read = match self.with(stream, |requests, _| write(io, requests, stream))? {
+            let late_at = self.refuse_late(stream);
+            let step = match self.settle(stream, |requests, _| write(io, requests, stream))? {
+                Step::Read if not_before.is_none() && !self.try_read(stream) => Step::Wait,
+                step => step,
+            };
+            let read = match step {
                 Step::End(ending) => return Some(ending),
                 Step::Read if not_before.is_none() => io.transport.poll_read_chunk(stream),
                 Step::Wait if io.transport.poll_lost(stream).is_ready() => return Some(Ending::Lost),
                 Step::Read | Step::Wait => Poll::Pending,
             };
             match read {
-                Poll::Ready(Ok(Some(mut chunk))) => self.with(stream, |requests, _| requests.handle_chunk(&mut chunk)),
-                Poll::Ready(Ok(None)) => self.with(stream, |requests, _| requests.handle_eof()),
+                Poll::Ready(Ok(Some(mut chunk))) => {
+                    self.settle(stream, |requests, _| requests.handle_chunk(&mut chunk))
+                }
+                Poll::Ready(Ok(None)) => self.settle(stream, |requests, _| requests.handle_eof()),
                 Poll::Ready(Err(_)) => return Some(Ending::Lost),
                 Poll::Pending => {
                     let inbound = self.streams.get(&stream)?;
                     let deadline = inbound.requests.poll_timeout();
                     if deadline.is_none_or(|deadline| io.now < deadline) {
                         let of_parts = inbound.shared.as_ref().and_then(|shared| shared.deadline);
-                        self.deadlines.update(stream, earlier(deadline.or(of_parts), not_before));
+                        self.deadlines.update(stream, earlier(deadline.or(of_parts), earlier(not_before, late_at)));
                         return None;
                     }
-                    self.with(stream, |requests, _| requests.handle_timeout(io.now))
+                    self.settle(stream, |requests, _| requests.handle_timeout(io.now))
                 }
             };
         }
         self.due.push(stream);
         None
+    }
+
+    /// Whether there is room to read a stream. If not, it gets a turn when there is.
+    fn try_read(&mut self, stream: StreamId) -> bool {
+        let Some(inbound) = self.streams.get_mut(&stream) else { return false };
+        let Inbound { requests, charge, .. } = &mut **inbound;
+        let from = (requests.key().peer(), stream);
+        if !requests.expects_requests() || self.intake.try_read(from, charge, requests.announced(), &mut self.due) {
+            return true;
+        }
+        requests.excuse_delay();
+        false
     }
 
     /// Admits or refuses the new requests of a multiplexed stream. Returns until when a stream must not be read.
@@ -210,7 +239,7 @@ impl Server {
             if let Verdict::Delay(until) = verdict {
                 inbound.not_before = Some(until);
             }
-            self.with(stream, |requests, _| match verdict {
+            self.settle(stream, |requests, _| match verdict {
                 Verdict::Admit | Verdict::Delay(_) => requests.pass(),
                 Verdict::Refuse(excess) => requests.turn_away(excess.reason()),
             });
@@ -218,8 +247,11 @@ impl Server {
     }
 
     fn end(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, ending: Ending) {
+        if ending == Ending::Lost && io.transport.poll_lost(stream) == Poll::Ready(Failure::Reset) {
+            self.settle(stream, |requests, _| requests.handle_reset());
+        }
         if self.streams.get(&stream).is_some_and(|inbound| inbound.flush_until.is_none()) {
-            self.with(stream, |requests, wake| requests.end(ending, wake));
+            self.settle(stream, |requests, wake| requests.end(ending, wake));
         }
         let Some(inbound) = self.streams.get_mut(&stream) else { return };
         let reset = match ending {
@@ -266,14 +298,19 @@ impl Server {
     ) {
         io.transport.release(stream, reset);
         self.deadlines.stop(stream);
-        if let Some(mut inbound) = self.streams.remove(&stream) {
-            count_messages(io, &mut inbound.requests, stream);
-            self.scheduler.remove(&inbound.requests.key());
-            if inbound.has_response && inbound.has_output() {
-                report_loss(io.transport, Some(inbound.requests.key().peer()), Some(&setup.protocol), 0, cause);
-            }
+        let Some(mut inbound) = self.streams.remove(&stream) else { return };
+        let key = inbound.requests.key();
+        count_messages(io, &mut inbound.requests, stream);
+        if inbound.has_response && inbound.has_output() {
+            report_loss(io.transport, Some(key.peer()), Some(&setup.protocol), 0, cause);
         }
-        self.resume_stalled();
+
+        self.intake.remove((key.peer(), stream), inbound.charge, &mut self.due);
+        if let Some(responses) = &mut self.responses {
+            let pace = responses.update(key.peer(), &mut inbound.unsent, 0);
+            self.set_pace(key.peer(), pace);
+        }
+        self.scheduler.remove(&key);
     }
 }
 

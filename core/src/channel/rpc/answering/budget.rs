@@ -38,12 +38,12 @@ impl Budget {
     }
 }
 
-/// The bytes that one stream has charged to two budgets. Dropping it refunds them.
+/// The bytes that one stream has charged to up to two budgets. Dropping it refunds them.
 #[derive(Debug)]
 pub(super) struct Reservation {
-    total: Budget,
+    total: Option<Budget>,
     /// Shared by the exchanges of a peer; private to a multiplexed stream.
-    peer: Budget,
+    peer: Option<Budget>,
     bytes: usize,
     frees_peer: bool,
 }
@@ -57,12 +57,13 @@ pub(super) enum Room {
 }
 
 impl Reservation {
-    pub(super) fn new(total: Budget, peer: Budget) -> Self {
+    pub(super) fn new(total: Option<Budget>, peer: Option<Budget>) -> Self {
         Self { total, peer, bytes: 0, frees_peer: false }
     }
 
     pub(super) fn room(&self) -> Room {
-        match (self.peer.has_room(), self.total.has_room()) {
+        let has_room = |budget: &Option<Budget>| budget.as_ref().is_none_or(Budget::has_room);
+        match (has_room(&self.peer), has_room(&self.total)) {
             (true, true) => Room::Available,
             (false, _) => Room::PeerFull,
             (true, false) => Room::TotalFull,
@@ -72,11 +73,14 @@ impl Reservation {
     pub(super) fn resize(&mut self, bytes: usize) {
         let change = bytes.abs_diff(self.bytes);
         if bytes > self.bytes {
-            self.peer.charge(change);
-            self.total.charge(change);
+            for budget in self.peer.iter().chain(&self.total) {
+                budget.charge(change);
+            }
         } else if change > 0 {
-            self.frees_peer |= self.peer.refund(change);
-            self.total.refund(change);
+            self.frees_peer |= self.peer.as_ref().is_some_and(|peer| peer.refund(change));
+            if let Some(total) = &self.total {
+                total.refund(change);
+            }
         }
         self.bytes = bytes;
     }

@@ -108,3 +108,14 @@ pub struct Changes {
     /// The peer is below its own memory limit again: settle [its streams](super::Scheduler::streams_of).
     pub frees_peer: bool,
 }
+
+/// The bytes of memory that a stream's requests and responses occupy.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Load {
+    /// Whole requests that the application has not taken.
+    pub(crate) waiting: usize,
+    /// A half-received request.
+    pub(crate) arriving: usize,
+    /// Responses that were not completely written.
+    pub(crate) unsent: usize,
+}

@@ -56,6 +56,7 @@ mod stream;
 mod wire;
 
 pub use budget::Budget;
+pub(crate) use interface::Load;
 pub use interface::{Changes, Ending, Limits, Mode, Step, StreamKey, Wake};
 pub use scheduler::{Admitted, Offer, Permit, Scheduler};
 pub use stream::RequestStream;

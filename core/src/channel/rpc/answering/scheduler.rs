@@ -3,14 +3,19 @@
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{Budget, Limits, Mode, RequestStream, StreamKey, budget::Reservation, wire::Wire};
-use crate::{ConnectionId, Instant, PeerId, channel::rpc::Config, collections::OrdMap};
+use crate::{
+    ConnectionId, Instant, PeerId,
+    channel::rpc::Config,
+    collections::OrdMap,
+    shares::{Share, Shares},
+};
 
 /// Decides which streams are read, and whose request the application takes next.
 ///
 /// `S` is the caller's handle for a [`RequestStream`], and should be cheap to clone. `P` is its handle for a stream
 /// that is not admitted yet.
 ///
-/// Peers take turns, one request each. The application holds at most [`Config::max_answering`] requests of a peer, and
+/// Peers take turns, one request each, and the peer of which the application holds the fewest goes first. It holds at most [`Config::max_answering`] requests of a peer, and
 /// [`Limits::max_answering_in_all`] in total. A request counts until it is [released](Self::release), even if it was
 /// cancelled or its stream has ended. This stops a peer from occupying the application by sending and cancelling.
 ///
@@ -27,16 +32,17 @@ pub struct Scheduler<S, P> {
     config: Config,
     limits: Limits,
     budget: Budget,
+    /// False if the owner limits the bytes of exchanges and the total itself.
+    uses_budgets: bool,
     peers: OrdMap<PeerId, Peer<S, P>>,
-    /// Peers with a request that can be taken, in order.
-    turns: OrdMap<u64, PeerId>,
+    /// The requests that the application holds. Its line has the peers with a request that can be taken.
+    handlers: Shares<PeerId>,
     /// Streams that wait for the common budget, in order.
     stalled: OrdMap<u64, S>,
     /// Parked streams that have been given a slot.
     unparked: VecDeque<(Permit, P)>,
-    /// The last number given to a stream, a turn or a stalled entry.
+    /// The last number given to a stream or a stalled entry.
     last_number: u64,
-    answering: usize,
     is_closed: bool,
 }
 
@@ -49,8 +55,10 @@ struct Peer<S, P> {
     parked: VecDeque<P>,
     /// Announced streams with their numbers, in order.
     ready: VecDeque<(u64, S)>,
-    answering: usize,
-    turn: Option<u64>,
+    handlers: Share,
+    /// None of its requests can be taken for now.
+    is_paused: bool,
+    last_turn: Option<Instant>,
     /// The budget that its exchanges share.
     budget: Option<Budget>,
 }
@@ -101,12 +109,12 @@ impl<S: Clone, P> Scheduler<S, P> {
             config: config.clone(),
             limits,
             budget: Budget::new(limits.max_received_bytes_in_all),
+            uses_budgets: true,
             peers: OrdMap::new(),
-            turns: OrdMap::new(),
+            handlers: Shares::new(limits.max_answering_in_all),
             stalled: OrdMap::new(),
             unparked: VecDeque::new(),
             last_number: 0,
-            answering: 0,
             is_closed: false,
         }
     }
@@ -190,14 +198,15 @@ impl<S: Clone, P> Scheduler<S, P> {
         let is_alike = |entry: &&Entry<S>| entry.connection == connection && entry.mode == mode;
         let (budget, replaced) = match mode {
             // Any earlier streams of the connection were replaced already.
-            Mode::Multiplexed => (new_budget(), peer.streams.values().rfind(is_alike)),
-            Mode::Exchange => (peer.budget.get_or_insert_with(new_budget).clone(), None),
+            Mode::Multiplexed => (Some(new_budget()), peer.streams.values().rfind(is_alike)),
+            Mode::Exchange => (self.uses_budgets.then(|| peer.budget.get_or_insert_with(new_budget).clone()), None),
         };
+        let total = self.uses_budgets.then(|| self.budget.clone());
         let replaced = replaced.map(|entry| entry.stream.clone());
 
         let key = StreamKey { number: increment(&mut self.last_number), peer: id };
         let wire = Wire::new(mode, self.has_length_prefix, &self.config, now, self.limits.read_timeout);
-        let stream = store(RequestStream::new(key, wire, Reservation::new(self.budget.clone(), budget)));
+        let stream = store(RequestStream::new(key, wire, Reservation::new(total, budget)));
         peer.streams.insert(key.number, Entry { stream: stream.clone(), connection, mode, stalled: 0 });
         Some(Admitted { stream, replaced })
     }
@@ -236,15 +245,17 @@ impl<S: Clone, P> Scheduler<S, P> {
     ///
     /// Each turn must be [released](Self::release), even if the stream no longer has a request.
     pub fn next_turn(&mut self) -> Option<S> {
-        if !self.has_turn() {
-            return None;
-        }
-        let (_, id) = self.turns.pop_first()?;
+        self.next_turn_at(Instant::EPOCH)
+    }
+
+    /// Works like [`next_turn`](Self::next_turn), and notes the time.
+    pub(crate) fn next_turn_at(&mut self, now: Instant) -> Option<S> {
+        let id = self.handlers.next_turn().filter(|_| !self.is_closed)?;
         let peer = self.peers.get_mut(&id)?;
-        peer.turn = None;
+        self.handlers.leave(&mut peer.handlers);
         let (_, stream) = peer.ready.pop_front()?;
-        peer.answering = peer.answering.saturating_add(1);
-        self.answering = self.answering.saturating_add(1);
+        self.handlers.charge(&mut peer.handlers, 1);
+        peer.last_turn = Some(now);
         self.update_turn(&id);
         Some(stream)
     }
@@ -252,9 +263,8 @@ impl<S: Clone, P> Scheduler<S, P> {
     /// Ends a turn: the application is done with a request of this peer. Returns true if it should be woken for
     /// another.
     pub fn release(&mut self, id: &PeerId) -> bool {
-        let Some(peer) = self.peers.get_mut(id).filter(|peer| peer.answering > 0) else { return false };
-        peer.answering = peer.answering.saturating_sub(1);
-        self.answering = self.answering.saturating_sub(1);
+        let Some(peer) = self.peers.get_mut(id).filter(|peer| peer.handlers.held() > 0) else { return false };
+        self.handlers.refund(&mut peer.handlers, 1);
         self.update_turn(id);
         self.has_turn()
     }
@@ -293,7 +303,7 @@ impl<S: Clone, P> Scheduler<S, P> {
     /// Returns the number of turns that were not released yet.
     #[doc(alias = "inbound_requests")]
     pub fn answering(&self) -> usize {
-        self.answering
+        self.handlers.used()
     }
 
     /// Returns the number of peers that have a stream, a permit or an unreleased turn.
@@ -315,23 +325,95 @@ impl<S: Clone, P> Scheduler<S, P> {
         self.is_closed
     }
 
-    fn has_turn(&self) -> bool {
-        !self.is_closed && self.answering < self.limits.max_answering_in_all && !self.turns.is_empty()
+    pub(crate) fn has_turn(&self) -> bool {
+        !self.is_closed && self.handlers.next_turn().is_some()
     }
 
     /// Queues a peer exactly while one of its requests can be taken. Forgets a peer that holds nothing.
     fn update_turn(&mut self, id: &PeerId) {
         let Some(peer) = self.peers.get_mut(id) else { return };
-        let is_due = !peer.ready.is_empty() && peer.answering < self.config.max_answering;
-        if !is_due && let Some(turn) = peer.turn.take() {
-            self.turns.remove(&turn);
+        if !peer.ready.is_empty() && !peer.is_paused && peer.handlers.held() < self.config.max_answering {
+            self.handlers.join(*id, &mut peer.handlers);
+        } else {
+            self.handlers.leave(&mut peer.handlers);
         }
-        if is_due && peer.turn.is_none() {
-            self.turns.insert(*peer.turn.insert(increment(&mut self.last_number)), *id);
-        }
-        if peer.slots == 0 && peer.answering == 0 && peer.streams.is_empty() {
+        if peer.slots == 0 && peer.handlers.held() == 0 && peer.streams.is_empty() {
             self.peers.remove(id);
         }
+    }
+}
+
+/// For [`Requests`](crate::requests::Requests).
+impl<S: Clone, P> Scheduler<S, P> {
+    /// Leaves all limits of bytes to the owner, except that of each multiplexed stream.
+    pub(crate) fn without_budgets(self) -> Self {
+        Self { uses_budgets: false, ..self }
+    }
+
+    /// Lets the application hold `reserve` requests of each peer beyond the limit, and `ceiling` in all.
+    pub(crate) fn with_reserve(self, reserve: usize, ceiling: usize) -> Self {
+        Self { handlers: self.handlers.with_reserve(reserve, ceiling), ..self }
+    }
+
+    /// Replaces the limit on all requests that the application holds with one that has no reserve.
+    pub(crate) fn set_max_handlers(&mut self, max: usize) {
+        self.limits.max_answering_in_all = max;
+        self.handlers.set_hard_limit(max);
+    }
+
+    /// Sets whether a peer gets no turn. It is forgotten with the peer.
+    pub(crate) fn set_paused(&mut self, id: &PeerId, is_paused: bool) {
+        if let Some(peer) = self.peers.get_mut(id) {
+            peer.is_paused = is_paused;
+            self.update_turn(id);
+        }
+    }
+
+    /// Returns the stream of the next turn.
+    pub(crate) fn peek_turn(&self) -> Option<&S> {
+        let peer = self.peers.get(&self.handlers.next_turn()?)?;
+        peer.ready.front().map(|(_, stream)| stream)
+    }
+
+    /// Sends the peer of the next turn behind the others that have as many requests in the application.
+    pub(crate) fn skip_turn(&mut self) {
+        if let Some(id) = self.handlers.next_turn()
+            && let Some(peer) = self.peers.get_mut(&id)
+        {
+            self.handlers.leave(&mut peer.handlers);
+            self.handlers.join(id, &mut peer.handlers);
+        }
+    }
+
+    /// Returns when a peer last had a turn, if it has had a stream ever since.
+    pub(crate) fn last_turn(&self, id: &PeerId) -> Option<Instant> {
+        self.peers.get(id)?.last_turn
+    }
+
+    /// Returns the number of peers that wait for a turn.
+    pub(crate) fn waiting_peers(&self) -> usize {
+        self.handlers.waiting()
+    }
+
+    /// Whether the application could take another request, and no peer waits for a turn.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.handlers.waiting() == 0 && self.handlers.used() < self.limits.max_answering_in_all
+    }
+
+    /// Whether the application holds the maximum of a peer's requests.
+    pub(crate) fn is_at_max(&self, id: &PeerId) -> bool {
+        self.peers.get(id).is_some_and(|peer| peer.handlers.held() >= self.config.max_answering)
+    }
+
+    /// Whether an earlier stream of the same peer has a request that waits.
+    pub(crate) fn is_behind(&self, key: &StreamKey) -> bool {
+        let mut ready = self.peers.get(&key.peer).into_iter().flat_map(|peer| &peer.ready);
+        ready.next().is_some_and(|(first, _)| *first != key.number) && ready.any(|(number, _)| *number == key.number)
+    }
+
+    /// Returns the parked streams of a peer, for the caller to drop.
+    pub(crate) fn take_parked(&mut self, id: &PeerId) -> VecDeque<P> {
+        self.peers.get_mut(id).map(|peer| core::mem::take(&mut peer.parked)).unwrap_or_default()
     }
 }
 
@@ -342,8 +424,9 @@ impl<S: Clone, P> Peer<S, P> {
             streams: OrdMap::new(),
             parked: VecDeque::new(),
             ready: VecDeque::new(),
-            answering: 0,
-            turn: None,
+            handlers: Share::default(),
+            is_paused: false,
+            last_turn: None,
             budget: None,
         }
     }

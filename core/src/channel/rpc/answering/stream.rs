@@ -1,12 +1,12 @@
 //! One inbound stream: the requests that wait for the application, and those that it has taken.
 
 use alloc::collections::VecDeque;
-use core::mem;
+use core::{mem, time::Duration};
 
 use bytes::Bytes;
 
 use super::{
-    Changes, Ending, Step, StreamKey, Wake,
+    Changes, Ending, Load, Step, StreamKey, Wake,
     budget::{Reservation, Room},
     wire::{Event, Wire},
 };
@@ -16,7 +16,7 @@ use crate::{
         Payload,
         rpc::{AnswerError, RequestId, ServerStats},
     },
-    collections::OrdSet,
+    collections::OrdMap,
     node::MessageCounts,
     trace::TraceContext,
 };
@@ -37,13 +37,13 @@ const CLOSED: &str = "no more requests are answered";
 pub struct RequestStream {
     key: StreamKey,
     wire: Wire,
-    waiting: VecDeque<(RequestId, Bytes)>,
+    waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
     /// The number of the newest waiting requests that have not been checked against the rates. `None` without rates.
     unchecked: Option<usize>,
     /// Covers the waiting requests and, in an exchange, the one that is arriving.
     reservation: Reservation,
-    taken: OrdSet<RequestId>,
+    taken: OrdMap<RequestId, Taken>,
     /// The application has taken no request from this one on.
     first_untaken: RequestId,
     /// Whether new requests are refused.
@@ -59,6 +59,23 @@ pub struct RequestStream {
     ending: Option<Ending>,
     /// Requests and responses that are not yet in the totals of the peer.
     pub(crate) uncounted: MessageCounts,
+    /// The time of the following calls, for an owner that wants to know how long requests wait.
+    pub(crate) now: Instant,
+    /// The age of a request that its caller has given up after it had mostly waited, and that was next or taken.
+    pub(crate) abandoned: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    id: RequestId,
+    body: Bytes,
+    arrived: Instant,
+}
+
+#[derive(Debug)]
+struct Taken {
+    arrived: Instant,
+    waited: Duration,
 }
 
 impl RequestStream {
@@ -70,7 +87,7 @@ impl RequestStream {
             waiting_bytes: 0,
             unchecked: None,
             reservation,
-            taken: OrdSet::new(),
+            taken: OrdMap::new(),
             first_untaken: RequestId(0),
             is_going_away: false,
             is_announced: false,
@@ -79,6 +96,8 @@ impl RequestStream {
             waits_for_room: false,
             ending: None,
             uncounted: MessageCounts::default(),
+            now: Instant::EPOCH,
+            abandoned: None,
         }
     }
 
@@ -93,11 +112,11 @@ impl RequestStream {
         // request held without the stream being reported as stalled.
         let mut room = self.update_reservation();
         while self.ending.is_none() {
-            match self.wire.poll_event(room == Room::Available) {
-                Some(Event::Request(id, _)) if self.is_going_away => _ = self.wire.refuse(id, CLOSED),
-                Some(Event::Request(id, body)) => {
+            match self.wire.poll_event(self.now, room == Room::Available) {
+                Some(Event::Request(id, ..)) if self.is_going_away => _ = self.wire.refuse(id, CLOSED),
+                Some(Event::Request(id, body, arrived)) => {
                     self.waiting_bytes = self.waiting_bytes.saturating_add(body.len());
-                    self.waiting.push_back((id, body));
+                    self.waiting.push_back(Waiting { id, body, arrived });
                     self.uncounted.add(MessageCounts::received(1));
                     self.unchecked = self.unchecked.map(|count| count.saturating_add(1));
                 }
@@ -191,16 +210,16 @@ impl RequestStream {
         if self.checked() == 0 {
             return None;
         }
-        let (id, body) = self.waiting.pop_front()?;
+        let Waiting { id, body, arrived } = self.waiting.pop_front()?;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
-        self.taken.insert(id);
+        self.taken.insert(id, Taken { arrived, waited: self.now.saturating_duration_since(arrived) });
         self.first_untaken = RequestId(id.0.saturating_add(1));
         Some((id, body))
     }
 
     /// Whether a request was taken and the peer still awaits its response.
     pub fn is_awaited(&self, id: RequestId) -> bool {
-        self.taken.contains(&id)
+        self.taken.contains_key(&id)
     }
 
     /// Queues the response to a request that was taken.
@@ -231,8 +250,8 @@ impl RequestStream {
         while self.has_parts() {
             self.queue_part();
         }
-        for id in mem::take(&mut self.taken) {
-            wake(Wake::Cancelled(id));
+        for id in mem::take(&mut self.taken).keys() {
+            wake(Wake::Cancelled(*id));
         }
         self.waiting = VecDeque::new();
         self.waiting_bytes = 0;
@@ -243,7 +262,7 @@ impl RequestStream {
     /// Refuses every waiting or taken request, and ends the stream.
     pub fn close(&mut self, wake: &mut dyn FnMut(Wake)) {
         let mut ending = Ending::Closed;
-        for id in self.taken.iter().chain(self.waiting.iter().map(|(id, _)| id)) {
+        for id in self.taken.keys().chain(self.waiting.iter().map(|waiting| &waiting.id)) {
             if let Ok(Some(reset)) = self.wire.refuse(*id, CLOSED) {
                 ending = reset;
             }
@@ -323,18 +342,28 @@ impl RequestStream {
     }
 
     fn cancel(&mut self, id: RequestId, wake: &mut dyn FnMut(Wake)) {
-        if self.taken.remove(&id) {
+        self.note_abandoned(id);
+        if self.taken.remove(&id).is_some() {
             wake(Wake::Cancelled(id));
-        } else if let Some(index) = self.waiting.iter().position(|(waiting, _)| *waiting == id) {
+        } else if let Some(index) = self.waiting.iter().position(|waiting| waiting.id == id) {
             self.remove_waiting(index);
         }
+    }
+
+    fn note_abandoned(&mut self, id: RequestId) {
+        let age = |arrived| self.now.saturating_duration_since(arrived);
+        let abandoned = match self.taken.get(&id) {
+            Some(taken) => Some(age(taken.arrived)).filter(|age| taken.waited.saturating_mul(2) >= *age),
+            None => self.waiting.front().filter(|first| first.id == id).map(|first| age(first.arrived)),
+        };
+        self.abandoned = abandoned.or(self.abandoned);
     }
 
     fn remove_waiting(&mut self, index: usize) -> Option<RequestId> {
         if index >= self.checked() {
             self.pass();
         }
-        let (id, body) = self.waiting.remove(index)?;
+        let Waiting { id, body, .. } = self.waiting.remove(index)?;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
         Some(id)
     }
@@ -342,6 +371,64 @@ impl RequestStream {
     /// The number of waiting requests that the application can take.
     fn checked(&self) -> usize {
         self.waiting.len().saturating_sub(self.unchecked.unwrap_or(0))
+    }
+}
+
+/// For [`Requests`](crate::requests::Requests), which keeps the accounts of all streams.
+impl RequestStream {
+    /// Returns the memory that the stream's requests and responses occupy.
+    #[inline]
+    pub(crate) fn load(&self) -> Load {
+        let (held, arriving) = if self.ending.is_none() { self.wire.received_bytes() } else { (0, 0) };
+        Load { waiting: self.waiting_bytes.saturating_add(held), arriving, unsent: self.wire.unsent_bytes() }
+    }
+
+    /// Whether a read can add to that.
+    #[inline]
+    pub(crate) fn expects_requests(&self) -> bool {
+        self.wire.expects_requests()
+    }
+
+    /// Returns the length that the arriving request of an exchange can reach. `None` for a multiplexed stream.
+    #[inline]
+    pub(crate) fn announced(&self) -> Option<usize> {
+        matches!(self.wire, Wire::Exchange(_)).then(|| self.wire.announced())
+    }
+
+    /// Records that the stream is not read for lack of room, which is not the peer's fault.
+    pub(crate) fn excuse_delay(&mut self) {
+        if let Wire::Exchange(exchange) = &mut self.wire {
+            exchange.has_waited = true;
+        }
+    }
+
+    /// Returns when the oldest waiting request has arrived.
+    #[inline]
+    pub(crate) fn oldest_arrival(&self) -> Option<Instant> {
+        self.waiting.front().map(|waiting| waiting.arrived)
+    }
+
+    /// Refuses the oldest waiting request. An exchange ends with [`Ending::Refused`].
+    pub(crate) fn refuse_oldest(&mut self, reason: &str, wake: &mut dyn FnMut(Wake)) {
+        if let Some(id) = self.remove_waiting(0)
+            && let Ok(Some(ending)) = self.wire.refuse(id, reason)
+        {
+            self.end(ending, wake);
+        }
+    }
+
+    /// Records that the peer has reset the stream, which is how the caller of an exchange gives up.
+    pub(crate) fn handle_reset(&mut self) {
+        if let Wire::Exchange(_) = self.wire {
+            self.note_abandoned(RequestId(0));
+        }
+    }
+
+    /// Drops all responses. The stream ends with [`Ending::Refused`], so that a part does not pass for a whole one.
+    pub(crate) fn discard_output(&mut self, wake: &mut dyn FnMut(Wake)) {
+        self.wire.discard_output();
+        self.ending = Some(Ending::Refused);
+        self.end(Ending::Refused, wake);
     }
 }
 
@@ -387,8 +474,8 @@ impl RequestStream {
     }
 
     /// Gives up the responses of which more than `len` bytes are left. Returns their number.
-    pub(crate) fn drop_parts(&mut self, len: usize) -> usize {
-        if let Wire::Multiplexed(server) = &mut self.wire { server.drop_parts(len) } else { 0 }
+    pub(crate) fn drop_parts(&mut self, len: usize, reason: &str) -> usize {
+        if let Wire::Multiplexed(server) = &mut self.wire { server.drop_parts(len, reason) } else { 0 }
     }
 
     pub(crate) fn accept_contexts(&mut self) {

@@ -89,7 +89,8 @@ impl SingleRequest {
 }
 
 pub(super) enum Event {
-    Request(RequestId, Bytes),
+    /// With the time of its arrival.
+    Request(RequestId, Bytes, Instant),
     Cancelled(RequestId),
     End(Ending),
 }
@@ -136,6 +137,7 @@ impl Wire {
         peek_transmit -> &[u8];
         peek_shared -> Option<Bytes>;
         is_finished -> bool;
+        unsent_bytes -> usize;
     }
 
     /// Whether to keep reading.
@@ -154,6 +156,28 @@ impl Wire {
         match self {
             Self::Multiplexed(_) => 0,
             Self::Exchange(exchange) => exchange.responder.announced(),
+        }
+    }
+
+    /// Returns the bytes of whole requests that are held back, and those of the one that is arriving.
+    #[inline]
+    pub(super) fn received_bytes(&self) -> (usize, usize) {
+        match self {
+            Self::Multiplexed(server) => server.received_bytes(),
+            Self::Exchange(exchange) => (0, exchange.responder.arriving_bytes()),
+        }
+    }
+
+    /// Whether a read can add to the memory that requests occupy.
+    #[inline]
+    pub(super) fn expects_requests(&self) -> bool {
+        !matches!(self, Self::Exchange(exchange) if exchange.has_request)
+    }
+
+    pub(super) fn discard_output(&mut self) {
+        match self {
+            Self::Multiplexed(server) => server.discard_output(),
+            Self::Exchange(exchange) => exchange.responder.handle_lost(),
         }
     }
 
@@ -194,27 +218,24 @@ impl Wire {
     }
 
     /// Returns the next event. Without room, a server keeps its requests; an exchange has reserved its room already.
-    pub(super) fn poll_event(&mut self, has_room: bool) -> Option<Event> {
+    pub(super) fn poll_event(&mut self, now: Instant, has_room: bool) -> Option<Event> {
         match self {
-            Self::Multiplexed(server) => {
-                let asked = match has_room {
-                    true => server.poll_asked(),
-                    false => server.poll_cancelled().map(|id| Asked::Cancelled { id }),
-                };
-                Some(match asked {
-                    Some(Asked::Request { id, body }) => Event::Request(id, body),
-                    Some(Asked::Cancelled { id }) => Event::Cancelled(id),
-                    None => match server.failure()? {
-                        FrameError::Message(MessageError::TooLong { .. }) => Event::End(Ending::TooLong),
-                        _ => Event::End(Ending::Violation),
-                    },
-                })
-            }
+            Self::Multiplexed(server) => Some(match server.poll_dated(now, has_room) {
+                Some((Asked::Request { id, body }, arrived)) => Event::Request(id, body, arrived),
+                Some((Asked::Cancelled { id }, _)) => Event::Cancelled(id),
+                None => match server.failure()? {
+                    FrameError::Message(MessageError::TooLong { .. }) => Event::End(Ending::TooLong),
+                    _ => Event::End(Ending::Violation),
+                },
+            }),
             Self::Exchange(exchange) if exchange.is_timed_out => Some(Event::End(Ending::Refused)),
             Self::Exchange(exchange) => {
                 let request = exchange.responder.poll_request()?;
                 exchange.has_request = true;
-                Some(request.map_or_else(|error| Event::End(ending(error)), |body| Event::Request(RequestId(0), body)))
+                Some(match request {
+                    Ok(body) => Event::Request(RequestId(0), body, now),
+                    Err(error) => Event::End(ending(error)),
+                })
             }
         }
     }

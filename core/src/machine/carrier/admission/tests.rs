@@ -68,6 +68,34 @@ fn a_crowd_that_uses_up_the_total_leaves_a_reserve_and_is_not_reported() {
 }
 
 #[test]
+fn a_rare_caller_passes_a_crowd_whose_peers_keep_their_own_rates() {
+    for (crowd, pause) in [(20, 1000), (300, 8000)] {
+        let mut rig = Rig::new(InboundLimits::default().per_peer(Rate::per_second(10)).total(Rate::per_second(50)));
+        let mut admitted = 0;
+        for millis in 0..40_000 {
+            for peer in (0..crowd).filter(|peer| peer % 125 == millis % 125) {
+                admitted += u32::from(rig.ask(millis, peer as usize) == Verdict::Admit);
+            }
+            if millis > 2000 && millis % pause == 13 {
+                assert_eq!(rig.ask(millis, 999), Verdict::Admit, "at {millis} ms among {crowd}");
+            }
+        }
+        assert!((1900..2050).contains(&admitted), "{admitted}");
+    }
+}
+
+#[test]
+fn the_demand_of_a_bounded_number_of_peers_is_known_until_it_is_paid_off() {
+    let mut demand = Demand::new(at(0), Rate::per_second(1000));
+    for peer in 0..=MAX_PEERS {
+        demand.count(at(0), peer_id(peer));
+    }
+    assert_eq!(demand.peers(), MAX_PEERS);
+    demand.count(at(5000), peer_id(0));
+    assert_eq!(demand.peers(), 1);
+}
+
+#[test]
 fn requests_are_refused_from_a_late_timer_until_the_next_is_on_time() {
     let mut rig = Rig::new(InboundLimits::default().max_lag(MS * 100));
     let verdicts = [0, 149, 299, 310, 349, 549, 700].map(|millis| rig.ask(millis, 1) == LOAD);
