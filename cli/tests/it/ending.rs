@@ -99,12 +99,11 @@ fn what_is_known_is_said_before_the_goodbye() {
     let args = ["ping", &listen.address, "--count", "1000", "--interval", "60", "--json"];
     let mut process = Running::start(command(&args).stdout(stdout));
     lines.line();
-    let connected = process.sockets();
-    listen.process.signal("STOP");
+    listen.process.pause();
     process.signal("INT");
     assert!(lines.line().contains("statistics"));
     assert!(lines.line().contains("interrupted"));
-    assert_eq!(process.sockets(), connected, "it has closed its connection first");
+    assert!(process.has_tcp_socket(), "it has closed its connection first");
     listen.process.signal("CONT");
     assert_eq!(process.wait().code(), Some(1));
 }

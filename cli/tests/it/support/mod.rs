@@ -93,12 +93,38 @@ impl Running {
         assert!(is_sent, "the process is gone");
     }
 
+    /// Stops the process, and waits until each of its threads has stopped.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn pause(&self) {
+        self.signal("STOP");
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.0.id())).expect("the process is ours");
+        for status in threads.flatten().map(|thread| thread.path().join("status")) {
+            while std::fs::read_to_string(&status).is_ok_and(|status| !status.contains("State:\tT")) {
+                thread::yield_now();
+            }
+        }
+    }
+
+    /// Whether the process has a TCP socket open.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn has_tcp_socket(&self) -> bool {
+        let table = std::fs::read_to_string(format!("/proc/{}/net/tcp", self.0.id())).expect("the process is ours");
+        let mut inodes = table.lines().filter_map(|line| line.split_whitespace().nth(9));
+        let sockets = self.socket_names();
+        inodes.any(|inode| sockets.contains(&format!("socket:[{inode}]")))
+    }
+
     /// The number of sockets that the process has open.
     #[cfg(target_os = "linux")]
     pub(crate) fn sockets(&self) -> usize {
+        self.socket_names().len()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn socket_names(&self) -> Vec<String> {
         let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.0.id())).expect("the process is ours");
         let targets = descriptors.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
-        targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
+        targets.map(|target| target.to_string_lossy().into_owned()).filter(|name| name.starts_with("socket:")).collect()
     }
 
     /// The resident memory, in KiB.
