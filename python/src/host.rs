@@ -491,6 +491,11 @@ impl Host {
         self.timed(|host, now| host.requests(now, name))
     }
 
+    /// State how many requests of a name run at once, from `receive` until their answer or `close`. Further ones wait.
+    fn set_max_handlers(&self, requests: u64, max_handlers: usize) -> PyResult<()> {
+        self.with(|host, _| host.set_max_handlers(requests, max_handlers))
+    }
+
     /// Work like `request`, but also store the address, and name the cause of failed dials.
     fn _connect_and_request(&self, requests: u64, peer: &str, data: &[u8], seconds: Option<f64>) -> PyResult<u64> {
         let timeout = seconds.map_or(Ok(Duration::MAX), duration)?;

@@ -374,3 +374,45 @@ async def test_metrics_count_while_the_connection_is_open() -> None:
     with pytest.raises(septa.ClosedError):
         far.metrics()
     assert "\nsepta_connections_open 0\n" in septa.Host().metrics()
+
+
+async def test_no_more_handlers_run_than_were_stated() -> None:
+    running: list[bytes] = []
+    release = asyncio.Event()
+
+    async def work(request: septa.Message) -> bytes:
+        running.append(request.data)
+        await release.wait()
+        return request.data
+
+    server = septa.Node()
+    with pytest.raises(ValueError, match="at least 1"):
+        server.requests("work").serve(work, max_handlers=0)
+    server.requests("work").serve(work, max_handlers=2)
+
+    async with server, septa.Node(listen=None) as client:
+        calls = asyncio.gather(*(client.requests("work").request(server.addresses[0], b"job") for _ in range(5)))
+        await until(lambda: running)
+        await settle(client, server.peer_id)
+        assert len(running) == 2
+        release.set()
+        assert await calls == [b"job"] * 5
+
+
+async def test_no_handler_begins_after_its_peer_is_banned() -> None:
+    senders: list[str] = []
+
+    async def ban(request: septa.Message) -> bytes:
+        senders.append(request.sender)
+        server.ban(request.sender)
+        return b"banned"
+
+    async with septa.Node() as server, septa.Node(listen=None) as client:
+        server.requests("work")
+        calls = [client.requests("work").request(server.addresses[0], b"job", timeout=5) for _ in range(20)]
+        outcomes = asyncio.gather(*calls, return_exceptions=True)
+        await settle(client, server.addresses[0])
+
+        server.requests("work").serve(ban)
+        assert b"banned" in await outcomes
+    assert senders == [client.peer_id]

@@ -182,3 +182,14 @@ async def test_messages_keep_their_bounds_up_to_the_limit() -> None:
         with pytest.raises(asyncio.IncompleteReadError):
             await far.read_message()
         assert await far.read_message() is None
+
+
+async def test_a_ban_drops_the_lines_that_were_read_ahead() -> None:
+    async with stream_pair() as (client, near, far):
+        await far.write(b"one\ntwo\n")
+        far.finish()
+        assert await near.readline() == b"one\n"
+
+        client.ban(near.peer)
+        with pytest.raises(septa.ConnectionLostError):
+            await near.readline()

@@ -32,6 +32,14 @@ export interface RequestOptions {
   waitForReady?: boolean
 }
 
+export interface ServeOptions {
+  /**
+   * How many handlers run at once. Further requests wait, and peers take turns. Under overload, those that could not be
+   * answered in time are refused early. Default: 1,024, and a few more for each further peer.
+   */
+  maxHandlers?: number
+}
+
 /** Requests to and from each peer that has the same name for them. By default, a request has at most 1 MiB. */
 export class Requests {
   readonly name: string
@@ -75,12 +83,19 @@ export class Requests {
   }
 
   /**
-   * Responds to each request with the result of `handler`. At most 1,024 run at once, and further requests wait.
+   * Responds to each request with the result of `handler`.
    *
    * To refuse, throw `new SeptaError('Refused', reason)`. Any other exception refuses without its text, and is logged.
    */
-  serve(handler: RequestHandler): void {
+  serve(handler: RequestHandler, options: ServeOptions = {}): void {
     if (this.#isServed) throw new SeptaError('Invalid', `the requests "${this.name}" have a handler already`)
+    const { maxHandlers } = options
+    if (maxHandlers !== undefined) {
+      const isValid = Number.isSafeInteger(maxHandlers) && maxHandlers >= 1
+      if (!isValid) throw new SeptaError('Invalid', 'maxHandlers must be a whole number of at least 1')
+      this.#driver.call('set_max_handlers', this.#handle, BigInt(maxHandlers))
+    }
+
     this.#isServed = true
     const run = async (): Promise<never> => {
       for (;;) {

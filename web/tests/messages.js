@@ -65,6 +65,27 @@ test('requests are answered, refused, timed out and cancelled', async () => {
   assert.match(got[4], /^Lost/)
 })
 
+test('no more handlers run than were stated', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  const refusal = await far.evaluate((node) => {
+    let running = 0
+    const work = async () => {
+      const count = ++running
+      await new Promise((resolve) => setTimeout(resolve, 50))
+      running--
+      return String(count)
+    }
+    node.requests('work').serve(work, { maxHandlers: 2 })
+    return tools.failure(async () => node.requests('idle').serve(work, { maxHandlers: 0 }))
+  })
+  const counts = await near.evaluate((node, peer) => {
+    const ask = async () => Number(tools.text(await node.requests('work').request(peer, 'job')))
+    return Promise.all(Array.from({ length: 6 }, ask))
+  }, peerId)
+  assert.match(refusal, /^Invalid/)
+  assert.ok(Math.max(...counts) <= 2, String(counts))
+})
+
 test('leaving a topic ends its loop, and it can be joined again', async () => {
   const { near, far, peerId } = await relayed(page, other)
   const first = await near.evaluate(async (node) => {

@@ -168,6 +168,13 @@ pub unsafe extern "C" fn septa_requests(
     unsafe { store_handle(host, requests, |host| host.requests(now, text(name)?)) }
 }
 
+/// See [`Host::set_max_handlers`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_max_handlers(host: *mut septa_host, requests: u64, max: usize) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_max_handlers(requests, max)) })
+}
+
 /// See [`Host::request`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_request(

@@ -39,6 +39,20 @@ impl Host {
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 
+    /// States how many requests of this name the program works on at once, at least 1.
+    ///
+    /// A request counts from [`receive`](Self::receive) until its handle is closed. Further ones wait, and peers take turns.
+    pub fn set_max_handlers(&mut self, requests: u64, max: usize) -> Result<()> {
+        let running = self.running()?;
+        let Some(Kind::Requests(requests)) = running.kind(requests) else { return Err(unknown("name of requests")) };
+        if max == 0 {
+            return Err(ErrorKind::Invalid.because("max_handlers must be at least 1"));
+        }
+
+        running.core[requests].set_max_handlers(max);
+        Ok(())
+    }
+
     /// Sends a request. Returns a handle from which to [receive](Self::receive) the response, and which must be
     /// [closed](Self::close).
     ///

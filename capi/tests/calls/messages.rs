@@ -58,6 +58,29 @@ fn a_request_that_times_out_is_cancelled_at_the_peer() {
 }
 
 #[test]
+fn a_request_beyond_the_stated_handlers_waits_until_one_is_answered() {
+    let mut pair = Pair::joined(&[]);
+    let client = pair.a.host.requests(0, "work").unwrap();
+    let server = pair.b.host.requests(0, "work").unwrap();
+    assert_fails(pair.b.host.set_max_handlers(server, 0), ErrorKind::Invalid, "at least 1");
+    pair.b.host.set_max_handlers(server, 2).unwrap();
+    pair.settle();
+    for _ in 0..4 {
+        pair.a.host.request(0, client, &pair.b.id, b"job", TIMEOUT).unwrap();
+    }
+    pair.settle();
+
+    let taken = Vec::from_iter(from_fn(|| pair.b.host.receive(server).ok()));
+    assert_eq!(taken.len(), 2);
+
+    pair.b.others.clear();
+    pair.b.host.respond(taken[0].request, b"done").unwrap();
+    pair.settle();
+    assert_eq!(pair.b.others, [Output::Receivable { handle: server, user: 0 }]);
+    assert_eq!(from_fn(|| pair.b.host.receive(server).ok()).count(), 1);
+}
+
+#[test]
 fn a_topic_that_is_not_read_reports_its_loss() {
     let mut pair = Pair::joined(&[]);
     let (writer, reader) = (pair.a.host.subscribe(0, "news").unwrap(), pair.b.host.subscribe(0, "news").unwrap());

@@ -73,6 +73,7 @@ enum function {
     INTERFACES,
     CONNECT_AND_OPEN,
     SET_WAIT_FOR_READY,
+    SET_MAX_HANDLERS,
     FUNCTIONS
 };
 
@@ -134,6 +135,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
                        .role = A_CHANNEL,
                        .buffer = BYTES_OUT,
                        .out_size = sizeof(septa_message)},
+    [SET_MAX_HANDLERS] = {.name = "septa_set_max_handlers", .handle = MAILBOX, .role = A_NAME_OF_REQUESTS},
     [SET_AT_LEAST_ONCE] = {.name = "septa_set_at_least_once", .handle = MAILBOX, .role = A_CHANNEL},
     [SUBSCRIBE] = {.name = "septa_subscribe", .texts = {NAME}, .out_size = sizeof(uint64_t)},
     [PUBLISH] = {.name = "septa_publish", .handle = MAILBOX, .role = A_TOPIC, .buffer = PATTERN_IN},
@@ -214,6 +216,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case PUBLISH: return septa_publish(a->host, a->now, a->number, a->buffer, a->len);
     case SUBSCRIBERS: return septa_subscribers(a->host, a->number, a->value);
     case REQUESTS: return septa_requests(a->host, a->now, a->texts[0], a->out);
+    case SET_MAX_HANDLERS: return septa_set_max_handlers(a->host, a->number, (size_t)a->value);
     case REQUEST: return septa_request(a->host, a->now, a->number, a->texts[0], a->buffer, a->len, a->value, a->out);
     case RESPOND: return septa_respond(a->host, a->number, a->buffer, a->len);
     case REFUSE: return septa_refuse(a->host, a->number, a->texts[0]);
@@ -238,7 +241,7 @@ static bool is_allowed(const struct side *side, enum function function, const st
     case SEPTA_FORKED: return false;
     case SEPTA_INVALID:
         return a->invalid || a->texts[0] || (function == PUBLISH && a->len > MAX_PUBLISHED) || function == START ||
-               function == SENT || function == PEER_INFO;
+               function == SENT || function == PEER_INFO || (function == SET_MAX_HANDLERS && a->value == 0);
     case SEPTA_STATE:
         if (a->handle && a->handle->role && !unknown && !early) /* a wrong kind of mailbox */
             return function == RECEIVE ? a->handle->role == REQUEST_OF_PEER
@@ -443,6 +446,7 @@ static void exchange_message(struct world *world, struct side *side) {
         call_in_passing(world, side, FLUSH);
         call_in_passing(world, side, TAKE_RETURNED);
     }
+    if (SENDING[kind] == REQUEST) call_in_passing(world, side->other, SET_MAX_HANDLERS);
     world_settle(world);
     for (int i = 0; i < 3; i++) call(world, side->other, RECEIVE);
     call(world, side->other, ANSWERING[kind]);

@@ -69,15 +69,23 @@ class Requests:
         timed_out.is_unhandled = is_unhandled
         raise timed_out
 
-    def serve(self, handler: RequestHandler) -> None:
+    def serve(self, handler: RequestHandler, *, max_handlers: int | None = None) -> None:
         """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
 
         To refuse, raise `RequestRefusedError("the reason")`. Any other exception refuses without its text, and goes to
-        the loop's exception handler. The task is cancelled if the peer stops waiting. At most 1024 run at once, and
-        further requests wait, as they do before this call.
+        the loop's exception handler. The task is cancelled if the peer stops waiting.
+
+        `max_handlers` states how many run at once. Further requests wait, as they do before this call, and peers take
+        turns. Under overload, those that could not be answered in time are refused early. By default, 1024 run at
+        once, and a few more for each further peer.
         """
         if not callable(handler):
             raise TypeError(f"the handler of {self._name!r} must be an async function that takes a request")
+        if max_handlers is not None:
+            if max_handlers < 1:
+                raise ValueError("max_handlers must be at least 1")
+            self._host.set_max_handlers(self._handle, max_handlers)
+
         self._handler, self._context = handler, copy_context()
         # A node that is not running has no requests.
         with suppress(RuntimeError, ClosedError):

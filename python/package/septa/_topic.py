@@ -11,8 +11,8 @@ class Topic(Receiver):
     """Messages that reach all subscribers of this name, connected or not, from `Node.subscribe`.
 
     `async for message in topic` yields those of other nodes until the topic or the node is closed. Publishers do not
-    wait for a slow reader: beyond 1024 unread messages or 8 MiB, the oldest are lost, and `events.Dropped` says so
-    at the next read, or when the node closes.
+    wait for a slow reader: beyond 1024 unread messages or 8 MiB, the busiest author's oldest are lost.
+    `events.Dropped` says so at the next read, or when the node closes.
     """
 
     def __init__(self, mailboxes: Mailboxes, handle: int, name: str) -> None:

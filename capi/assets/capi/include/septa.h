@@ -570,6 +570,11 @@ int septa_subscribers(septa_host *host, uint64_t topic, size_t at_least);
  * A name such as "/add/1" is the protocol of Rust's typed_requests: pass its JSON or CBOR as the data. */
 int septa_requests(septa_host *host, uint64_t now, const char *name, uint64_t *requests);
 
+/* States how many requests of this name you work on at once, at least 1. One counts from septa_receive until its handle
+ * is closed, even after SEPTA_CANCELLED. Further ones wait, and peers take turns. Under overload, those that could not
+ * be answered in time are refused early. */
+int septa_set_max_handlers(septa_host *host, uint64_t requests, size_t max);
+
 /* Sends a request and stores its handle, which gets SEPTA_RECEIVABLE within `ms` milliseconds. Call septa_close once
  * for each; before the response, that cancels it. SEPTA_LIMIT: too many requests wait for their turn. */
 int septa_request(septa_host *host, uint64_t now, uint64_t requests, const char *peer, const uint8_t *data, size_t len,
@@ -582,7 +587,7 @@ int septa_refuse(septa_host *host, uint64_t request, const char *reason);
 
 /* Takes the next message of a channel or a topic, the next request of a peer, or the response to a request of yours,
  * and copies its data to `buffer`. Receive until SEPTA_BLOCKED to get the next SEPTA_RECEIVABLE. While you do not, the
- * peers of a channel and of requests have to wait, and a topic drops all but its latest 1024 messages or 8 MiB.
+ * peers of a channel and of requests have to wait, and a topic drops old messages beyond 1024 or 8 MiB.
  * The message of a channel is acknowledged to its sender once this has returned it.
  *
  * SEPTA_LIMIT with a `message->len` above `len`: the buffer is too short, and the next call returns the same message.
