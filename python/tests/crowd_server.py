@@ -26,7 +26,8 @@ async def main(key_file: str, listen: str) -> None:
     async def echo(request: septa.Message) -> bytes:
         return request.data
 
-    async with septa.Node(key=septa.load_or_create_key(key_file), listen=listen) as node:
+    # All clients have one IP address.
+    async with septa.Node(key=septa.load_or_create_key(key_file), listen=listen, max_per_prefix=1000) as node:
         node.requests("work").serve(work, max_handlers=WORKERS)
         node.requests("echo").serve(echo)
         print(node.addresses[0], flush=True)

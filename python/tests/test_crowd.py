@@ -21,7 +21,7 @@ async def clients(count: int) -> AsyncIterator[list[septa.Node]]:
 
 async def is_answered(node: septa.Node, address: str) -> bool:
     try:
-        await node.requests("work").request(address, b"job", timeout=1.5)
+        await node.requests("work").request(address, b"job", timeout=1)
     except septa.Error:
         return False
     return True
@@ -47,7 +47,6 @@ async def test_work_stays_useful_at_three_times_the_capacity(tmp_path: Path) -> 
         process.terminate()
         begun = int(process.communicate()[0])
 
-    print(answered, begun)
     assert answered >= 0.9 * begun
     # A server that refuses everything wastes no work either. A busy machine lowers the capacity.
     assert answered >= 0.5 * capacity * seconds

@@ -107,3 +107,24 @@ impl Running {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use septa_core::testing::identity;
+
+    use super::*;
+    use crate::host::mailboxes::message;
+
+    #[test]
+    fn a_ban_drops_the_message_for_which_the_program_had_no_room() {
+        let mut host = Host::new(None, Some([1; 32])).unwrap();
+        host.start(0).unwrap();
+        let topic = host.subscribe(0, "news").unwrap();
+        let author = identity(2).peer_id();
+        host.running().unwrap().mailboxes.get(topic).unwrap().next = Some(Ok(message(author, "long".into())));
+        assert_eq!(host.fetch(topic), Ok(4));
+
+        host.ban(0, &author.to_string(), None).unwrap();
+        assert_eq!(host.fetch(topic), Err(ErrorKind::Blocked.into()));
+    }
+}
