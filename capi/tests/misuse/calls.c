@@ -187,8 +187,8 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case PEER_INFO: return septa_peer_info(a->host, a->number, (int)choose(world, 8) - 1, a->value, a->buffer, a->len);
     case CONNECT_AND_OPEN: return septa_connect_and_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
     case OPEN: return septa_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
-    case SET_MAILBOX_USER:
     case SET_WAIT_FOR_READY: return septa_set_wait_for_ready(a->host, a->number, (int)(a->number % 2));
+    case SET_MAILBOX_USER:
     case SET_USER: return septa_set_user(a->host, a->number, a->user);
     case READ: return septa_read(a->host, a->number, a->buffer, a->len);
     case WRITE: return septa_write(a->host, a->number, a->buffer, a->len);
