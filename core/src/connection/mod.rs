@@ -15,6 +15,7 @@ mod event;
 mod failure;
 mod handshake;
 mod intake;
+mod last_use;
 mod mux;
 mod negotiation;
 mod open_retry;
@@ -265,6 +266,7 @@ impl Connection {
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
         let now = self.now;
+        self.check_use();
         if self.timers.expire(Timer::Upgrade, now) {
             let reason = if self.closes_when_secured().is_some() {
                 CloseReason::Local

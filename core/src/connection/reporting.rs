@@ -1,11 +1,12 @@
 //! Messages between a connection and its node.
 
 use alloc::boxed::Box;
-use core::mem;
+use core::{mem, time::Duration};
 
 use super::{
     Connection, Timer,
     codes::connection::{RESOURCE_LIMIT, SHUTDOWN},
+    last_use::LastUse,
     phase::Phase,
     watchdog::Watchdog,
 };
@@ -46,6 +47,7 @@ pub(super) struct Reporting {
     /// See [`Connection::stale_until`].
     pub(super) stale_until: Option<Instant>,
     pub(super) watchdog: Watchdog,
+    last_use: LastUse,
 }
 
 impl Reporting {
@@ -258,6 +260,27 @@ impl Connection {
         reporting.input_before.is_none_or(|before| self.input_count() != before)
     }
 
+    /// Notes whether the connection has been used since the last call.
+    pub(super) fn check_use(&mut self) {
+        if self.reporting.as_ref().is_some_and(|reporting| reporting.last_use.is_due(self.now))
+            && let Some(counters) = self.counters_of_use()
+            && let Some(reporting) = &mut self.reporting
+        {
+            reporting.last_use.update(self.now, counters);
+        }
+    }
+
+    /// Adds the number of streams so far to the bytes that the live ones have carried.
+    fn counters_of_use(&self) -> Option<u32> {
+        let moved = self.streams()?.moved();
+        let stats = self.stats();
+        Some(moved.wrapping_add(stats.streams_opened).wrapping_add(stats.streams_accepted) as u32)
+    }
+
+    fn unused_for(&self) -> Option<Duration> {
+        Some(self.reporting.as_ref()?.last_use.unused_for(self.now, self.counters_of_use()?))
+    }
+
     fn report(&self) -> Report {
         let probe = self.reporting.as_ref().map_or(0, |reporting| reporting.probe);
         let is_twin = self.secured.as_ref().is_some_and(|secured| secured.is_twin);
@@ -271,6 +294,7 @@ impl Connection {
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),
             has_work: self.streams().is_some_and(|streams| streams.has_any_work()),
+            unused_for: self.unused_for().unwrap_or_default(),
             moved: self.streams().map_or(0, |streams| streams.moved() as u32),
             usage: self.is_closed().then(|| Box::new(self.usage())),
         }

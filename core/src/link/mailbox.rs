@@ -120,6 +120,8 @@ pub(crate) struct Report {
     pub(crate) are_streams_idle: bool,
     /// Whether a close would cut off a call or a stream of the application.
     pub(crate) has_work: bool,
+    /// At least how long no stream has been opened or has carried data.
+    pub(crate) unused_for: Duration,
     /// Bytes that the live streams have carried, except those of ping and identify. It wraps around.
     pub(crate) moved: u32,
     /// Only in the last report.

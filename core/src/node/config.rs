@@ -19,10 +19,10 @@ pub struct Config {
     /// Maximum number of inbound connections, out of `max_connections`. Keeps room for connections that this node
     /// makes, so that a flood from outside cannot cut it off.
     ///
-    /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes only connections that
-    /// then stay unused for a tenth of [`trim_grace`](Self::trim_grace), or at least 2 s, and none of a persistent or
-    /// protected peer. Their peers are not let in again for 4 s. A running call, gossip or an open stream of the
-    /// application counts as use. A silent channel does not.
+    /// Once a newcomer has found no place, the node frees up to a tenth of the places. It closes connections that have
+    /// been unused for [`trim_grace`](Self::trim_grace). If there are none, it closes those that then stay unused for a
+    /// tenth of that, or at least 2 s. Their peers are not let in again for 4 s. Persistent and protected peers stay. A
+    /// running call, gossip or an open stream of the application counts as use. A silent channel does not.
     ///
     /// Gossip counts because a subscriber would otherwise miss messages without a report. Default: 768.
     pub max_inbound: usize,

@@ -163,6 +163,9 @@ impl Multiplexed {
             let attempt = match (outcome, self.client.failure()) {
                 (Outcome::Response(body), _) => Attempt::Ended(Ok(body)),
                 _ if is_unhandled => Attempt::TurnedAway(Obstacle::PeerLeaving),
+                (Outcome::Refused(_), _) if self.client.is_shed(id) => {
+                    failed(RequestError::Refused { peer, why: Refusal::Reset(RESOURCE_LIMIT) })
+                }
                 (Outcome::Refused(reason), _) => {
                     failed(RequestError::Refused { peer, why: Refusal::from_reason(reason) })
                 }

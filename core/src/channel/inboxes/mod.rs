@@ -441,6 +441,11 @@ impl<S> Inboxes<S> {
     fn resume(&mut self, readers: &mut impl Readers<S>) {
         while let Some(id) = self.account.next_turn() {
             let Some(peer) = self.peers.get_mut(&id) else { return };
+            if let Next::BlockedBy(blocking) = peer.next(readers)
+                && blocking.wants_input()
+            {
+                return blocking.wake(readers);
+            }
             if peer.wake_readers(readers) {
                 return;
             }

@@ -13,7 +13,7 @@ use super::{
         message::TooLong,
     },
     Config, Error, RequestId,
-    frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
+    frame::{Frame, FrameReader, GO_AWAY, Head, Kind, SHED},
     parts::{Arriving, PART_LEN},
     pending::{Match, Pending},
 };
@@ -125,6 +125,8 @@ pub struct Client {
     arriving: Option<Arriving>,
     /// The peer handles no request from this one on.
     first_unhandled: Option<RequestId>,
+    /// The latest request that an overloaded peer has refused without handling it.
+    last_shed: Option<RequestId>,
     now: Instant,
     stats: ClientStats,
 }
@@ -151,6 +153,7 @@ impl Client {
             reader: FrameReader::new(config.max_message_len),
             arriving: None,
             first_unhandled: None,
+            last_shed: None,
             now: Instant::EPOCH,
             stats: ClientStats::default(),
         }
@@ -194,6 +197,11 @@ impl Client {
     /// The first request that the peer will not handle, once it has stopped taking them.
     pub(crate) fn first_unhandled(&self) -> Option<RequestId> {
         self.first_unhandled
+    }
+
+    /// Whether the refusal that [`poll_answer`](Self::poll_answer) has just returned is for an overload of the peer.
+    pub(crate) fn is_shed(&self, id: RequestId) -> bool {
+        self.last_shed == Some(id)
     }
 
     /// Whether [`request`](Self::request) would accept a request now, provided that it is not too long.
@@ -419,6 +427,10 @@ impl Client {
                     Err(refused) => (id, refused),
                 },
                 Frame::Response(id, body) => (id, self.complete(id, body)),
+                Frame::Error(id, _) if (SHED..GO_AWAY).contains(&id.0) => {
+                    self.last_shed = Some(RequestId(id.0.saturating_sub(SHED)));
+                    continue;
+                }
                 Frame::Error(id, reason) => {
                     self.take_parts(id);
                     self.first_unhandled = self.first_unhandled.or(id.0.checked_sub(GO_AWAY).map(RequestId));

@@ -26,6 +26,9 @@ const PART: u8 = 5;
 /// An error for the number `GO_AWAY + N` promises that no request from `N` on is handled, like the GOAWAY of HTTP/2.
 /// Clients that do not know this ignore it, as they ignore every response to a request that they never made.
 pub(super) const GO_AWAY: u64 = 1 << 62;
+/// An error for the number `SHED + N` promises that the next one, for request `N`, comes without it having been handled. A
+/// reason could not, because handlers choose those. Other clients ignore this too.
+pub(super) const SHED: u64 = 1 << 61;
 
 /// The number of a request on its stream: 0, 1, 2 and so on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     super::{Payload, encoded_queue::EncodedQueue, gate::Gate, message::TooLong},
     Config, Error, MAX_REASON_LEN, RequestId,
-    frame::{Frame, FrameReader, GO_AWAY, Head, Kind},
+    frame::{Frame, FrameReader, GO_AWAY, Head, Kind, SHED},
     parts::{PART_LEN, Unsent},
 };
 use crate::{
@@ -216,6 +216,14 @@ impl Server {
             let head = Head::new(Kind::Error, RequestId(GO_AWAY.saturating_add(first.0)));
             self.queue.push(head.as_bytes(), Payload::Copied(&[]));
             self.update_gate();
+        }
+    }
+
+    /// Promises the peer that a request was not handled. Its refusal must follow at once.
+    pub(super) fn announce_shedding(&mut self, id: RequestId) {
+        if self.failure().is_none() {
+            let head = Head::new(Kind::Error, RequestId(SHED.saturating_add(id.0)));
+            self.queue.push(head.as_bytes(), Payload::Copied(&[]));
         }
     }
 

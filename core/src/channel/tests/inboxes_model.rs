@@ -6,6 +6,8 @@ use proptest::prelude::*;
 
 use super::inboxes::Channel;
 
+const PEERS: usize = 3;
+
 struct Stream {
     unread: VecDeque<u8>,
     state: Reader,
@@ -101,10 +103,10 @@ proptest! {
                 4 | 5 => _ = model.recv(),
                 _ => _ = model.read(model.streams.len().wrapping_sub(which + 1)),
             }
-            prop_assert!(model.channel.inboxes.totals().messages <= max + 1);
+            prop_assert!(model.channel.inboxes.totals().messages <= 2 * max + PEERS);
         }
         while (0..model.streams.len()).rev().any(|index| model.read(index)) || model.recv() {
-            prop_assert!(model.channel.inboxes.totals().messages <= max + 1);
+            prop_assert!(model.channel.inboxes.totals().messages <= 2 * max + PEERS);
         }
         prop_assert!(model.expected.iter().all(VecDeque::is_empty), "undelivered: {:?}", model.expected);
     }

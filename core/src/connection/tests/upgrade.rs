@@ -306,9 +306,13 @@ fn more_input_than_there_is_room_for_is_refused_whole() {
 }
 
 #[test]
-fn a_denied_dialer_learns_that_it_was_denied() {
-    for (reason, _code) in [(DenyReason::Banned, 0x1007), (DenyReason::Limit, 0x1001), (DenyReason::Duplicate, 0x1004)]
-    {
+fn a_dialer_learns_whether_it_was_denied_or_has_met_a_limit() {
+    for (reason, expected) in [
+        (DenyReason::Banned, CloseReason::DeniedByRemote),
+        (DenyReason::Duplicate, CloseReason::DeniedByRemote),
+        (DenyReason::Limit, CloseReason::Remote { code: 0x1001 }),
+        (DenyReason::RateLimited, CloseReason::Remote { code: 0x1002 }),
+    ] {
         let mut config = serving(&[ECHO]);
         config.admission = Admission::Manual;
         let mut pair = Pair::new(PairConfig { listener: config, ..echo_pair() });
@@ -317,7 +321,7 @@ fn a_denied_dialer_learns_that_it_was_denied() {
         pair.listener.connection.deny(now, reason);
         pair.run_until(|pair| pair.dialer.connection.is_closed() && pair.listener.connection.is_closed());
         assert_eq!(pair.listener.connection.close_reason(), Some(&CloseReason::Denied(reason)));
-        assert_eq!(pair.dialer.connection.close_reason(), Some(&CloseReason::DeniedByRemote));
+        assert_eq!(pair.dialer.connection.close_reason(), Some(&expected));
     }
 }
 

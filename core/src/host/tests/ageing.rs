@@ -45,13 +45,13 @@ fn full_server() -> Net {
     net
 }
 
-/// Returns whether a newcomer makes the server close the unprotected client. Calls `work` every five seconds.
+/// Returns whether a newcomer makes the server close the unprotected client. Calls `work` every second.
 fn gives_way(net: &mut Net, mut work: impl FnMut(&mut Net)) -> bool {
     net.wait(2 * SECOND);
     connect(net, NEWCOMER);
-    for _ in 0..5 {
+    for _ in 0..25 {
         work(net);
-        net.wait(5 * SECOND);
+        net.wait(SECOND);
     }
 
     for protected in CLIENT + 1..NEWCOMER {

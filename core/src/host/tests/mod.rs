@@ -11,6 +11,7 @@ mod absent;
 mod ageing;
 mod bare;
 mod chaos;
+mod crowd;
 mod delivery;
 mod delivery_wire;
 mod duplicates;

@@ -121,7 +121,10 @@ impl Node {
     /// Begins to look for idle inbound connections, because a newcomer has found no place.
     pub(super) fn search_idle(&mut self) {
         let wanted = self.places_to_free();
-        if wanted == 0 || self.idle_search.is_some() {
+        if let Some(search) = &mut self.idle_search {
+            return search.handle_refusal();
+        }
+        if wanted == 0 {
             return;
         }
 
@@ -137,7 +140,7 @@ impl Node {
         let Some(search) = self.idle_search.as_mut().filter(|search| search.deadline() <= self.now) else { return };
         let candidates = search.next_round(round_end);
 
-        if candidates.is_empty() || self.free_places() >= self.places_to_free() {
+        if candidates.is_empty() || self.free_places() > 0 {
             self.idle_search = None;
             return;
         }
@@ -151,7 +154,7 @@ impl Node {
         if self.can_close_if_idle(id)
             && let Some(search) = &mut self.idle_search
             && let Some(report) = self.connections.get(&id).and_then(|entry| entry.report.as_ref())
-            && search.handle_report(id, report)
+            && search.handle_report(id, report, self.config.trim_grace.max(MIN_IDLE_TIME))
         {
             if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
                 self.evicted.insert(self.now, peer);
@@ -191,7 +194,7 @@ impl Node {
     }
 
     /// Returns the low and the high watermark. Their defaults would undo a `max_inbound` above them, so they rise with it.
-    fn watermarks(&self) -> (usize, usize) {
+    pub(in crate::node) fn watermarks(&self) -> (usize, usize) {
         let Config { low_watermark: low, high_watermark: high, max_inbound, .. } = *self.config;
         let default = Config::default();
         if (low, high) != (default.low_watermark, default.high_watermark) || max_inbound <= high {

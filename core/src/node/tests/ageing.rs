@@ -1,13 +1,13 @@
 //! Dead addresses, departed peers and idle connections give way to live ones.
 
-use core::{mem, time::Duration};
-use std::{boxed::Box, vec::Vec};
+use core::time::Duration;
+use std::vec::Vec;
 
 use super::driver::{Driver, addr, endpoints, peer};
 use crate::{
     ConnectionId, Multiaddr,
     connection::{CloseReason, DenyReason, Stats},
-    link::{ConnectionMessage, NodeMessage, Query, Report},
+    link::Report,
     node::{Config, Intent, PeerState, Provenance, shutdown::Shutdown},
     protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received},
 };
@@ -41,11 +41,7 @@ impl Driver {
     }
 
     fn answer_probes(&mut self, stats: impl Fn(ConnectionId) -> Stats) {
-        for (id, message) in mem::take(&mut self.sent) {
-            if let ConnectionMessage::Query(Query::Probe(probe)) = message.0 {
-                self.tell(id, NodeMessage::Report(Box::new(Report { probe, stats: stats(id), ..Report::default() })));
-            }
-        }
+        self.answer_census(|id| Report { stats: stats(id), ..Report::default() });
     }
 }
 
@@ -214,14 +210,13 @@ fn a_full_node_closes_idle_connections_but_no_protected_or_active_one() {
     assert_eq!(arrive(&mut driver), Err(DenyReason::Limit));
     assert!(driver.sent.is_empty(), "a flood causes no further probes");
 
-    assert_eq!(driver.sleep(), Some(Config::default().trim_grace));
+    assert_eq!(driver.sleep(), Some(2 * SECOND));
     driver.answer_probes(|id| stats(id, 2));
     assert_eq!(Vec::from_iter(driver.sent.iter().map(|(id, _)| *id)), ids[3..5]);
     assert_eq!(driver.node.state(&peer(13)), PeerState::Draining);
 
     driver.close(ids[3], CloseReason::Local);
     assert_eq!(arrive(&mut driver), Ok(()));
-    driver.sleep();
     assert_eq!(driver.node.poll_timeout(), None);
 }
 

@@ -5,7 +5,7 @@ use std::{boxed::Box, collections::BTreeMap, vec, vec::Vec};
 use crate::{
     ConnectionId, Instant, Link, Multiaddr, PeerId, Seed,
     connection::CloseReason,
-    link::{ConnectionMessage, NodeMessage, ToConnection, ToNode},
+    link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
     node::{Action, AttemptId, Config, DialFailure, Endpoints, Event, Intent, Node, dial::race::Target},
     testing::identity,
 };
@@ -122,6 +122,16 @@ impl Driver {
 
     pub(super) fn tell(&mut self, from: ConnectionId, message: NodeMessage) {
         self.call(|node, now| node.handle_connection(now, from, ToNode(message)));
+    }
+
+    /// Gives each connection that was asked for its use the report that `report` returns.
+    pub(super) fn answer_census(&mut self, report: impl Fn(ConnectionId) -> Report) {
+        let is_census = |message: &ToConnection| matches!(message.0, ConnectionMessage::Query(Query::Census(_)));
+        let asked = Vec::from_iter(self.sent.iter().filter(|(_, message)| is_census(message)).map(|(id, _)| *id));
+        self.sent.retain(|(_, message)| !is_census(message));
+        for id in asked {
+            self.tell(id, NodeMessage::Report(Box::new(report(id))));
+        }
     }
 
     pub(super) fn secure(&mut self, id: ConnectionId, peer: PeerId) {

@@ -107,6 +107,7 @@ fn trimmed_connections_and_lost_events_count() {
         let id = driver.incoming(number);
         driver.open(id, peer(number));
     }
+    driver.answer_census(|_| crate::link::Report::default());
     assert_eq!(driver.node.stats().counters.connections_trimmed, 2);
     let denied = |driver: &mut Driver| drop(driver.node.handle_incoming(driver.now, endpoints(9)));
     driver.node.shutdown(driver.now);

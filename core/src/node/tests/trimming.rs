@@ -7,7 +7,7 @@ use super::driver::{Driver, addr, ordered, peer};
 use crate::{
     ConnectionId, Seed,
     connection::CloseReason,
-    link::ConnectionMessage,
+    link::{ConnectionMessage, Report},
     node::{BanSubject, Config, Intent, Node, PeerState, WallTime},
 };
 
@@ -18,6 +18,7 @@ fn config() -> Config {
 }
 
 fn trimmed(driver: &mut Driver) -> Vec<ConnectionId> {
+    driver.answer_census(|_| Report::default());
     let sent = core::mem::take(&mut driver.sent);
     let closed = |(id, message): (ConnectionId, crate::link::ToConnection)| {
         (message.0 == ConnectionMessage::Close { code: 0x1001 }).then_some(id)
@@ -60,6 +61,31 @@ fn what_was_too_young_to_go_goes_when_its_grace_ends() {
     assert_eq!(driver.sleep(), Some(Duration::from_secs(1)));
     assert_eq!(trimmed(&mut driver), [ids[1]]);
     assert_eq!(driver.node.poll_timeout(), None, "six are not too many");
+}
+
+#[test]
+fn connections_that_do_not_report_are_trimmed_after_a_second_and_working_ones_once_they_are_idle() {
+    for has_work in [false, true] {
+        let mut driver = Driver::new(config());
+        for number in 10..17 {
+            let id = driver.incoming(number);
+            driver.open(id, peer(number));
+        }
+        driver.wait(MINUTE);
+        if has_work {
+            driver.answer_census(|_| Report { has_work, ..Report::default() });
+        }
+        assert_eq!(driver.node.stats().counters.connections_trimmed, 0);
+
+        assert_eq!(driver.sleep(), Some(Duration::from_secs(if has_work { 2 } else { 1 })));
+        assert_eq!(trimmed(&mut driver).len(), 4);
+    }
+}
+
+#[test]
+fn default_watermarks_rise_with_a_max_inbound_above_them() {
+    let driver = Driver::new(Config { max_connections: 6000, max_inbound: 5000, ..Config::default() });
+    assert_eq!(driver.node.watermarks(), (4932, 5132));
 }
 
 #[test]

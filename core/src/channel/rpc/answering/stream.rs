@@ -408,11 +408,13 @@ impl RequestStream {
         self.waiting.front().map(|waiting| waiting.arrived)
     }
 
-    /// Refuses the oldest waiting request. An exchange ends with [`Ending::Refused`].
+    /// Refuses the oldest waiting request as not handled. An exchange ends with [`Ending::Refused`].
     pub(crate) fn refuse_oldest(&mut self, reason: &str, wake: &mut dyn FnMut(Wake)) {
-        if let Some(id) = self.remove_waiting(0)
-            && let Ok(Some(ending)) = self.wire.refuse(id, reason)
-        {
+        let Some(id) = self.remove_waiting(0) else { return };
+        if let Wire::Multiplexed(server) = &mut self.wire {
+            server.announce_shedding(id);
+        }
+        if let Ok(Some(ending)) = self.wire.refuse(id, reason) {
             self.end(ending, wake);
         }
     }

@@ -1,0 +1,133 @@
+//! Calls to a server that is at a limit of connections.
+
+use alloc::{format, vec::Vec};
+use core::time::Duration;
+
+use super::{Crowd, KINDS, Kind, SECOND, Settings, TIMEOUT};
+use crate::{
+    node::{self, Intent, Rate, RateLimits},
+    testing::hosts::{addr, peer},
+};
+
+fn with_node(node: node::Config) -> Settings {
+    Settings { node, ..Settings::default() }
+}
+
+/// Returns a server with `places` places, all of which clients have taken who keep it. The last client is not connected.
+fn full(clients: usize, places: usize, protects_peer: bool) -> Crowd {
+    let mut crowd =
+        Crowd::apart(Kind::Typed, clients, with_node(node::Config { max_inbound: places, ..Default::default() }));
+    let now = crowd.net.now;
+    if protects_peer {
+        let node = crowd.net.hosts[0].node_mut();
+        node.add_peer(now, peer(99), &[addr(99)], Intent::Dormant).unwrap();
+        node.protect(now, peer(99), true).unwrap();
+    }
+    for client in 1..clients {
+        crowd.net.keep(client, 0);
+    }
+    crowd.net.hosts[clients].node_mut().add_peer(now, peer(0), &[addr(0)], Intent::Dormant).unwrap();
+    crowd.net.wait(SECOND);
+    crowd
+}
+
+#[test]
+fn a_newcomer_gets_the_place_of_an_idle_client_that_wants_it_back() {
+    for protects_peer in [false, true] {
+        for delay in 0..8 {
+            let mut crowd = full(11, 10, protects_peer);
+            crowd.net.wait(SECOND * delay / 3);
+            crowd.call(11, b"hi", TIMEOUT);
+            crowd.serve(TIMEOUT);
+            assert_eq!(crowd.results(11), [Ok(())], "{protects_peer} {delay}");
+        }
+    }
+}
+
+#[test]
+fn a_client_that_calls_now_and_then_stays_while_others_have_long_been_idle() {
+    let mut crowd = full(11, 10, false);
+    for _ in 0..12 {
+        for client in 1..10 {
+            crowd.call(client, b"hi", TIMEOUT);
+        }
+        crowd.serve(5 * SECOND);
+    }
+
+    crowd.call(11, b"hi", TIMEOUT);
+    crowd.serve(SECOND);
+    assert_eq!(crowd.results(11), [Ok(())]);
+    let is_out = |client: &usize| crowd.net.hosts[0].node().connection_to(&peer(*client)).is_none();
+    assert_eq!(Vec::from_iter((1..=10).filter(is_out)), [10]);
+}
+
+#[test]
+fn a_call_waits_at_a_server_full_of_work_and_its_error_names_the_limit() {
+    for protects_peer in [false, true] {
+        let mut crowd = full(3, 2, protects_peer);
+        for client in [1, 2] {
+            crowd.call(client, b"poll", 60 * SECOND);
+        }
+        crowd.net.wait(SECOND);
+        crowd.call(3, b"hi", TIMEOUT);
+        crowd.net.wait(TIMEOUT - SECOND);
+        assert_eq!(crowd.results(3), []);
+
+        crowd.net.wait(2 * SECOND);
+        let [Err(error)] = &crowd.results(3)[..] else { panic!("the call has not failed") };
+        assert!(error.is_unhandled() && error.is_retriable(), "{error}");
+        assert!(!protects_peer || format!("{error}").contains("the peer's limit of connections"), "{error}");
+        assert_eq!([1, 2].map(|client| crowd.results(client).len()), [0, 0]);
+    }
+}
+
+#[test]
+fn calls_pass_the_limits_on_handshakes_and_each_is_handled_once() {
+    let rate = Rate { burst: 2, interval: Duration::from_millis(200) };
+    let slow = node::Config {
+        handshake_rates: RateLimits { overall: rate, ..RateLimits::handshakes() },
+        ..Default::default()
+    };
+    let narrow = node::Config { max_pending_inbound: 2, ..Default::default() };
+    for (kind, config) in KINDS.into_iter().flat_map(|kind| [(kind, slow.clone()), (kind, narrow.clone())]) {
+        let mut crowd = Crowd::apart(kind, 12, with_node(config));
+        for client in 1..=12 {
+            crowd.net.keep(client, 0);
+            crowd.call(client, b"hi", 2 * TIMEOUT);
+            // Each handshake is then evicted at another step.
+            crowd.net.wait(Duration::from_millis(2) * client as u32);
+        }
+        crowd.net.wait(TIMEOUT + 5 * SECOND);
+
+        let requests = crowd.take();
+        assert_eq!(requests.len(), 12);
+        for request in requests {
+            crowd.server().respond(request.id, b"done").unwrap();
+        }
+        crowd.net.wait(SECOND);
+        assert_eq!(Vec::from_iter((1..=12).flat_map(|client| crowd.results(client))), [const { Ok(()) }; 12]);
+    }
+}
+
+#[test]
+fn the_watermark_closes_idle_connections_and_spares_running_calls() {
+    for kind in KINDS {
+        let config = node::Config { high_watermark: 6, low_watermark: 4, ..Default::default() };
+        let mut crowd = Crowd::apart(kind, 8, with_node(config));
+        for client in 1..=8 {
+            let now = crowd.net.now;
+            crowd.net.hosts[client].node_mut().add_peer(now, peer(0), &[addr(0)], Intent::Dormant).unwrap();
+            crowd.net.hosts[client].node_mut().connect(now, peer(0)).unwrap();
+            if client <= 3 {
+                crowd.call(client, b"poll", 60 * SECOND);
+            }
+            crowd.net.wait(SECOND / 10);
+        }
+        crowd.net.wait(30 * SECOND);
+        let is_connected = |client: &usize| crowd.net.hosts[0].node().connection_to(&peer(*client)).is_some();
+        assert_eq!(Vec::from_iter((1..=8).filter(is_connected)), [1, 2, 3, 4]);
+
+        crowd.serve(SECOND);
+        assert_eq!(Vec::from_iter((1..=3).flat_map(|client| crowd.results(client))), [const { Ok(()) }; 3]);
+    }
+}

@@ -1,0 +1,131 @@
+//! Three times the load that a server can do.
+
+use alloc::{collections::VecDeque, vec::Vec};
+use core::time::Duration;
+
+use super::{Crowd, KINDS, Kind, SECOND, Settings};
+use crate::{
+    Instant,
+    requests::{InboundId, RequestError},
+};
+
+const TICK: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server whose handlers each take `ticks` ticks, and what its clients have seen.
+struct Load {
+    crowd: Crowd,
+    ticks: u32,
+    running: VecDeque<(Instant, InboundId)>,
+    handled: usize,
+    successes: usize,
+    errors: Vec<RequestError>,
+}
+
+impl Load {
+    fn new(crowd: Crowd, ticks: u32) -> Self {
+        Self { crowd, ticks, running: VecDeque::new(), handled: 0, successes: 0, errors: Vec::new() }
+    }
+
+    fn with_one_worker(kind: Kind, clients: usize) -> Self {
+        let mut crowd = Crowd::connected(kind, clients, Settings::default());
+        crowd.server().set_max_handlers(1);
+        Self::new(crowd, 3)
+    }
+
+    /// Lets a tick pass, and counts the results of the first `clients`.
+    fn tick(&mut self, clients: usize) {
+        self.crowd.net.wait(TICK);
+        let now = self.crowd.net.now;
+        while let Some((_, id)) = self.running.front().copied().filter(|(end, _)| *end <= now) {
+            self.running.pop_front();
+            self.handled += 1;
+            // The caller may have given up.
+            let _ = self.crowd.server().respond(id, b"done");
+        }
+        for request in self.crowd.take() {
+            self.running.push_back((now.saturating_add(TICK * self.ticks), request.id));
+        }
+
+        for result in (1..=clients).flat_map(|client| self.crowd.results(client)) {
+            match result {
+                Ok(()) => self.successes += 1,
+                Err(error) => self.errors.push(error),
+            }
+        }
+    }
+
+    /// Makes a call in each tick, from each client in turn.
+    fn offer(&mut self, clients: usize, ticks: usize) {
+        for tick in 0..ticks {
+            self.crowd.call(1 + tick % clients, b"job", TIMEOUT);
+            self.tick(clients);
+        }
+    }
+
+    #[track_caller]
+    fn assert_useful(&self, capacity: usize) {
+        let Self { handled, successes, .. } = *self;
+        assert!(successes * 10 >= handled.max(capacity) * 9, "{successes} of {handled} were useful, of {capacity}");
+    }
+}
+
+#[test]
+fn the_excess_of_a_few_clients_is_refused_early_as_not_handled() {
+    for kind in KINDS {
+        let mut load = Load::with_one_worker(kind, 2);
+        load.offer(2, 900);
+        load.assert_useful(300);
+
+        let refused = load.errors.iter().filter(|error| error.code() == "overloaded" && error.is_unhandled());
+        let refused = refused.count();
+        assert!(refused * 10 >= load.errors.len() * 9, "{kind:?}: {refused} of {}", load.errors.len());
+    }
+}
+
+#[test]
+fn a_crowd_in_which_each_client_calls_seldom_is_served_in_time() {
+    let mut load = Load::with_one_worker(Kind::Typed, 120);
+    load.offer(120, 600);
+    load.assert_useful(200);
+}
+
+#[test]
+fn a_client_at_its_own_limit_sends_no_request_that_is_too_late() {
+    for kind in KINDS {
+        let mut settings = Settings::default();
+        settings.requests.config.max_answering = 5;
+        settings.requests.config.max_pending = 5;
+        let mut load = Load::new(Crowd::connected(kind, 1, settings), 15);
+        load.offer(1, 1500);
+        load.assert_useful(450);
+    }
+}
+
+#[test]
+fn the_batch_of_a_patient_client_survives_the_overload_of_another() {
+    let mut load = Load::with_one_worker(Kind::Typed, 2);
+    for _ in 0..100 {
+        load.crowd.call(2, b"job", 60 * SECOND);
+    }
+    load.offer(1, 700);
+    assert_eq!(load.crowd.results(2), [const { Ok(()) }; 100]);
+}
+
+#[test]
+fn a_burst_that_fits_its_timeout_is_served_whole_after_an_overload() {
+    let mut load = Load::with_one_worker(Kind::Typed, 1);
+    load.offer(1, 300);
+    for _ in 0..50 {
+        load.tick(1);
+    }
+
+    load.errors.clear();
+    for _ in 0..25 {
+        load.crowd.call(1, b"job", TIMEOUT);
+    }
+    for _ in 0..120 {
+        load.tick(1);
+    }
+    assert_eq!(load.errors, []);
+}
