@@ -201,4 +201,5 @@ groups:
 # septa_cache_evictions_total: a full cache is the normal state. Watch the hit ratio.
 # septa_gossip_messages_total: the drops of the topics that the node has joined raise SeptaTopicDrops.
 # septa_requests_served_total: a refusal is a decision of the application.
+# septa_requests_shed_total: the caller gets the failure, and can ask another server.
 # septa_dht_lookups_total, septa_content_fetches_total: the caller gets the failure, and what is not there cannot be found.
