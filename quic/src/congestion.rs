@@ -6,6 +6,7 @@
 
 use std::{
     any::Any,
+    mem,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -24,16 +25,28 @@ pub(crate) struct Congestion {
     algorithm: Option<Algorithm>,
     is_lifted: AtomicBool,
     acks: AtomicUsize,
+    /// See [`take_delivered`](Self::take_delivered).
+    delivered: AtomicUsize,
 }
 
 impl Congestion {
     pub(crate) fn new(algorithm: Option<Algorithm>) -> Arc<Self> {
-        Arc::new(Self { algorithm, is_lifted: AtomicBool::new(false), acks: AtomicUsize::new(0) })
+        Arc::new(Self {
+            algorithm,
+            is_lifted: AtomicBool::new(false),
+            acks: AtomicUsize::new(0),
+            delivered: AtomicUsize::new(0),
+        })
     }
 
     /// Counts the ACK frames that acknowledged a new packet. A peer that hears nothing still repeats its old ones.
     pub(crate) fn acks(&self) -> u64 {
         self.acks.load(Ordering::Relaxed) as u64
+    }
+
+    /// Returns the bytes of the packets acknowledged since the last call, or `usize::MAX` if nothing is left to send.
+    pub(crate) fn take_delivered(&self) -> usize {
+        self.delivered.swap(0, Ordering::Relaxed)
     }
 
     /// Lifts or restores the window.
@@ -51,8 +64,8 @@ impl ControllerFactory for Congestion {
             _ => Arc::new(CubicConfig::default()).build(now, mtu),
         };
         let is_bbr = self.algorithm == Some(Algorithm::Bbr);
-        let cap = is_bbr.then(|| WindowCap { max: controller.initial_window(), acked: 0 });
-        Box::new(Liftable { controller, shared: self, cap })
+        let cap = is_bbr.then(|| WindowCap { max: controller.initial_window() });
+        Box::new(Liftable { controller, shared: self, cap, acked: 0 })
     }
 }
 
@@ -63,8 +76,6 @@ impl ControllerFactory for Congestion {
 #[derive(Clone, Copy)]
 struct WindowCap {
     max: u64,
-    /// Bytes that the current ACK frame has acknowledged.
-    acked: u64,
 }
 
 impl WindowCap {
@@ -72,13 +83,12 @@ impl WindowCap {
     const GAIN: u64 = 3;
 
     /// Grows as in slow start, at the end of an ACK frame that leaves `in_flight` bytes unacknowledged.
-    fn grow(&mut self, in_flight: u64, app_limited: bool) {
-        let used = in_flight.saturating_add(self.acked);
+    fn grow(&mut self, acked: u64, in_flight: u64, app_limited: bool) {
+        let used = in_flight.saturating_add(acked);
         // A sender that waits for the pacer can have little in flight, and still needs a wider window.
         if !app_limited || used.saturating_mul(Self::GAIN) >= self.max {
-            self.max = self.max.saturating_add(self.acked);
+            self.max = self.max.saturating_add(acked);
         }
-        self.acked = 0;
     }
 }
 
@@ -87,6 +97,8 @@ struct Liftable {
     shared: Arc<Congestion>,
     /// Cubic needs none: it does not grow while the application limits the rate.
     cap: Option<WindowCap>,
+    /// Bytes that the current ACK frame has acknowledged.
+    acked: u64,
 }
 
 impl Liftable {
@@ -104,17 +116,21 @@ impl Controller for Liftable {
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
         self.controller.on_ack(now, sent, bytes, app_limited, rtt);
-        if let Some(cap) = &mut self.cap {
-            cap.acked = cap.acked.saturating_add(bytes);
-        }
+        self.acked = self.acked.saturating_add(bytes);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
         self.shared.acks.fetch_add(1, Ordering::Relaxed);
         self.controller.on_end_acks(now, in_flight, app_limited, largest_acked);
+
+        let acked = mem::take(&mut self.acked);
         if let Some(cap) = &mut self.cap {
-            cap.grow(in_flight, app_limited);
+            cap.grow(acked, in_flight, app_limited);
         }
+
+        let is_drained = in_flight == 0 && app_limited;
+        let delivered = self.shared.delivered.load(Ordering::Relaxed).saturating_add(acked as usize);
+        self.shared.delivered.store(if is_drained { usize::MAX } else { delivered }, Ordering::Relaxed);
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
@@ -137,7 +153,7 @@ impl Controller for Liftable {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { controller: self.controller.clone_box(), shared: self.shared.clone(), cap: self.cap })
+        Box::new(Self { controller: self.controller.clone_box(), shared: self.shared.clone(), ..*self })
     }
 
     fn initial_window(&self) -> u64 {

@@ -15,19 +15,12 @@ use septa_core::{
     connection::{CloseReason, Priority, ProtocolError, codes},
     quic::{self, Datagrams, Event, MAX_DATAGRAM_LEN, Path, Read, Status},
     tls::Alert,
-    yamux::Receipt,
+    yamux::{self, Receipt},
 };
 
 use crate::{
-    close_summary::CloseSummary,
-    congestion::Congestion,
-    endpoint::Shared,
-    handshake::Starter,
-    migration::Migration,
-    reassembly::Reassembly,
-    send_window::{self, SendWindow},
-    source::Source,
-    stream_credit::StreamCredit,
+    close_summary::CloseSummary, congestion::Congestion, endpoint::Shared, handshake::Starter, migration::Migration,
+    reassembly::Reassembly, send_window::SendWindow, source::Source, stream_credit::StreamCredit,
 };
 
 /// The reason of a close that may have lost data. It tells the peer what a reset of TCP would.
@@ -72,7 +65,9 @@ impl Connection {
         mut quinn: quinn_proto::Connection,
         (starter, congestion): (Arc<Starter>, Arc<Congestion>),
         is_unproven: bool,
+        config: &yamux::Config,
     ) -> Self {
+        let send_window = SendWindow::new(shared.margins_held.clone(), config);
         let migration = Migration::new(quinn.remote_address());
         let source = (quinn.side().is_client() && shared.socket.ip().is_unspecified()).then(Source::default);
         let stream_credit = StreamCredit::new(&mut quinn);
@@ -84,7 +79,7 @@ impl Connection {
             congestion,
             acks_at_ping: None,
             is_probe_due: false,
-            send_window: SendWindow::default(),
+            send_window,
             reassembly: Reassembly::new(),
             is_unproven,
             migration,
@@ -159,7 +154,7 @@ impl quic::Connection for Connection {
             source.after_receive(&self.quinn);
         }
 
-        send_window::update(&mut self.quinn);
+        self.send_window.handle_delivered(&mut self.quinn, self.congestion.take_delivered());
         self.is_alone |= self.quinn.is_closed() && self.quinn.stats().frame_rx.connection_close > 0;
         self.settle();
         queue.len
@@ -366,7 +361,7 @@ impl quic::Connection for Connection {
     }
 
     fn is_acknowledged(&mut self, unfinished: u64) -> bool {
-        send_window::is_empty(&mut self.quinn, stream_id(unfinished))
+        self.send_window.is_empty(&mut self.quinn, stream_id(unfinished))
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     collections::VecDeque,
     fmt,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
 };
 
 use quinn_proto::{DatagramEvent, EcnCodepoint, Incoming, ServerConfig, Transmit};
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) clock: Arc<Clock>,
     /// For first packets. Each connection gets a copy with its own handshake and limits.
     pub(crate) server: Arc<ServerConfig>,
+    /// The unacknowledged data of all connections; see [`SendWindow`](crate::send_window::SendWindow).
+    pub(crate) margins_held: Arc<AtomicUsize>,
     state: Mutex<State>,
     /// quinn writes datagrams only to a `Vec`. Connections share one, so that idle ones hold none.
     buffer: Mutex<Vec<u8>>,
@@ -67,7 +69,15 @@ impl Endpoint {
         let quinn = quinn_proto::Endpoint::new(Arc::new(config), None, !may_fragment, Some(secret.next_key()));
         let (routes, unproven, events) = Default::default();
         let state = Mutex::new(State { quinn, routes, unproven, events, noise });
-        Self(Arc::new(Shared { tls, socket, clock, server: Arc::new(server), state, buffer: Mutex::default() }))
+        Self(Arc::new(Shared {
+            tls,
+            socket,
+            clock,
+            server: Arc::new(server),
+            margins_held: Arc::default(),
+            state,
+            buffer: Mutex::default(),
+        }))
     }
 }
 

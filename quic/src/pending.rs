@@ -43,7 +43,7 @@ impl quic::Pending for Dialing {
         let (handle, quinn) = started.map_err(|error| CloseReason::Failed { cause: error.to_string() })?;
         state.routes.insert(handle, setup.key);
         drop(state);
-        Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), false)))
+        Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), false, setup.config)))
     }
 }
 
@@ -77,7 +77,7 @@ impl quic::Pending for Accepting {
             Ok((handle, quinn)) => {
                 state.routes.insert(handle, setup.key);
                 drop(state);
-                Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), is_unproven)))
+                Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), is_unproven, setup.config)))
             }
             Err(failed) => {
                 if let Some(transmit) = &failed.response {

@@ -5,6 +5,7 @@
 
 mod block;
 mod chunk_queue;
+mod pinned;
 mod send_queue;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,7 @@ mod tests;
 pub use block::SpareBlocks;
 pub(crate) use block::{BLOCK_LEN, MIN_BLOCK_LEN};
 pub(crate) use chunk_queue::ChunkQueue;
+pub(crate) use pinned::Pinned;
 pub(crate) use send_queue::SendQueue;
 
 /// Moves as many bytes as fit from the front of `queue` to `out`.

@@ -1,6 +1,6 @@
 //! The send buffer of one stream.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::{block::SpareBlocks, chunk_queue::ChunkQueue};
 
@@ -46,6 +46,13 @@ impl SendQueue {
         let taken = part.len();
         self.0.push_shared(part);
         taken
+    }
+
+    /// Works like [`write_chunk`](Self::write_chunk), but always copies.
+    pub(crate) fn copy_chunk(&mut self, data: &mut Bytes, quota: usize, spares: &mut SpareBlocks) -> usize {
+        let written = self.write(data, quota, spares);
+        data.advance(written);
+        written
     }
 
     /// Moves as many bytes as fit into `out` and returns the count.

@@ -1,5 +1,7 @@
 //! The output of streams: from the application to their queues, and from there to the library.
 
+use core::mem;
+
 use bytes::Bytes;
 
 use super::{
@@ -9,7 +11,7 @@ use super::{
 };
 use crate::{
     Instant,
-    buf::{SendQueue, SpareBlocks},
+    buf::{Pinned, SendQueue, SpareBlocks},
     connection::codes,
     node::UndeliveredCause,
     yamux::{Priority, StreamId, WriteError},
@@ -22,35 +24,56 @@ const MAX_SMALL_LEN: usize = 4 * 1024;
 
 impl Session {
     pub(crate) fn write(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write(data, quota, spares))
+        self.write_with(id, data.len(), |queue, _, quota, spares| queue.write(data, quota, spares))
     }
 
     pub(crate) fn write_whole(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, _, spares| queue.write(data, usize::MAX, spares))
+        self.write_with(id, data.len(), |queue, _, _, spares| queue.write(data, usize::MAX, spares))
     }
 
     pub(crate) fn write_chunk(&mut self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write_chunk(data, quota, spares))
+        let is_shared = data.len() >= SendQueue::MIN_SHARED_LEN && !self.account.are_send_queues_full();
+        self.write_with(id, data.len(), |queue, pinned, quota, spares| {
+            let written =
+                if is_shared { queue.write_chunk(data, quota, spares) } else { queue.copy_chunk(data, quota, spares) };
+            pinned.handle_write(if is_shared { written } else { 0 }, data.is_empty());
+            written
+        })
     }
 
     fn write_with(
         &mut self,
         id: StreamId,
-        is_empty: bool,
-        write: impl FnOnce(&mut SendQueue, usize, &mut SpareBlocks) -> usize,
+        len: usize,
+        write: impl FnOnce(&mut SendQueue, &mut Pinned, usize, &mut SpareBlocks) -> usize,
     ) -> Result<usize, WriteError> {
         let stream = held(&mut self.streams, id).ok_or(WriteError::Unknown)?;
         stream.check_writable()?;
-        if is_empty {
+        if len == 0 {
             return Ok(0);
         }
-        if stream.queued() >= self.config.send_quota {
+
+        let queued = stream.queued();
+        let mut quota = self.account.send_quota(self.config.send_quota, queued, len);
+        // `Writable` has promised room, and the quota may have fallen since.
+        if mem::take(&mut stream.was_woken) && queued < self.config.send_quota {
+            quota = quota.max(queued.saturating_add(1));
+        }
+        if queued >= quota {
             stream.write_armed = true;
+            // Corked data would never make room.
+            if quota < self.config.send_quota {
+                self.uncork(id);
+            }
             return Err(WriteError::Blocked);
         }
+
         let was_scheduled = stream.has_output();
-        let written =
-            write(&mut stream.send, self.config.send_quota.saturating_sub(stream.head.len()), &mut self.spares);
+        let occupied = stream.send_memory();
+        let mut spares = SpareBlocks::new(0).small_if(self.account.needs_small_blocks());
+        let written = write(&mut stream.send, &mut stream.pinned, quota.saturating_sub(stream.head.len()), &mut spares);
+        self.account.recount_unsent(occupied, stream.send_memory());
+
         stream.is_corked = false;
         if !was_scheduled {
             self.schedule(id);
@@ -139,8 +162,7 @@ impl Session {
             self.loss = Some(UndeliveredCause::Broken);
         }
 
-        stream.head = Bytes::new();
-        stream.send = SendQueue::default();
+        stream.drop_unsent(&mut self.account);
         stream.output = output;
         stream.wake_writer(id, &mut self.events);
         self.stop_if_due(id);
@@ -153,14 +175,21 @@ impl Session {
         while let Some((_, _, id)) = self.ready.pop_first() {
             let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.has_output()) else { continue };
             if stream.head.is_empty() {
+                let occupied = stream.send_memory();
                 stream.head = stream.send.take_chunk(TURN_LEN, &mut self.spares).unwrap_or_default();
+                self.account.recount_unsent(occupied, stream.send_memory());
             }
             if let before @ 1.. = stream.head.len() {
+                let occupied = stream.send_memory();
                 if stream.queued() <= MAX_SMALL_LEN {
                     self.quic.write_small(to_wire(id), &mut stream.head);
                 } else {
                     self.quic.write(to_wire(id), &mut stream.head);
                 }
+                if stream.queued() == 0 {
+                    stream.pinned.release();
+                }
+                self.account.recount_unsent(occupied, stream.send_memory());
 
                 // A blocked stream keeps its turn, and so is the first when there is room again.
                 let taken @ 1.. = before.saturating_sub(stream.head.len()) else { continue };
@@ -175,7 +204,7 @@ impl Session {
                 self.quic.finish(to_wire(id));
                 stream.output = Output::Finished;
             }
-            if stream.queued() <= self.config.send_quota / 2 {
+            if stream.queued() <= self.account.send_low_mark(self.config.send_quota) {
                 stream.wake_writer(id, &mut self.events);
             }
         }

@@ -3,8 +3,6 @@
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{mem, net::IpAddr, time::Duration};
 
-use bytes::Bytes;
-
 use super::{
     Connection, Event, Path, Status,
     stream::{Input, Output, Stream, from_wire, to_wire},
@@ -12,7 +10,7 @@ use super::{
 };
 use crate::{
     Instant, ProtocolId, Role,
-    buf::{SendQueue, SpareBlocks},
+    buf::SpareBlocks,
     collections::{OrdMap, OrdSet},
     connection::{CloseReason, codes},
     node::UndeliveredCause,
@@ -334,6 +332,7 @@ impl Session {
         let Some(stream) = self.streams.remove(&id) else { return };
         self.ready.remove(&stream.place(id));
         self.account.recount(stream.recv.capacity(), 0);
+        self.account.recount_unsent(stream.send_memory(), 0);
         self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
         if stream.window.withheld > 0 {
             self.quic.withhold(to_wire(id), 0);
@@ -367,11 +366,8 @@ impl Session {
         self.check_released_at = None;
         for id in Vec::from_iter(self.streams.keys().copied()) {
             self.fill(id, usize::MAX);
-            match self.held(id) {
-                Some(stream) => {
-                    stream.head = Bytes::new();
-                    stream.send = SendQueue::default();
-                }
+            match held(&mut self.streams, id) {
+                Some(stream) => stream.drop_unsent(&mut self.account),
                 None => self.forget(id),
             }
         }

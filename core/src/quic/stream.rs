@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::window::StreamWindow;
 use crate::{
     ProtocolId,
-    buf::{ChunkQueue, SendQueue},
-    yamux::{Event, Priority, Purpose, StreamId, StreamStats, WriteError},
+    buf::{ChunkQueue, Pinned, SendQueue},
+    yamux::{Account, Event, Priority, Purpose, StreamId, StreamStats, WriteError},
 };
 
 /// Maps a QUIC id. The dialer's streams 0, 4, 8 become 1, 3, 5, and the listener's 1, 5, 9 become 2, 4, 6, so that an odd
@@ -37,6 +37,7 @@ pub(super) struct Stream {
     /// The front of the output, of which the library has taken only a part.
     pub(super) head: Bytes,
     pub(super) send: SendQueue,
+    pub(super) pinned: Pinned,
     pub(super) output: Output,
     /// Whether the peer has stopped reading while output was queued, or has aborted the whole stream.
     pub(super) is_cut_off: bool,
@@ -55,6 +56,8 @@ pub(super) struct Stream {
     pub(super) released: Option<(u64, u8)>,
     pub(super) read_armed: bool,
     pub(super) write_armed: bool,
+    /// Whether the writer was woken and has not written since.
+    pub(super) was_woken: bool,
     pub(super) stats: StreamStats,
 }
 
@@ -89,6 +92,19 @@ impl Stream {
         self.head.len().saturating_add(self.send.len())
     }
 
+    /// Bytes of memory that the queued output keeps alive.
+    pub(super) fn send_memory(&self) -> usize {
+        self.head.len().saturating_add(self.send.capacity()).saturating_add(self.pinned.bytes())
+    }
+
+    /// Drops the output that the library has not taken.
+    pub(super) fn drop_unsent(&mut self, account: &mut Account) {
+        account.recount_unsent(self.send_memory(), 0);
+        self.pinned.release();
+        self.head = Bytes::new();
+        self.send = SendQueue::default();
+    }
+
     /// Whether it has something for the library.
     pub(super) fn has_output(&self) -> bool {
         self.output == Output::Finishing || (self.queued() > 0 && !self.is_corked)
@@ -112,7 +128,10 @@ impl Stream {
     }
 
     pub(super) fn wake_writer(&mut self, id: StreamId, events: &mut VecDeque<Event>) {
-        events.extend(mem::take(&mut self.write_armed).then_some(Event::Writable(id)));
+        if mem::take(&mut self.write_armed) {
+            self.was_woken = true;
+            events.push_back(Event::Writable(id));
+        }
     }
 
     /// Its place among the streams that have output: by priority, then the one that has waited longest.

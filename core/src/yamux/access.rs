@@ -9,7 +9,7 @@ use super::{
     session::OwnGoAway,
     stream::{RecvHalf, SendHalf, Stream},
 };
-use crate::buf::{ChunkQueue, SendQueue, SpareBlocks};
+use crate::buf::{ChunkQueue, Pinned, SendQueue, SpareBlocks};
 
 impl Session {
     /// Copies received bytes into `out`, and returns credit for them to the remote.
@@ -49,19 +49,25 @@ impl Session {
     ///
     /// Copies at least one byte unless `data` is empty.
     pub fn write(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write(data, quota, spares))
+        self.write_with(id, data.len(), |queue, _, quota, spares| queue.write(data, quota, spares))
     }
 
     /// Copies all of `data`, even beyond the send quota, unless the quota is already used up.
     pub(crate) fn write_whole(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, _, spares| queue.write(data, usize::MAX, spares))
+        self.write_with(id, data.len(), |queue, _, _, spares| queue.write(data, usize::MAX, spares))
     }
 
     /// Takes as much from the front of `data` as fits the send quota, and returns the number of bytes.
     ///
     /// Large chunks are not copied.
     pub fn write_chunk(&mut self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError> {
-        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write_chunk(data, quota, spares))
+        let is_shared = data.len() >= SendQueue::MIN_SHARED_LEN && !self.account.are_send_queues_full();
+        self.write_with(id, data.len(), |queue, pinned, quota, spares| {
+            let written =
+                if is_shared { queue.write_chunk(data, quota, spares) } else { queue.copy_chunk(data, quota, spares) };
+            pinned.handle_write(if is_shared { written } else { 0 }, data.is_empty());
+            written
+        })
     }
 
     /// Returns why the stream can no longer be written to, or [`Blocked`](WriteError::Blocked) while it can.
@@ -155,29 +161,46 @@ impl Session {
         }
     }
 
-    /// Queues data with `write`, unless it is empty. Without room, returns `Blocked` and arms the event.
+    /// Queues up to `len` bytes with `write`. Without room, returns `Blocked` and arms the event.
     fn write_with(
         &mut self,
         id: StreamId,
-        is_empty: bool,
-        write: impl FnOnce(&mut SendQueue, usize, &mut SpareBlocks) -> usize,
+        len: usize,
+        write: impl FnOnce(&mut SendQueue, &mut Pinned, usize, &mut SpareBlocks) -> usize,
     ) -> Result<usize, WriteError> {
-        let quota = self.config.send_quota;
         let stream = held(&mut self.streams, id).ok_or(WriteError::Unknown)?;
         check_writable(stream)?;
         if self.own_go_away == OwnGoAway::Sent {
             return Err(WriteError::Finished);
         }
-        if is_empty {
+        if len == 0 {
             return Ok(0);
         }
-        if stream.send.len() >= quota {
+
+        let queued = stream.send.len();
+        let mut quota = self.account.send_quota(self.config.send_quota, queued, len);
+        // `Writable` has promised room, and the quota may have fallen since.
+        if core::mem::take(&mut stream.was_woken) && queued < self.config.send_quota {
+            quota = quota.max(queued.saturating_add(1));
+        }
+        if queued >= quota {
             stream.write_armed = true;
             stream.writable = false;
+            // Corked data would never make room.
+            if quota < self.config.send_quota {
+                self.uncork(id);
+            }
             return Err(WriteError::Blocked);
         }
 
-        let written = write(&mut stream.send, quota, &mut self.spares);
+        let occupied = stream.send_memory();
+        let written = if self.account.needs_small_blocks() {
+            write(&mut stream.send, &mut stream.pinned, quota, &mut SpareBlocks::new(0).small_if(true))
+        } else {
+            write(&mut stream.send, &mut stream.pinned, quota, &mut self.spares)
+        };
+        self.account.recount_unsent(occupied, stream.send_memory());
+
         if core::mem::take(&mut stream.corked) {
             self.refresh(id);
         } else if stream.is_ready() {

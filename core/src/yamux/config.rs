@@ -27,7 +27,8 @@ pub struct Config {
     /// Default: 256.
     pub ack_backlog: usize,
     /// Maximum number of bytes written and not yet framed, per stream. Bounds what the session holds for a stream
-    /// whose remote grants no credit or does not read. Default: 256 KiB.
+    /// whose remote grants no credit or does not read. It is lower while the node's send queues are full; see
+    /// [`MemoryLimits::hard_cap`](super::MemoryLimits::hard_cap). Default: 256 KiB.
     pub send_quota: usize,
     /// Longest body of an outgoing data frame, in bytes. Peers close the connection at more than 1 MiB.
     /// Default: 16 KiB.
@@ -77,7 +78,7 @@ pub struct Config {
     /// that the session grants: `max_streams` x [`INITIAL_WINDOW`] must fit, and the windows of all streams together
     /// grow by no more than the rest. Default: 128 MiB.
     pub memory_budget: usize,
-    /// Receive memory that the sessions of a node share: it lends to growing windows and caps unread data. Sessions
+    /// Memory that the sessions of a node share: it lends to growing windows, and caps unread and unsent data. Sessions
     /// whose configs are clones of one config share its pool. Each default config has a new pool, with the default
     /// [`MemoryLimits`](super::MemoryLimits). Default: [`MemoryPool::default`].
     pub memory: MemoryPool,

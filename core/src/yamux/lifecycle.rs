@@ -95,7 +95,7 @@ impl Session {
             self.forget(id);
         }
         for stream in self.streams.values_mut() {
-            stream.send.clear(&mut self.spares);
+            stream.drop_unsent(&mut self.spares, &mut self.account);
         }
         self.spares.drop_all();
     }
@@ -294,7 +294,7 @@ impl Session {
         self.account.give_back(stream.recv_window.extra());
         self.account.recount(stream.recv.capacity(), 0);
         stream.recv.clear(&mut self.spares);
-        stream.send.clear(&mut self.spares);
+        stream.drop_unsent(&mut self.spares, &mut self.account);
         for ring in [&mut self.accept_queue, &mut self.events, &mut self.control] {
             ring.withdraw(&mut stream);
             ring.compact(&mut self.streams);
@@ -324,7 +324,7 @@ impl Session {
     /// Applies [`queue_writable`] to the stream `id`.
     pub(super) fn notify_writable(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
-            queue_writable(id, stream, &mut self.events, self.config.send_quota);
+            queue_writable(id, stream, &mut self.events, self.account.send_low_mark(self.config.send_quota));
         }
     }
 }
@@ -363,10 +363,11 @@ pub(super) fn queue_readable(id: StreamId, stream: &mut Stream, events: &mut Rin
 }
 
 /// Emits an event if the application waits to write and now can, or never will be able to.
-pub(super) fn queue_writable(id: StreamId, stream: &mut Stream, events: &mut Ring, quota: usize) {
-    let changed = stream.is_reset() || stream.send.len() <= quota / 2;
+pub(super) fn queue_writable(id: StreamId, stream: &mut Stream, events: &mut Ring, low_mark: usize) {
+    let changed = stream.is_reset() || stream.send.len() <= low_mark;
     if changed && !stream.released && core::mem::take(&mut stream.write_armed) {
         stream.writable = true;
+        stream.was_woken = true;
         events.insert(id, stream);
     }
 }

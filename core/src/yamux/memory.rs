@@ -1,12 +1,17 @@
-//! The receive memory that all sessions of a node share.
+//! The memory that all sessions of a node share.
 
 use core::{fmt, sync::atomic::Ordering::Relaxed};
 
 use crate::{
     buf::BLOCK_LEN,
+    connection::MIN_SEND_QUOTA,
     heap::Scale,
     sync::{Arc, AtomicUsize},
 };
+
+/// Bytes that a session can always queue for sending. The pool counts in steps of this size, so small messages do not
+/// touch it.
+pub(super) const SEND_RESERVE: usize = 64 * 1024;
 
 /// The limits of a [`MemoryPool`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,7 +28,11 @@ pub struct MemoryLimits {
     /// At the limit, a session that receives more resets its stream with the most unread bytes, with code 0x1002. Above
     /// 7/8 of the limit, so does any session that holds more than the limit divided by the number of sessions. Threads
     /// that receive concurrently can exceed the limit by the input of one call each. Unread data of a closed connection
-    /// counts until the application releases it, but is never dropped. Default: 512 MiB.
+    /// counts until the application releases it, but is never dropped.
+    ///
+    /// A further quarter of this limit bounds the data that is queued for sending. Beyond it, writers wait earlier than
+    /// at their [`send_quota`](super::Config::send_quota): each session can queue 64 KiB, and each stream at least 1 KiB.
+    /// Another quarter bounds the unacknowledged data of each QUIC socket. Neither drops any data. Default: 512 MiB.
     pub hard_cap: usize,
 }
 
@@ -33,10 +42,10 @@ impl Default for MemoryLimits {
     }
 }
 
-/// The receive memory that all sessions of a node share.
+/// The memory that all sessions of a node share.
 ///
-/// It accounts for the growth of windows and for unread data. A session returns its share stream by stream, and the
-/// rest when it is dropped.
+/// It accounts for the growth of windows, for unread data and for unsent data. A session returns its share stream by
+/// stream, and the rest when it is dropped.
 ///
 /// This is a handle: clones refer to the same pool, including those in a cloned [`Config`](super::Config). The sessions
 /// can run on different threads.
@@ -49,6 +58,8 @@ struct Pool {
     scale: Option<Scale>,
     lent: AtomicUsize,
     used: AtomicUsize,
+    /// The size of all send queues, in whole steps of [`SEND_RESERVE`] for each session.
+    unsent_steps: AtomicUsize,
     sessions: AtomicUsize,
     responses: ResponseTotals,
 }
@@ -75,7 +86,15 @@ impl MemoryPool {
     fn with_scale(limits: MemoryLimits, scale: Option<Scale>) -> Self {
         let zero = AtomicUsize::default;
         let responses = ResponseTotals::default();
-        Self(Arc::new(Pool { limits, scale, lent: zero(), used: zero(), sessions: zero(), responses }))
+        Self(Arc::new(Pool {
+            limits,
+            scale,
+            lent: zero(),
+            used: zero(),
+            unsent_steps: zero(),
+            sessions: zero(),
+            responses,
+        }))
     }
 
     pub(crate) fn responses(&self) -> &ResponseTotals {
@@ -151,12 +170,14 @@ pub(crate) struct Account {
     pool: MemoryPool,
     lent: usize,
     used: usize,
+    /// Bytes that the send queues occupy.
+    unsent: usize,
 }
 
 impl Account {
     pub(crate) fn new(pool: MemoryPool) -> Self {
         pool.0.sessions.fetch_add(1, Relaxed);
-        Self { pool, lent: 0, used: 0 }
+        Self { pool, lent: 0, used: 0, unsent: 0 }
     }
 
     /// Borrows all of `bytes` or nothing. Fails if the session would exceed `limit`, or if memory is short.
@@ -190,6 +211,50 @@ impl Account {
         }
     }
 
+    /// Records that a send queue occupied `before` bytes and now occupies `after`.
+    #[inline]
+    pub(crate) fn recount_unsent(&mut self, before: usize, after: usize) {
+        let old_steps = self.unsent / SEND_RESERVE;
+        self.unsent = self.unsent.saturating_add(after).saturating_sub(before);
+        let new_steps = self.unsent / SEND_RESERVE;
+
+        if new_steps > old_steps {
+            self.pool.0.unsent_steps.fetch_add(new_steps.saturating_sub(old_steps), Relaxed);
+        } else if new_steps < old_steps {
+            self.pool.0.unsent_steps.fetch_sub(old_steps.saturating_sub(new_steps), Relaxed);
+        }
+    }
+
+    /// Whether the send queues of all sessions fill their quarter of the hard cap.
+    #[inline]
+    pub(crate) fn are_send_queues_full(&self) -> bool {
+        self.pool.0.unsent_steps.load(Relaxed).saturating_mul(SEND_RESERVE) >= self.pool.limits().hard_cap / 4
+    }
+
+    /// Returns the quota of a stream that has `queued` bytes and is about to add `more`.
+    ///
+    /// An empty queue always has room. So a blocked writer waits only for its own stream, never for another session.
+    #[inline]
+    pub(crate) fn send_quota(&self, configured: usize, queued: usize, more: usize) -> usize {
+        let room = SEND_RESERVE.saturating_sub(self.unsent);
+        if more <= room || !self.are_send_queues_full() {
+            return configured;
+        }
+        queued.saturating_add(room).max(MIN_SEND_QUOTA).min(configured)
+    }
+
+    /// Returns the length to which a send queue must fall before its writer is woken.
+    #[inline]
+    pub(crate) fn send_low_mark(&self, configured: usize) -> usize {
+        self.send_quota(configured, 0, 1) / 2
+    }
+
+    /// Whether new send blocks must be small. Otherwise each stream could hold a full block beyond the reserve.
+    #[inline]
+    pub(crate) fn needs_small_blocks(&self) -> bool {
+        self.unsent >= SEND_RESERVE && self.are_send_queues_full()
+    }
+
     /// Whether blocks for `more` bytes fit under the hard cap.
     pub(crate) fn has_room(&self, more: usize) -> bool {
         self.pool.used().saturating_add(more).saturating_add(BLOCK_LEN) <= self.pool.limits().hard_cap
@@ -211,6 +276,11 @@ impl Account {
     }
 
     #[cfg(test)]
+    pub(super) fn unsent(&self) -> usize {
+        self.unsent
+    }
+
+    #[cfg(test)]
     pub(super) fn lent(&self) -> usize {
         self.lent
     }
@@ -220,6 +290,7 @@ impl Drop for Account {
     fn drop(&mut self) {
         self.give_back(self.lent);
         self.recount(self.used, 0);
+        self.recount_unsent(self.unsent, 0);
         self.pool.0.sessions.fetch_sub(1, Relaxed);
     }
 }

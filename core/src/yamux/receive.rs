@@ -366,7 +366,7 @@ impl Session {
         }
 
         stream.send_half = send_half;
-        stream.send.clear(&mut self.spares);
+        stream.drop_unsent(&mut self.spares, &mut self.account);
         stream.opening = Opening::Established;
         stream.update_due = false;
 

@@ -4,13 +4,13 @@ use alloc::boxed::Box;
 use core::{fmt, num::NonZeroU32};
 
 use super::{
-    Priority, Purpose,
+    Account, Priority, Purpose,
     flow::{ReceiveWindow, SendWindow},
     keep_alive::PingId,
 };
 use crate::{
     ProtocolId,
-    buf::{ChunkQueue, SendQueue, SpareBlocks},
+    buf::{ChunkQueue, Pinned, SendQueue, SpareBlocks},
 };
 
 /// Identifies a stream within its session.
@@ -107,6 +107,7 @@ pub(super) struct Stream {
     pub(super) send_half: SendHalf,
     pub(super) recv_half: RecvHalf,
     pub(super) send: SendQueue,
+    pub(super) pinned: Pinned,
     pub(super) recv: ChunkQueue,
     pub(super) send_window: SendWindow,
     pub(super) recv_window: ReceiveWindow,
@@ -126,6 +127,8 @@ pub(super) struct Stream {
     /// The next change of the condition emits an event.
     pub(super) read_armed: bool,
     pub(super) write_armed: bool,
+    /// Whether the writer was woken and has not written since.
+    pub(super) was_woken: bool,
     /// Events that wait to be polled.
     pub(super) readable: bool,
     pub(super) writable: bool,
@@ -179,6 +182,7 @@ impl Stream {
             send_half: SendHalf::Open,
             recv_half: RecvHalf::Open,
             send: SendQueue::default(),
+            pinned: Pinned::default(),
             recv: ChunkQueue::default(),
             send_window,
             recv_window,
@@ -190,6 +194,7 @@ impl Stream {
             corked: false,
             read_armed: true,
             write_armed: false,
+            was_woken: false,
             readable: false,
             writable: false,
             rings: RingFlags::default(),
@@ -267,6 +272,18 @@ impl Stream {
     pub(super) fn drop_received(&mut self, spares: &mut SpareBlocks) {
         self.recv.clear(spares);
         self.credit_consumed();
+    }
+
+    /// Bytes of memory that the queued output keeps alive.
+    pub(super) fn send_memory(&self) -> usize {
+        self.send.capacity().saturating_add(self.pinned.bytes())
+    }
+
+    /// Drops output that is not framed yet.
+    pub(super) fn drop_unsent(&mut self, spares: &mut SpareBlocks, account: &mut Account) {
+        account.recount_unsent(self.send_memory(), 0);
+        self.pinned.release();
+        self.send.clear(spares);
     }
 
     /// Turns bytes that left the receive queue into credit to return.

@@ -192,14 +192,19 @@ impl Session {
                 let turn = if self.ready.is_empty() { usize::MAX } else { stream.turn_room() };
                 let allowed = if room == 0 { stream.turn_room() } else { turn.min(room) };
                 let max = stream.send.len().min(allowed).min(self.config.max_frame_body);
+                let occupied = stream.send_memory();
                 let body = frames.fill_body(id, stream, max, |queue, out| _ = queue.read(out, &mut self.spares));
+                if stream.send.is_empty() {
+                    stream.pinned.release();
+                }
+                self.account.recount_unsent(occupied, stream.send_memory());
                 if body > 0 {
                     stream.confirming_ping = self.pinger.upcoming();
                     self.stats.bytes_sent = self.stats.bytes_sent.saturating_add(body.into());
                     self.flood.progress();
                     // The FIN does not wait for another turn. If it does not fit, it stays due.
                     frames.fill_fin(id, stream);
-                    queue_writable(id, stream, &mut self.events, self.config.send_quota);
+                    queue_writable(id, stream, &mut self.events, self.account.send_low_mark(self.config.send_quota));
                     // Back into the ring if there is more data. The ACK may have left with this frame.
                     place(id, stream, &mut self.control, &mut self.ready, &mut self.account);
                 }

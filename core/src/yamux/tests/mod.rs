@@ -6,6 +6,7 @@ mod limits;
 mod lingering;
 mod model;
 mod priorities;
+mod send_queues;
 mod shedding;
 mod splits;
 mod state_machine;

@@ -191,6 +191,8 @@ impl World {
         assert_eq!(pool.used(), self.sides.iter().map(occupied).sum::<usize>());
         assert!(pool.used() <= pool.limits().hard_cap);
         for session in &self.sides {
+            let unsent: usize = session.streams.values().map(|stream| stream.send_memory()).sum();
+            assert_eq!(session.account.unsent(), unsent);
             assert!(session.receive_memory_used() <= session.config.memory_budget);
             let sending = session.config.max_streams * (session.config.send_quota + 2 * 16_384);
             assert!(session.memory_used() <= session.config.memory_budget + sending + 16 * 16_384);
