@@ -12,7 +12,7 @@ sweeps() {
     local tests=(workspace_tests --test it --test zoo --)
     SEPTA_SWARM=full "${tests[@]}" suite:: lines:: campaign::one_thread the_bug_is_found
     SEPTA_SWARM=full workspace_tests --lib suite::delivery::tests::one_channel_fills
-    SEPTA_SWARM=full workspace_tests --test ageing
+    SEPTA_SWARM=full workspace_tests --test ageing --test crowd
     SEPTA_MEMBERS=100 "${tests[@]}" scenarios::large::a_rolling_update
 
     local -x PROPTEST_RNG_SEED

@@ -1,0 +1,54 @@
+//! Every connection of the server has a running call, so no rule can make room for a newcomer.
+
+use std::time::Duration;
+
+use septa_core::node::Intent;
+use septa_sim::Failed;
+
+use crate::{
+    server::{Options, Order},
+    stage::{CALL_TIMEOUT, Stage, unmet},
+};
+
+/// Keeps the clients within the server's rate of handshakes.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
+    let run = stage.run;
+    let shares_stream = stage.draw(2) == 0;
+    let server = stage.start_server(Options { shares_stream, ..Options::default() });
+
+    let places = stage.scale.node().max_inbound;
+    let mut pollers = Vec::new();
+    for _ in 0..places {
+        let client = stage.client(&server, Intent::Dormant)?;
+        let poller = client.clone();
+        let referee = run.simulation.referee();
+        client.spawn(async move {
+            let result =
+                poller.requests.request(poller.server, Order::LONG_POLL.encode(0), Order::LONG_POLL.work).await;
+            referee.blame("a running call keeps its connection", format!("{result:?}"));
+        });
+        pollers.push(client);
+        run.simulation.run_for(INTERVAL)?;
+    }
+    run.eventually("each connection works", CALL_TIMEOUT, || match server.state().handlers {
+        handlers if handlers == places => Ok(()),
+        handlers => Err(format!("{handlers} of {places} do")),
+    })?;
+
+    let newcomer = stage.client(&server, Intent::Dormant)?;
+    let call = || newcomer.requests.request(newcomer.server, Order::QUICK.encode(0), CALL_TIMEOUT);
+    let start = run.simulation.now();
+    let result = run.simulation.block_on(call())?;
+    let waited = run.simulation.now().saturating_duration_since(start);
+
+    let is_true = result.as_ref().is_err_and(|error| error.is_unhandled() && error.code() == "limit_reached");
+    if !is_true || waited < CALL_TIMEOUT || server.state().requests != places {
+        return Err(unmet("a newcomer waits, and is told of the limit", format!("after {waited:?}: {result:?}")));
+    }
+
+    pollers.swap_remove(0).leave();
+    let result = run.simulation.block_on(call())?;
+    result.map(drop).map_err(|error| unmet("a newcomer gets a place that has become free", error))
+}

@@ -1,0 +1,75 @@
+//! The server restarts in order while its clients call. They all come back at once.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use septa_core::node::Intent;
+use septa_sim::{Failed, Referee};
+
+use crate::{
+    server::{Options, Order, SHUTDOWN_TIMEOUT},
+    stage::{Client, Stage},
+};
+
+/// The time in which the clients arrive for the first time.
+const ARRIVAL: Duration = Duration::from_secs(10);
+const DOWNTIME: Duration = Duration::from_secs(2);
+const ORDER: Order = Order { work: Duration::from_millis(20), response_len: 1 };
+const PAUSE: Duration = Duration::from_secs(1);
+/// The clients behind one address come back at only two a second.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
+    let run = stage.run;
+    let options = Options { shares_stream: stage.draw(2) == 0, ..Options::default() };
+    let server = stage.start_server(options);
+
+    let mut counters = Vec::new();
+    for _ in 0..stage.scale.callers {
+        let intent = if stage.draw(2) == 0 { Intent::Persistent } else { Intent::Dormant };
+        let client = match stage.draw(stage.scale.callers) < stage.scale.neighbours {
+            true => stage.neighbour(&server, intent)?,
+            false => stage.client(&server, intent)?,
+        };
+        let answered = Arc::new(AtomicUsize::new(0));
+        client.spawn(call_steadily(client.clone(), answered.clone(), run.simulation.referee()));
+        counters.push(answered);
+        run.simulation.run_for(ARRIVAL / stage.scale.callers as u32)?;
+    }
+    run.eventually("each client is served", TIMEOUT, || check_served(&counters))?;
+
+    server.state().must_stop = true;
+    run.eventually("the server stops", 2 * SHUTDOWN_TIMEOUT, || match server.state().has_stopped {
+        true => Ok(()),
+        false => Err("it still runs".to_owned()),
+    })?;
+    run.simulation.run_for(DOWNTIME)?;
+
+    for answered in &counters {
+        answered.store(0, Relaxed);
+    }
+    stage.start_server(options);
+    run.eventually("each client is served again", TIMEOUT, || check_served(&counters))
+}
+
+async fn call_steadily(client: Client, answered: Arc<AtomicUsize>, referee: Referee) {
+    loop {
+        match client.requests.request(client.server, ORDER.encode(0), TIMEOUT).await {
+            Ok(_) => _ = answered.fetch_add(1, Relaxed),
+            Err(error) => referee.blame("no call fails in a restart", error.to_string()),
+        }
+        client.sleep(PAUSE).await;
+    }
+}
+
+fn check_served(counters: &[Arc<AtomicUsize>]) -> Result<(), String> {
+    match counters.iter().filter(|answered| answered.load(Relaxed) == 0).count() {
+        0 => Ok(()),
+        waiting => Err(format!("{waiting} clients wait")),
+    }
+}
