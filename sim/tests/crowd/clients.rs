@@ -15,6 +15,8 @@ use crate::{
 
 /// The time in which the clients arrive.
 const ARRIVAL: Duration = Duration::from_secs(4);
+/// Enough to take all handlers. The short form cannot lower that limit, because a lowered one has no reserves.
+const POLLERS: usize = 5;
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,7 +59,7 @@ fn draw_habits(stage: &mut Stage<'_>) -> Vec<Habit> {
     let scale = stage.scale;
     let mut habits = Vec::new();
     for (habit, least) in [
-        (Habit::LongPolls, scale.clients),
+        (Habit::LongPolls, POLLERS),
         (Habit::SteadyCalls, scale.clients / 2),
         (Habit::SlowUploads, scale.clients),
         (Habit::UnreadResponses, scale.clients),
@@ -80,7 +82,8 @@ fn draw_habits(stage: &mut Stage<'_>) -> Vec<Habit> {
 impl Habit {
     fn tasks(self, scale: Scale) -> usize {
         match self {
-            Self::LongPolls | Self::UnreadResponses | Self::UnreadDownloads => scale.parallel,
+            Self::LongPolls => scale.requests().config.max_answering,
+            Self::UnreadResponses | Self::UnreadDownloads => scale.parallel,
             Self::SteadyCalls | Self::SlowUploads | Self::SlowDownloads => scale.parallel / 8,
             Self::Publishing | Self::Flooding => 1,
             Self::Idle => 0,

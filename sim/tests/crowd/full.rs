@@ -43,9 +43,10 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
     let result = run.simulation.block_on(call())?;
     let waited = run.simulation.now().saturating_duration_since(start);
 
-    let is_true = result.as_ref().is_err_and(|error| error.is_unhandled() && error.code() == "limit_reached");
+    // A full node drops a connection before its handshake, so it cannot name its limit.
+    let is_true = result.as_ref().is_err_and(|error| error.is_unhandled() && error.is_retriable());
     if !is_true || waited < CALL_TIMEOUT || server.state().requests != places {
-        return Err(unmet("a newcomer waits, and is told of the limit", format!("after {waited:?}: {result:?}")));
+        return Err(unmet("a newcomer waits, and can safely call again", format!("after {waited:?}: {result:?}")));
     }
 
     pollers.swap_remove(0).leave();

@@ -21,7 +21,7 @@ pub(crate) struct Scale {
     pub(crate) senders: usize,
     /// The number of clients behind one address.
     pub(crate) neighbours: usize,
-    /// The number of calls or streams that a client has at once.
+    /// The number of transfers that a client has at once.
     pub(crate) parallel: usize,
     pub(crate) message_len: usize,
     /// The time that the server's application takes for a message.
@@ -83,7 +83,7 @@ impl Scale {
         if self.has_default_limits {
             return RequestOptions::default();
         }
-        RequestOptions { max_answering_in_all: 40, max_received_bytes_in_all: 2 * MIB, ..RequestOptions::default() }
+        RequestOptions { max_received_bytes_in_all: 2 * MIB, ..RequestOptions::default() }
     }
 
     /// The most memory that peers can make the server hold, by the table in `docs/reference/limits.md`.
