@@ -60,17 +60,14 @@ fn fill(net: &mut Net, id: StreamId) -> usize {
 
 /// Sends for a second, which widens the congestion window, and then until everything has arrived.
 fn transfer(net: &mut Net, id: StreamId) {
-    let mut left = 0;
     for step in 0..200 {
         if step < 100 {
-            left += fill(net, id);
+            fill(net, id);
         }
         net.step();
-        while let Ok(Some(chunk)) = net.connection(1, 0).unwrap().stream(id).read_chunk(usize::MAX) {
-            left -= chunk.len();
-        }
+        while let Ok(Some(_)) = net.connection(1, 0).unwrap().stream(id).read_chunk(usize::MAX) {}
     }
-    assert_eq!(left, 0);
+    assert_eq!(net.connection(0, 1).unwrap().stream(id).flushed(), Ok(()));
 }
 
 #[test]

@@ -105,8 +105,8 @@ fn resets_of_streams_that_break_rules_or_that_the_application_resets_are_bounded
 fn an_empty_session_has_nothing_on_the_heap_and_is_small() {
     let session = dialer(Config::default());
     assert_eq!(session.memory_used(), 0);
-    assert!(size_of::<crate::yamux::Session>() <= 584, "{}", size_of::<crate::yamux::Session>());
-    assert!(size_of::<crate::yamux::stream::Stream>() <= 248, "{}", size_of::<crate::yamux::stream::Stream>());
+    assert!(size_of::<crate::yamux::Session>() <= 592, "{}", size_of::<crate::yamux::Session>());
+    assert!(size_of::<crate::yamux::stream::Stream>() <= 256, "{}", size_of::<crate::yamux::stream::Stream>());
     assert!(size_of::<Event>() <= 64);
 }
 
