@@ -75,7 +75,7 @@ fn draw_habits(stage: &mut Stage<'_>) -> Vec<Habit> {
     }
 
     let places = scale.node().max_inbound;
-    habits.resize(places + places / 10, Habit::Idle);
+    habits.resize(places + places / 4, Habit::Idle);
     habits
 }
 

@@ -49,7 +49,12 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
         return Err(unmet("a newcomer waits, and can safely call again", format!("after {waited:?}: {result:?}")));
     }
 
-    pollers.swap_remove(0).leave();
+    // The next call finds the server full too, and must wait again.
+    let leaving = pollers.swap_remove(0);
+    run.simulation.spawn("leaving", async move {
+        leaving.sleep(Duration::from_secs(1)).await;
+        leaving.leave();
+    });
     let result = run.simulation.block_on(call())?;
     result.map(drop).map_err(|error| unmet("a newcomer gets a place that has become free", error))
 }

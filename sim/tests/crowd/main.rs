@@ -32,8 +32,10 @@ use septa_sim::{Crypto, Failed, Menu, Run, SEED_VARIABLE, Scenario, plan_of, pla
 
 use self::{scale::Scale, stage::Stage};
 
-/// They draw each scheduler over TCP, and then each over QUIC.
-const SEEDS: [u64; 4] = [1, 2, 3, 10];
+/// They draw a `Host` over TCP, and the driver over QUIC.
+const SHORT_SEEDS: &[u64] = &[1, 10];
+/// They draw each scheduler over each transport.
+const FULL_SEEDS: &[u64] = &[1, 2, 3, 10];
 
 type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 type Part = fn(&mut Stage<'_>) -> Result<(), Failed>;
@@ -72,7 +74,11 @@ fn check(part: Part) {
 
     let is_full = env::var("SEPTA_SWARM").is_ok_and(|size| size == "full");
     let crowd = Crowd { scale: if is_full { Scale::FULL } else { Scale::SHORT }, part };
-    let seeds = env::var(SEED_VARIABLE).map_or(SEEDS.to_vec(), |seed| vec![seed.parse().unwrap()]);
+    let seeds = match env::var(SEED_VARIABLE) {
+        Ok(seed) => vec![seed.parse().unwrap()],
+        Err(_) if is_full => FULL_SEEDS.to_vec(),
+        Err(_) => SHORT_SEEDS.to_vec(),
+    };
     for seed in seeds {
         if let Err(failed) = play(&crowd, &plan_of(&crowd, seed, None)).result {
             panic!("{SEED_VARIABLE}={seed}: {failed}");
