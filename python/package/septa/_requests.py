@@ -6,7 +6,7 @@ from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 
-from ._handlers import report
+from ._handlers import is_unstarted, report
 from ._mailboxes import Mailboxes, Message, as_bytes
 from ._native import Host
 from .errors import ClosedError, ConnectionLostError, DialError, Error, RequestRefusedError, RequestTimeoutError
@@ -26,6 +26,7 @@ class Requests:
         self._context = copy_context()
         # By request. The host limits those that are not answered.
         self._tasks: dict[int, asyncio.Task[None]] = {}
+        self._senders: dict[int, str] = {}
         # The request whose handler has closed the node.
         self._refused_early: int | None = None
 
@@ -68,15 +69,23 @@ class Requests:
         timed_out.is_unhandled = is_unhandled
         raise timed_out
 
-    def serve(self, handler: RequestHandler) -> None:
+    def serve(self, handler: RequestHandler, *, max_handlers: int | None = None) -> None:
         """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
 
         To refuse, raise `RequestRefusedError("the reason")`. Any other exception refuses without its text, and goes to
-        the loop's exception handler. The task is cancelled if the peer stops waiting. At most 1024 run at once, and
-        further requests wait, as they do before this call.
+        the loop's exception handler. The task is cancelled if the peer stops waiting.
+
+        `max_handlers` states how many run at once. Further requests wait, as they do before this call, and peers take
+        turns. Under overload, those that could not be answered in time are refused early. By default, 1024 run at
+        once, and a few more for each further peer.
         """
         if not callable(handler):
             raise TypeError(f"the handler of {self._name!r} must be an async function that takes a request")
+        if max_handlers is not None:
+            if max_handlers < 1:
+                raise ValueError("max_handlers must be at least 1")
+            self._host.set_max_handlers(self._handle, max_handlers)
+
         self._handler, self._context = handler, copy_context()
         # A node that is not running has no requests.
         with suppress(RuntimeError, ClosedError):
@@ -103,6 +112,12 @@ class Requests:
             # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
             task = self._tasks[request] = asyncio.Task(work, name=f"septa {self._name}", context=self._context.copy())
             task.add_done_callback(partial(self._end, request))
+            self._senders[request] = sender
+
+    def _cancel_unstarted(self, peer: str) -> None:
+        for request, task in self._tasks.items():
+            if self._senders[request] == peer and is_unstarted(task):
+                task.cancel()
 
     async def _answer(self, handler: RequestHandler, request: int, message: Message) -> None:
         try:
@@ -127,6 +142,7 @@ class Requests:
 
     def _end(self, request: int, _: object) -> None:
         del self._tasks[request]
+        del self._senders[request]
         # This refuses the request unless it was answered. The task may have been cancelled before it began.
         with suppress(ValueError):
             self._host.close(request)
