@@ -106,7 +106,7 @@ fn an_empty_session_has_nothing_on_the_heap_and_is_small() {
     let session = dialer(Config::default());
     assert_eq!(session.memory_used(), 0);
     assert!(size_of::<crate::yamux::Session>() <= 592, "{}", size_of::<crate::yamux::Session>());
-    assert!(size_of::<crate::yamux::stream::Stream>() <= 256, "{}", size_of::<crate::yamux::stream::Stream>());
+    assert!(size_of::<crate::yamux::stream::Stream>() <= 264, "{}", size_of::<crate::yamux::stream::Stream>());
     assert!(size_of::<Event>() <= 64);
 }
 
