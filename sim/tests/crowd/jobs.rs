@@ -16,16 +16,19 @@ use crate::{
 };
 
 /// A job can take twice its time alone, and this much more.
-const SLACK: Duration = Duration::from_secs(4);
+const SLACK: Duration = Duration::from_secs(3);
+/// A full server needs 2 s to find idle connections, and a refused caller pauses for up to 4 s.
+const CONNECT_SLACK: Duration = Duration::from_secs(6);
 const JOB_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const POLITE_CLIENTS: usize = 2;
 
-/// The first call also connects.
-const JOBS: [Job; 7] = [Job::Call, Job::Upload, Job::Fetch, Job::Send, Job::Download, Job::Publish, Job::Call];
+const JOBS: [Job; 7] = [Job::FirstCall, Job::Upload, Job::Fetch, Job::Send, Job::Download, Job::Publish, Job::Call];
 
 #[derive(Clone, Copy, Debug)]
 enum Job {
+    /// It also connects.
+    FirstCall,
     Call,
     Upload,
     Fetch,
@@ -69,7 +72,7 @@ impl Times {
 
     pub(crate) fn check_against(&self, alone: &Self, expectation: &str) -> Result<(), Failed> {
         for ((job, time), alone) in JOBS.into_iter().zip(self.0).zip(alone.0) {
-            if time > 2 * alone + SLACK {
+            if time > 2 * alone + job.slack() {
                 return Err(unmet(expectation, format!("{job:?} took {time:?}, and {alone:?} alone")));
             }
         }
@@ -93,9 +96,13 @@ async fn do_jobs(client: &Client, server: &Server, number: usize) -> Result<Vec<
 }
 
 impl Job {
+    fn slack(self) -> Duration {
+        if matches!(self, Self::FirstCall) { CONNECT_SLACK } else { SLACK }
+    }
+
     async fn perform(self, client: &Client, server: &Server, mark: u64) -> Fallible {
         match self {
-            Self::Call => call(client, Order::QUICK, 0).await?,
+            Self::FirstCall | Self::Call => call(client, Order::QUICK, 0).await?,
             Self::Upload => call(client, Order::QUICK, 200 * KIB).await?,
             Self::Fetch => call(client, Order { work: Duration::ZERO, response_len: 400 * KIB }, 0).await?,
             Self::Send => {
