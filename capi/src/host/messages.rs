@@ -46,6 +46,7 @@ impl Host {
     /// Moves the next result of receiving into the mailbox, and returns the length of its message.
     fn fetch(&mut self, handle: u64) -> Result<usize> {
         let running = self.running()?;
+        running.drop_next_if_banned(handle);
         let mailbox = running.mailboxes.get(handle)?;
         let next = match (mailbox.next.take(), mailbox.kind.clone()) {
             (Some(next), _) => Some(next),
@@ -69,6 +70,23 @@ impl Host {
 }
 
 impl Running {
+    /// Drops the message or request for which the program had no room, if its sender has been banned since.
+    fn drop_next_if_banned(&mut self, handle: u64) {
+        let Some(mailbox) = self.mailboxes.find_handle(handle) else { return };
+        let Some(Ok(message)) = &mailbox.next else { return };
+        if !self.core.node().is_banned(&message.peer) {
+            return;
+        }
+
+        match mailbox.kind {
+            // It fails only if the peer no longer waits.
+            Kind::Requests(requests) => _ = self.core[requests].refuse(InboundId(message.request), "banned"),
+            Kind::Channel(_) | Kind::Topic(_) => {}
+            _ => return,
+        }
+        mailbox.next = None;
+    }
+
     /// Leaves a topic, ends a flush, cancels a query or a request of this node, or refuses the request of a peer.
     pub(super) fn close_mailbox(&mut self, handle: u64) -> Result<()> {
         match self.kind(handle).ok_or_else(|| unknown("stream, topic or request"))? {
@@ -87,5 +105,26 @@ impl Running {
         }
         self.mailboxes.remove(handle);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use septa_core::testing::identity;
+
+    use super::*;
+    use crate::host::mailboxes::message;
+
+    #[test]
+    fn a_ban_drops_the_message_for_which_the_program_had_no_room() {
+        let mut host = Host::new(None, Some([1; 32])).unwrap();
+        host.start(0).unwrap();
+        let topic = host.subscribe(0, "news").unwrap();
+        let author = identity(2).peer_id();
+        host.running().unwrap().mailboxes.get(topic).unwrap().next = Some(Ok(message(author, "long".into())));
+        assert_eq!(host.fetch(topic), Ok(4));
+
+        host.ban(0, &author.to_string(), None).unwrap();
+        assert_eq!(host.fetch(topic), Err(ErrorKind::Blocked.into()));
     }
 }
