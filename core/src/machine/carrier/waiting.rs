@@ -5,7 +5,6 @@
 //! | the peer | a call |
 //! |---|---|
 //! | is kept | waits |
-//! | is busy | waits |
 //! | was waited for in vain, and has not connected since | fails with its own dial |
 //! | is any other | waits, but not for ever |
 
@@ -141,9 +140,9 @@ impl Waiting {
         let waits = match waiter.wait_for_ready {
             Some(true) => return Decision::Wait,
             Some(false) => false,
-            // A busy peer shows that it runs, and that its address is right.
-            None if setback == Setback::Busy => true,
-            None if defaults.needs_known_peer => is_reachable && self.is_expected(call),
+            // A busy peer shows that its address is right. One that closes without naming a limit is still waited for only
+            // once, because a proxy before a stopped server does the same.
+            None if defaults.needs_known_peer && setback != Setback::Busy => is_reachable && self.is_expected(call),
             // Without a dial, the peer can only come by itself. Failing at once would make a loop of retries spin.
             None => !is_reachable || self.standing.is_kept || call <= self.last_early_call,
         };
