@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use septa_core::node::Intent;
+use bytes::Bytes;
+use septa_core::{node::Intent, requests::RequestError};
 use septa_sim::Failed;
 
 use crate::{
-    server::{Options, Order},
+    server::{Options, Order, Server},
     stage::{CALL_TIMEOUT, Stage, unmet},
 };
 
@@ -37,10 +38,8 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
         handlers => Err(format!("{handlers} of {places} do")),
     })?;
 
-    let newcomer = stage.client(&server, Intent::Dormant)?;
-    let call = || newcomer.requests.request(newcomer.server, Order::QUICK.encode(0), CALL_TIMEOUT);
     let start = run.simulation.now();
-    let result = run.simulation.block_on(call())?;
+    let result = call_as_newcomer(stage, &server)?;
     let waited = run.simulation.now().saturating_duration_since(start);
 
     // A full node drops a connection before its handshake, so it cannot name its limit.
@@ -49,12 +48,18 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
         return Err(unmet("a newcomer waits, and can safely call again", format!("after {waited:?}: {result:?}")));
     }
 
-    // The next call finds the server full too, and must wait again.
+    // The next newcomer finds the server full too, at first.
     let leaving = pollers.swap_remove(0);
     run.simulation.spawn("leaving", async move {
         leaving.sleep(Duration::from_secs(1)).await;
         leaving.leave();
     });
-    let result = run.simulation.block_on(call())?;
+    let result = call_as_newcomer(stage, &server)?;
     result.map(drop).map_err(|error| unmet("a newcomer gets a place that has become free", error))
+}
+
+fn call_as_newcomer(stage: &Stage<'_>, server: &Server) -> Result<Result<Bytes, RequestError>, Failed> {
+    let client = stage.client(server, Intent::Dormant)?;
+    let call = client.requests.request(client.server, Order::QUICK.encode(0), CALL_TIMEOUT);
+    Ok(stage.run.simulation.block_on(call)?)
 }
