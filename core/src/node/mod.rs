@@ -86,7 +86,7 @@ pub use store::{
 };
 
 use crate::{Instant, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
-use admission::{evicted::Evicted, gate::Gate, idle_search::IdleSearch, listeners::WebSockets, trimming::Census};
+use admission::{census::Census, evicted::Evicted, gate::Gate, idle_search::IdleSearch, listeners::WebSockets};
 use connections::table::Connections;
 use dial::{capabilities::Capabilities, dialer::Dialer};
 use paths::{local_ips::Interfaces, relaying::Relaying};

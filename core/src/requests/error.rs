@@ -137,7 +137,8 @@ pub enum RequestError {
         /// The cause, such as a missing field.
         error: FormatError,
     },
-    /// A typed request, or one that was told not to wait, has dialed the peer in vain. Nothing was sent.
+    /// A typed request, or one that was told not to wait, has dialed the peer in vain. So has any request whose dials the
+    /// peer has closed as a full node does. Nothing was sent.
     #[error("{cause}")]
     Unreachable {
         /// The peer.

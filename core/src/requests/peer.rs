@@ -159,7 +159,7 @@ impl Peer {
             return RequestError::LimitReached { peer, limit };
         }
         if !is_connected {
-            return match self.route.redial.failure().filter(|_| call.is_dial_explicit) {
+            return match self.route.redial.failure().filter(|_| call.is_dial_explicit || self.route.redial.is_busy()) {
                 Some(cause) => RequestError::Unreachable { peer, cause: format!("cannot connect to {peer}: {cause}") },
                 None => RequestError::NotConnected { peer },
             };

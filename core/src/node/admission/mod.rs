@@ -1,6 +1,7 @@
 //! Decides which connections a node takes, and which it closes to make room.
 
 mod admitting;
+pub(super) mod census;
 pub(super) mod evicted;
 mod eviction;
 pub(super) mod gate;
@@ -11,5 +12,5 @@ pub(super) mod prefix_count;
 pub(super) mod rate_limit;
 pub(super) mod scope;
 pub(super) mod token_bucket;
-pub(super) mod trimming;
+mod trimming;
 mod websocket;

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 use core::{cmp::Reverse, time::Duration};
 
-use super::idle_search::IdleSearch;
+use super::{census::Census, idle_search::IdleSearch};
 use crate::{
     ConnectionId, Instant, PeerId, Role,
     collections::{OrdSet, sort_by_key},
@@ -25,13 +25,6 @@ const CENSUS_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) type TrimRank = (bool, Reverse<Instant>);
 /// Whether no other connection has replaced it, whether its peer behaves well, whether it is in use, and its rank.
 type Candidate = ((bool, bool, bool, TrimRank), ConnectionId);
-
-/// The connections that were asked for their work, and have not reported yet.
-#[derive(Debug)]
-pub(crate) struct Census {
-    awaited: OrdSet<ConnectionId>,
-    deadline: Instant,
-}
 
 impl Node {
     /// Drains the most dispensable connections once more than [`Config::high_watermark`] are open, until the low
@@ -76,12 +69,12 @@ impl Node {
             for id in awaited.iter() {
                 self.ask(*id, Query::Census, Duration::ZERO);
             }
-            self.census = Some(Box::new(Census { awaited, deadline: self.now.saturating_add(CENSUS_TIMEOUT) }));
+            self.census = Some(Box::new(Census::new(awaited, self.now.saturating_add(CENSUS_TIMEOUT))));
         }
 
         let now = self.now;
-        let is_over = self.census.take_if(|census| census.awaited.is_empty() || census.deadline <= now).is_some();
-        self.trim_at = self.census.as_ref().map(|census| census.deadline);
+        let is_over = self.census.take_if(|census| census.is_over(now)).is_some();
+        self.trim_at = self.census.as_ref().map(|census| census.deadline());
         is_over
     }
 
@@ -89,8 +82,7 @@ impl Node {
     pub(in crate::node) fn trim_after_report(&mut self, id: ConnectionId) {
         self.trim_if_idle(id);
         if let Some(census) = &mut self.census
-            && census.awaited.remove(&id)
-            && census.awaited.is_empty()
+            && census.handle_report(id)
         {
             self.trim_at = None;
             self.trim();

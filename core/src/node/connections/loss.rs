@@ -9,6 +9,8 @@ pub(crate) enum Loss {
     /// connections.
     Graceful,
     Failure,
+    /// A failure for which the peer has named its limit of connections.
+    Limit,
 }
 
 impl Loss {
@@ -16,6 +18,7 @@ impl Loss {
         match reason {
             CloseReason::Local | CloseReason::Eof => Self::Graceful,
             CloseReason::Remote { code } if !is_complaint(*code) => Self::Graceful,
+            CloseReason::Remote { code: codes::RESOURCE_LIMIT } => Self::Limit,
             _ => Self::Failure,
         }
     }

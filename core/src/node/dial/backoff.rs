@@ -9,6 +9,9 @@ use crate::node::InvalidValues;
 /// Delays double from `initial` up to `max`, once for each delay that has run out. Jitter keeps peers that lost the
 /// same listener from all reconnecting at once. Durations are rounded down to whole nanoseconds and limited to 584
 /// years.
+///
+/// After a full peer has closed an idle connection to make room, the delay is at least 16 times `initial`. A call or a
+/// message for that peer still dials at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Backoff {
     /// Delay after the first failure, before jitter. A lower value reconnects sooner but dials more often. Default: 1

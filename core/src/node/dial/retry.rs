@@ -21,6 +21,11 @@ use crate::{
     },
 };
 
+/// A connection that a full peer closes after this time was evicted. A refusal comes sooner.
+const MIN_EVICTED_UPTIME: Duration = Duration::from_secs(2);
+/// The number of times that an eviction doubles the first backoff. An early redial would take the place of a newcomer.
+const EVICTED_DOUBLINGS: u32 = 4;
+
 impl Peer {
     /// Whether another dial follows a failure.
     pub(crate) fn retries(&self, config: &Config) -> bool {
@@ -89,6 +94,7 @@ impl Node {
 
         if is_last {
             peer.is_lost = true;
+            peer.is_evicted = loss == Loss::Limit && (peer.is_evicted || uptime >= MIN_EVICTED_UPTIME);
             if peer.dial_state == DialState::Idle {
                 peer.failures = peer.failures.saturating_add(u32::from(!is_excused));
             }
@@ -105,6 +111,7 @@ impl Node {
         // The current failure has already been counted. Dials on demand and inbound connections can fail many times a
         // second, which does not show that the peer will stay away for long.
         let earlier = peer.failures.saturating_sub(1).min(peer.waits.into());
+        let earlier = if peer.is_evicted { earlier.max(EVICTED_DOUBLINGS) } else { earlier };
         let delay = backoff.delay(earlier, random);
         let until = self.now.saturating_add(delay);
         peer.until = Some(until);

@@ -30,6 +30,8 @@ pub(crate) struct Peer {
     /// Whether the loss of the last usable connection was handled. Connections that finish draining later are not a
     /// second loss.
     pub(crate) is_lost: bool,
+    /// Whether the peer has closed an idle connection to make room, and has not admitted this node since.
+    pub(crate) is_evicted: bool,
     /// Whether the dial after the [cooldown](DialState::Cooldown) was cancelled.
     pub(crate) is_retry_cancelled: bool,
     /// Whether new streams take a circuit, as last reported to the application.
@@ -62,6 +64,7 @@ impl Peer {
             failures: 0,
             waits: 0,
             is_lost: false,
+            is_evicted: false,
             is_retry_cancelled: false,
             is_relayed: false,
             connections: Vec::new(),

@@ -210,7 +210,7 @@ fn a_peer_that_holds_up_its_own_messages_reads_on_as_soon_as_there_is_room() {
         send(&mut third, &[14]).await;
         let mut last = open(alice).await;
         send(&mut last, &[12_000]).await;
-        for len in [10, 13, 11, 12, 10_000, 14, 12_000] {
+        for len in [10, 13, 11, 12_000, 12, 10_000, 14] {
             let taken = message(&victim).now_or_never().map(|(_, body)| body.len());
             assert_eq!(taken, Some(len));
             nodes.sleep(Duration::from_millis(50)).await;

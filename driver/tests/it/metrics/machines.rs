@@ -40,6 +40,13 @@ pub(super) fn requesting() -> Vec<Snapshot> {
         stage.run(join(from.request(id, "", 9 * SECOND), answer)).0.unwrap();
         stage.run(from.request(id, "", SECOND)).unwrap_err();
     }
+
+    // No handler takes these, so the third is refused early.
+    let [_server, client] = [&stage.node, &peer].map(|node| node.requests("slow", RequestOptions::default()).unwrap());
+    for expected in ["timed_out", "timed_out", "overloaded"] {
+        assert_eq!(stage.run(client.request(stage.node.peer_id(), "", SECOND)).unwrap_err().code(), expected);
+    }
+
     stage.node.report(peer.peer_id(), Misbehaviour::InvalidMessage).unwrap();
     stage.finish()
 }

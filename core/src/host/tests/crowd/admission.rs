@@ -45,6 +45,20 @@ fn a_newcomer_gets_the_place_of_an_idle_client_that_wants_it_back() {
 }
 
 #[test]
+fn an_evicted_client_stays_away_until_it_has_a_call() {
+    let mut crowd = full(2, 1, false);
+    crowd.call(2, b"hi", TIMEOUT);
+    crowd.serve(TIMEOUT);
+    crowd.net.hosts[2].node_mut().disconnect(crowd.net.now, peer(0));
+    crowd.serve(5 * SECOND);
+    assert_eq!(crowd.net.hosts[0].node().connection_to(&peer(1)), None);
+
+    crowd.call(1, b"hi", TIMEOUT);
+    crowd.serve(SECOND);
+    assert_eq!([1, 2].map(|client| crowd.results(client)), [[Ok(())], [Ok(())]]);
+}
+
+#[test]
 fn a_client_that_calls_now_and_then_stays_while_others_have_long_been_idle() {
     let mut crowd = full(11, 10, false);
     for _ in 0..12 {
@@ -76,7 +90,8 @@ fn a_call_waits_at_a_server_full_of_work_and_its_error_names_the_limit() {
         crowd.net.wait(2 * SECOND);
         let [Err(error)] = &crowd.results(3)[..] else { panic!("the call has not failed") };
         assert!(error.is_unhandled() && error.is_retriable(), "{error}");
-        assert!(!protects_peer || format!("{error}").contains("the peer's limit of connections"), "{error}");
+        let limit = if protects_peer { "the peer's limit of connections" } else { "its limit or rate of connections" };
+        assert!(format!("{error}").contains(limit), "{error}");
         assert_eq!([1, 2].map(|client| crowd.results(client).len()), [0, 0]);
     }
 }
