@@ -40,6 +40,8 @@ pub mod stream {
     pub(crate) const UNREAD: u32 = 0x5e05;
     /// Septa's own: a request was handled, and its response was dropped because the peer had not read it.
     pub(crate) const DISCARDED: u32 = 0x5e06;
+    /// Septa's own: a request was not handled, because it would probably have expired in the queue.
+    pub(crate) const SHED: u32 = 0x5e07;
     /// Septa's own: the stream is read no further. The low 16 bits count the bytes that have arrived.
     pub(crate) const RECEIPT: u32 = 0x5e5e_0000;
     /// Where that count wraps around. It is prime, since a power of two would hide the loss of whole chunks.
@@ -89,6 +91,7 @@ pub mod stream {
             GATED => "its policy forbids it",
             HANDLER_FAILED => "its handler has failed",
             DISCARDED => "it has handled the request, and dropped the response because too many were unread",
+            SHED => "it is overloaded, and has not handled the request",
             NOT_HANDLED => "it is shutting down, and has not handled the stream",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",
             _ => return None,

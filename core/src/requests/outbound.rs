@@ -24,7 +24,7 @@ use crate::{
     collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
-        codes::stream::{DISCARDED, NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+        codes::stream::{DISCARDED, NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT, SHED},
     },
     machine::{Io, Obstacle},
     node::DialFailure,
@@ -48,6 +48,7 @@ impl Attempt {
         let is_unhandled = io.transport.is_unhandled(stream);
         match (reset_code(error), error) {
             (Some(NOT_HANDLED), _) => Self::TurnedAway(Obstacle::PeerLeaving),
+            (Some(SHED), _) => Self::TurnedAway(Obstacle::PeerOverloaded),
             (Some(DISCARDED), _) => Self::Ended(Err(RequestError::Refused { peer, why: Refusal::Reset(DISCARDED) })),
             (_, ReadError::Refused(RefuseReason::Unsupported)) => Self::Ended(Err(RequestError::Unsupported { peer })),
             (Some(RESOURCE_LIMIT), _) if is_unhandled => Self::TurnedAway(Obstacle::PeerStreams),
@@ -163,9 +164,7 @@ impl Multiplexed {
             let attempt = match (outcome, self.client.failure()) {
                 (Outcome::Response(body), _) => Attempt::Ended(Ok(body)),
                 _ if is_unhandled => Attempt::TurnedAway(Obstacle::PeerLeaving),
-                (Outcome::Refused(_), _) if self.client.is_shed(id) => {
-                    failed(RequestError::Refused { peer, why: Refusal::Reset(RESOURCE_LIMIT) })
-                }
+                (Outcome::Refused(_), _) if self.client.is_shed(id) => Attempt::TurnedAway(Obstacle::PeerOverloaded),
                 (Outcome::Refused(reason), _) => {
                     failed(RequestError::Refused { peer, why: Refusal::from_reason(reason) })
                 }

@@ -23,8 +23,9 @@ pub(super) const MAX_PENDING: Obstacle = Obstacle::Own("this node's max_pending"
 
 /// The least and the most of its timeout that a request needs in order to be sent, after others have timed out.
 const MIN_PERCENT_LEFT: (u8, u8) = (5, 50);
-/// A server without room refuses at once. One that has used up more of a request's timeout than this is overloaded.
-const MAX_PERCENT_TO_REFUSAL: u8 = 12;
+/// A server refuses a request at a quarter of the timeout that it has observed. If this much is still left, that was another
+/// timeout or none, and the request is sent again.
+const PERCENT_LEFT_TO_RETRY: u8 = 88;
 
 /// The requests to one peer. Exists while one waits or a stream is open.
 #[derive(Default)]
@@ -117,14 +118,15 @@ impl Peer {
         (now, connection): (Instant, ConnectionId),
         attempt: Attempt,
     ) {
-        let is_late =
-            |call: &Call| call.percent_left(call.sent_at).abs_diff(call.percent_left(now)) > MAX_PERCENT_TO_REFUSAL;
+        if let Attempt::TurnedAway(Obstacle::PeerOverloaded) = attempt
+            && let Some(call) = calls.open.get(&id).filter(|call| call.percent_left(now) < PERCENT_LEFT_TO_RETRY)
+        {
+            let error = RequestError::Refused { peer: call.peer, why: Refusal::Reset(RESOURCE_LIMIT) };
+            calls.finish(now, id, Err(error));
+            return;
+        }
+
         let obstacle = match attempt {
-            Attempt::TurnedAway(Obstacle::PeerAnswering) if calls.open.get(&id).is_some_and(is_late) => {
-                let Some(peer) = calls.open.get(&id).map(|call| call.peer) else { return };
-                calls.finish(now, id, Err(RequestError::Refused { peer, why: Refusal::Reset(RESOURCE_LIMIT) }));
-                return;
-            }
             Attempt::TurnedAway(obstacle) => obstacle,
             Attempt::Ended(Err(RequestError::Unsupported { .. })) if self.route.is_peer_starting(now) => {
                 Obstacle::PeerStarting
@@ -179,6 +181,7 @@ fn limit_of(obstacle: Obstacle) -> Option<&'static str> {
         Obstacle::Own(limit) => Some(limit),
         Obstacle::PeerStreams => Some("the peer's max_streams"),
         Obstacle::PeerAnswering => Some("the peer's limit of requests at a time"),
+        Obstacle::PeerOverloaded => Some("the peer's limit of handlers"),
         Obstacle::PeerLeaving | Obstacle::PeerStarting => None,
     }
 }

@@ -29,6 +29,8 @@ pub(crate) enum Obstacle {
     PeerStreams,
     /// The peer holds its maximum of this node's requests.
     PeerAnswering,
+    /// The peer has refused a request that it expected to expire in its queue.
+    PeerOverloaded,
 }
 
 /// The way to one peer. It exists while calls wait or run.

@@ -13,7 +13,8 @@ use crate::{
     stream_id::StreamId,
 };
 
-/// An exchange is read this far without a promise of room, so that short requests pass the uploads of their peer.
+/// An exchange is read this far without a promise of room, so that short requests pass the uploads of their peer. A
+/// multiplexed stream can always hold as much.
 const SHORT_LEN: usize = 16 * 1024;
 
 /// Has an entry for each peer that holds bytes or waits for room.
@@ -66,6 +67,11 @@ impl Intake {
     ) -> bool {
         let is_peer_free = announced.is_none() || (self.account.used() < self.max_of_peer && !charge.needs_promise());
         if is_peer_free && self.account.is_ample() && self.account.waiting() == 0 {
+            return true;
+        }
+
+        // Cancellations must be heard, however much others have waiting.
+        if announced.is_none() && charge.waiting.saturating_add(charge.arriving) < SHORT_LEN {
             return true;
         }
 

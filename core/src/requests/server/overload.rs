@@ -6,6 +6,9 @@
 //! * Once that happens to peers before their turn, a peer that has waited as long for its turn lets the others pass. Only
 //!   its own timeouts get a request refused, because it can have more time than the crowd.
 //!
+//! A caller that cancels in a steady rhythm looks the same. That is harmless, because a Septa client sends a refused request
+//! again while it has nearly all of its time, and a timeout has to show again after a while.
+//!
 //! All is forgotten when the application runs out of requests, as CoDel leaves its dropping state with an empty queue.
 
 use core::time::Duration;
@@ -16,6 +19,8 @@ use crate::{Instant, PeerId, collections::OrdMap};
 const MIN_AGE: Duration = Duration::from_millis(20);
 /// The part of its timeout that a request can wait. The rest is for its handler and its response.
 const MAX_WAIT_PERCENT: u32 = 25;
+/// The number of its lengths for which refusals keep a timeout known, without another request expiring.
+const MAX_RENEWALS: u32 = 8;
 /// Maximum number of peers whose timeouts are known. Stops ever new peers from filling memory.
 const MAX_PEERS: usize = 4096;
 
@@ -30,7 +35,8 @@ pub(super) struct Overload {
 struct Timeout {
     /// The age at which the latest request was given up, or the first one until a second has confirmed it.
     age: Duration,
-    /// When that was, or when a request was last refused for it.
+    given_up_at: Instant,
+    /// That time, or when a request was last refused for it.
     seen_at: Instant,
     is_confirmed: bool,
 }
@@ -70,7 +76,9 @@ impl Overload {
 
     /// Notes that the overload of a peer goes on, although its requests no longer expire.
     pub(super) fn handle_refusal(&mut self, now: Instant, peer: &PeerId) {
-        if let Some(timeout) = self.peers.get_mut(peer) {
+        if let Some(timeout) = self.peers.get_mut(peer)
+            && now.saturating_duration_since(timeout.given_up_at) < timeout.age.saturating_mul(MAX_RENEWALS)
+        {
             timeout.seen_at = now;
         }
     }
@@ -98,7 +106,7 @@ impl Overload {
 
 impl Timeout {
     fn new(now: Instant, age: Duration) -> Self {
-        Self { age, seen_at: now, is_confirmed: false }
+        Self { age, given_up_at: now, seen_at: now, is_confirmed: false }
     }
 
     fn is_current(&self, now: Instant) -> bool {

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::Server;
 use crate::{
     Instant, PeerId,
-    connection::codes::stream::DISCARDED,
-    machine::Excess,
+    connection::codes::stream::{DISCARDED, SHED},
+    machine::{Excess, Io},
     node::{Node, UndeliveredCause},
     requests::sharing::reason_of,
     stream_id::StreamId,
@@ -36,7 +36,7 @@ impl Server {
 
     /// Refuses the requests of a stream that have waited too long. Returns when the next one will have.
     #[inline]
-    pub(super) fn refuse_late(&mut self, stream: StreamId) -> Option<Instant> {
+    pub(super) fn refuse_late(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<Instant> {
         while !self.overload.is_empty() {
             let inbound = self.streams.get_mut(&stream)?;
             let peer = inbound.requests.key().peer();
@@ -48,7 +48,7 @@ impl Server {
             let code = Excess::Load.code();
             let reason = if inbound.shared.is_some() { reason_of(code) } else { Excess::Load.reason().into() };
             if inbound.requests.announced().is_some() {
-                inbound.refusal_code = code;
+                inbound.refusal_code = if io.transport.is_septa(stream.connection) { SHED } else { code };
             }
             self.settle(stream, |requests, wake| requests.refuse_oldest(&reason, wake));
             self.overload.handle_refusal(self.now, &peer);

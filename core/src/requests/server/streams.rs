@@ -183,7 +183,7 @@ impl Server {
         }
         for _ in 0..CHUNKS_PER_TURN {
             let not_before = self.limits.and_then(|limits| self.check_rates(io, limits, stream));
-            let late_at = self.refuse_late(stream);
+            let late_at = self.refuse_late(io, stream);
             let step = match self.settle(stream, |requests, _| write(io, requests, stream))? {
                 Step::Read if not_before.is_none() && !self.try_read(stream) => Step::Wait,
                 step => step,

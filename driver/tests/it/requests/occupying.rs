@@ -51,7 +51,8 @@ fn a_peer_that_asks_and_cancels_has_its_share_of_the_application_and_no_more() {
             }
             assert!(held.iter().all(Request::is_cancelled), "{mode:?}");
             is_answered(&nodes, &requests, &held).await;
-            // When the application is done with them the next ones come.
+            // The cancellations have looked like timeouts. When the application is done with them, the next ones come.
+            nodes.sleep(Duration::from_secs(1)).await;
             let asking = ask(&nodes, &requests[1], nodes.peer(0), b"again", ENOUGH);
             assert!(taken(&nodes, &requests[0]).await.is_empty());
             drop(held.pop());
@@ -147,7 +148,7 @@ fn a_violation_shows_however_much_waits_of_others() {
     nodes.end();
 }
 
-/// A request is not read before there is room for all of it.
+/// Arriving requests count with the bytes that were read, and no more are finished than there is room for.
 #[test]
 fn requests_that_come_in_at_once_are_bounded_of_a_peer_and_of_all() {
     let nodes = Nodes::new(calm(), 4);
@@ -174,8 +175,9 @@ fn requests_that_come_in_at_once_are_bounded_of_a_peer_and_of_all() {
             }
         }
         nodes.sleep(Duration::from_secs(1)).await;
-        // Two of one peer and one of another, as it comes.
-        assert_eq!(sent.load(Ordering::Relaxed), 3);
+        let waiting = (1..4).filter_map(|from| requests[0].answering_stats(&nodes.peer(from)));
+        assert!(waiting.map(|stats| stats.waiting).sum::<usize>() <= 3);
+        assert!((3..=6).contains(&sent.load(Ordering::Relaxed)), "{sent:?}");
         // Each that is taken makes room for another one.
         serve(&nodes, &requests[0]);
         nodes.sleep(Duration::from_secs(1)).await;

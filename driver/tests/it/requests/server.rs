@@ -157,21 +157,15 @@ fn what_waits_is_limited_for_all_peers_together() {
                 let of_peer = |number| requests[0].answering_stats(&nodes.peer(number)).map(|stats| stats.waiting);
                 (1..4).filter_map(of_peer).sum::<usize>()
             };
-            // Beside what is limited, one for each stream.
-            let held = || {
-                let streams =
-                    (1..4).filter(|number| requests[0].answering_stats(&nodes.peer(*number)).is_some()).count();
-                if mode == Mode::Many { streams } else { 0 }
-            };
-            assert_eq!(waiting(), 4 + held(), "{mode:?}: the last one has reached the limit");
+            assert_eq!(waiting(), 4, "{mode:?}: the last one has reached the limit");
             // Those that are taken, those that are cancelled and those whose connection is lost make room.
             let mut taken: Vec<_> = (0..2).map(|_| requests[0].next().now_or_never().unwrap().unwrap()).collect();
             nodes.sleep(Duration::from_secs(1)).await;
-            assert_eq!(waiting(), 4 + held(), "{mode:?}");
+            assert_eq!(waiting(), 4, "{mode:?}");
             nodes.nodes[1].connection(&nodes.peer(0)).unwrap().close(0);
             nodes.sleep(Duration::from_secs(1)).await;
             taken.retain(|request| !request.is_cancelled());
-            assert_eq!(waiting(), 4 + held(), "{mode:?}");
+            assert_eq!(waiting(), 4, "{mode:?}");
             drop(taken);
             serve(&nodes, &requests[0]);
             let answered = join_all(asking).await.iter().filter(|response| response.is_ok()).count();

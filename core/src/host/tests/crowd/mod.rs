@@ -13,7 +13,7 @@ use crate::{
     connection,
     host::Running,
     node,
-    requests::{Event, Request, RequestError, RequestOptions, Requests},
+    requests::{Event, OutboundId, Request, RequestError, RequestOptions, Requests},
     testing::hosts::{Net, peer},
 };
 
@@ -70,8 +70,8 @@ impl Crowd {
         &mut self.net.hosts[0][self.requests[0]]
     }
 
-    fn call(&mut self, client: usize, body: &[u8], timeout: Duration) {
-        self.net.hosts[client][self.requests[client]].request(self.net.now, peer(0), body, timeout).unwrap();
+    fn call(&mut self, client: usize, body: &[u8], timeout: Duration) -> OutboundId {
+        self.net.hosts[client][self.requests[client]].request(self.net.now, peer(0), body, timeout).unwrap()
     }
 
     /// Takes all requests that the server's limits allow.

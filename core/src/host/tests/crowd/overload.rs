@@ -113,6 +113,30 @@ fn the_batch_of_a_patient_client_survives_the_overload_of_another() {
 }
 
 #[test]
+fn a_client_that_cancels_in_a_rhythm_still_gets_its_last_request_answered() {
+    for kind in KINDS {
+        let mut crowd = Crowd::connected(kind, 1, Settings::default());
+        crowd.server().set_max_handlers(1);
+        crowd.call(1, b"slow", 10 * SECOND);
+        crowd.net.wait(SECOND);
+        let running = crowd.take();
+
+        // As in a search box, each query replaces the one before.
+        for _ in 0..5 {
+            let query = crowd.call(1, b"query", 10 * SECOND);
+            crowd.net.wait(SECOND / 10);
+            crowd.net.hosts[1][crowd.requests[1]].cancel(query);
+        }
+        crowd.call(1, b"last query", 10 * SECOND);
+        crowd.net.wait(3 * SECOND);
+
+        crowd.server().respond(running[0].id, b"done").unwrap();
+        crowd.serve(2 * SECOND);
+        assert_eq!(crowd.results(1), [Ok(()), Ok(())], "{kind:?}");
+    }
+}
+
+#[test]
 fn a_burst_that_fits_its_timeout_is_served_whole_after_an_overload() {
     let mut load = Load::with_one_worker(Kind::Typed, 1);
     load.offer(1, 300);
