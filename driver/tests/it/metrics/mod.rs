@@ -100,8 +100,8 @@ moves! {
         channel_queued_messages:/septa/channel/news/1.0.0:out channel_backpressure_seconds_total
         channel_dropped_total:/septa/channel/news/1.0.0:queue_full streams_open:/septa/channel/news/2.0.0";
     requesting: "requests_total:/septa/rpc/sum/1.0.0:ok requests_total:/septa/rpc/sum/1.0.0:timed_out request_seconds
-        requests_pending requests_served_total requests_answering requests_queued requests_limited_total requests_shed_total
-        circuit_breakers_open reports_total:invalid_message";
+        requests_pending requests_served_total requests_answering requests_queued requests_limited_total
+        requests_shed_total circuit_breakers_open reports_total:invalid_message";
     gossiping: "gossip_messages_total gossip_peers gossip_penalties_total topic_messages_total:news:in
         topic_messages_total:news:out topic_dropped_total:news:slow_reader topic_dropped_total
         topic_queued_messages:news:in topic_queued_messages:news:out topic_queued_bytes topic_peers topic_mesh_peers
