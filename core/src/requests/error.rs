@@ -89,7 +89,7 @@ pub enum RequestError {
     },
     /// The peer refused the request. Its reason may tell whether it acted on the request. A reset does not, and can
     /// also mean that the peer has no room.
-    #[error("{peer} refused the request: {why}")]
+    #[error("{peer} {} the request: {why}", why.verb())]
     Refused {
         /// The peer.
         peer: PeerId,
@@ -275,6 +275,11 @@ impl Refusal {
             return Self::Reason(format!("{reason} (passed on)").into());
         }
         Self::Reason(reason)
+    }
+
+    /// Says what the peer has done with the request.
+    fn verb(&self) -> &'static str {
+        if *self == Self::Reset(DISCARDED) { "has handled" } else { "refused" }
     }
 
     fn is_undecodable(&self) -> bool {

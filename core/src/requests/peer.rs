@@ -23,9 +23,9 @@ pub(super) const MAX_PENDING: Obstacle = Obstacle::Own("this node's max_pending"
 
 /// The least and the most of its timeout that a request needs in order to be sent, after others have timed out.
 const MIN_PERCENT_LEFT: (u8, u8) = (5, 50);
-/// A server refuses a request at a quarter of the timeout that it has observed. If this much is still left, that was another
-/// timeout or none, and the request is sent again.
-const PERCENT_LEFT_TO_RETRY: u8 = 88;
+/// A refused request is sent again if it has time for this many such attempts. A server refuses at a quarter of the timeout that it
+/// has observed, so a request with that timeout has time for three.
+const MIN_ATTEMPTS_LEFT: u32 = 7;
 
 /// The requests to one peer. Exists while one waits or a stream is open.
 #[derive(Default)]
@@ -119,7 +119,7 @@ impl Peer {
         attempt: Attempt,
     ) {
         if let Attempt::TurnedAway(Obstacle::PeerOverloaded) = attempt
-            && let Some(call) = calls.open.get(&id).filter(|call| call.percent_left(now) < PERCENT_LEFT_TO_RETRY)
+            && let Some(call) = calls.open.get(&id).filter(|call| !is_worth_a_retry(call, now))
         {
             let error = RequestError::Refused { peer: call.peer, why: Refusal::Reset(RESOURCE_LIMIT) };
             calls.finish(now, id, Err(error));
@@ -173,6 +173,12 @@ impl Peer {
             _ => RequestError::TimedOut { peer },
         }
     }
+}
+
+/// Whether to send a request again that an overloaded peer has refused.
+fn is_worth_a_retry(call: &Call, now: Instant) -> bool {
+    let attempt = now.saturating_duration_since(call.sent_at);
+    call.deadline.saturating_duration_since(now) >= attempt.saturating_mul(MIN_ATTEMPTS_LEFT)
 }
 
 /// Names the obstacle if it is a limit.

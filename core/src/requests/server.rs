@@ -166,7 +166,6 @@ impl Server {
     }
 
     pub(super) fn next_request(&mut self, setup: &Setup) -> Option<Request> {
-        self.skip_late_turns();
         while let Some(stream) = self.scheduler.next_turn_at(self.now) {
             // The scheduler gives no turn to a stream that was removed.
             let inbound = self.streams.get_mut(&stream)?;

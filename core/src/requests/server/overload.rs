@@ -3,11 +3,11 @@
 //! A request does not carry its deadline. But a caller with a timeout gives up one request after another at the same age.
 //!
 //! * Once a peer has done so, its requests are refused when they have waited for a quarter of that age.
-//! * Once that happens to peers before their turn, a peer that has waited as long for its turn lets the others pass. Only
-//!   its own timeouts get a request refused, because it can have more time than the crowd.
+//! * Once many peers have done so before their turn, the same holds for the time that any peer waits for its turn. So callers
+//!   that come only once are served in time too, and a few impatient ones cost the others nothing.
 //!
-//! A caller that cancels in a steady rhythm looks the same. That is harmless, because a Septa client sends a refused request
-//! again while it has nearly all of its time, and a timeout has to show again after a while.
+//! A caller can have more time than that, or have cancelled in a steady rhythm. So a Septa client sends a refused request
+//! again if it has cost little of its time, and a timeout has to show again after a while.
 //!
 //! All is forgotten when the application runs out of requests, as CoDel leaves its dropping state with an empty queue.
 
@@ -21,6 +21,8 @@ const MIN_AGE: Duration = Duration::from_millis(20);
 const MAX_WAIT_PERCENT: u32 = 25;
 /// The number of its lengths for which refusals keep a timeout known, without another request expiring.
 const MAX_RENEWALS: u32 = 8;
+/// The number of peers that must have given up requests before their timeout counts for others.
+const MIN_CROWD: usize = 8;
 /// Maximum number of peers whose timeouts are known. Stops ever new peers from filling memory.
 const MAX_PEERS: usize = 4096;
 
@@ -29,6 +31,13 @@ pub(super) struct Overload {
     peers: OrdMap<PeerId, Timeout>,
     /// The timeout of the peers that have given up before their turn.
     crowd: Option<Timeout>,
+}
+
+/// The peers whose requests can wait less long than before.
+pub(super) enum Affected {
+    None,
+    Peer,
+    All,
 }
 
 #[derive(Clone, Copy)]
@@ -47,54 +56,53 @@ impl Overload {
         self.peers.is_empty() && self.crowd.is_none()
     }
 
-    /// Handles a request that was given up at `age`. Returns true if the peer's waiting requests need a new look.
-    pub(super) fn handle_abandoned(&mut self, now: Instant, peer: PeerId, age: Duration, had_turn: bool) -> bool {
+    /// Handles a request that was given up at `age`. Returns whose waiting requests need a new look.
+    pub(super) fn handle_abandoned(&mut self, now: Instant, peer: PeerId, age: Duration, had_turn: bool) -> Affected {
         if age < MIN_AGE {
-            return false;
+            return Affected::None;
         }
-        if !had_turn {
-            self.crowd.get_or_insert(Timeout::new(now, age)).observe(now, age);
-        }
-
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&peer) {
             self.peers.retain(|_, timeout| timeout.is_current(now));
             if self.peers.len() >= MAX_PEERS {
                 self.peers.pop_first();
             }
         }
-        let timeout = self.peers.entry(peer).or_insert(Timeout::new(now, age));
-        let before = timeout.known(now);
-        timeout.observe(now, age);
-        timeout.known(now).is_some_and(|after| before.is_none_or(|before| after < percent(before, 90)))
+
+        let is_shorter = self.peers.entry(peer).or_insert(Timeout::new(now, age)).observe(now, age);
+        if !had_turn && self.is_crowd(now) && self.crowd.get_or_insert(Timeout::new(now, age)).observe(now, age) {
+            return Affected::All;
+        }
+        if is_shorter { Affected::Peer } else { Affected::None }
     }
 
-    /// Returns how long the requests of a peer can wait, if they have been expiring.
-    #[inline]
-    pub(super) fn max_wait(&self, now: Instant, peer: &PeerId) -> Option<Duration> {
-        Some(percent(self.peers.get(peer)?.known(now)?, MAX_WAIT_PERCENT))
+    /// Returns when to refuse a peer's oldest request, if requests have been expiring.
+    pub(super) fn limit(
+        &self,
+        now: Instant,
+        peer: &PeerId,
+        arrived: Instant,
+        last_turn: Option<Instant>,
+    ) -> Option<Instant> {
+        if let Some(timeout) = self.peers.get(peer).and_then(|timeout| timeout.known(now)) {
+            return Some(arrived.saturating_add(percent(timeout, MAX_WAIT_PERCENT)));
+        }
+
+        // A request that has outlived the crowd's timeout has a longer one.
+        let age = now.saturating_duration_since(arrived);
+        let timeout = self.crowd?.known(now).filter(|timeout| age < percent(*timeout, 125))?;
+        let since = last_turn.map_or(arrived, |at| at.max(arrived));
+        Some(since.saturating_add(percent(timeout, MAX_WAIT_PERCENT)))
     }
 
-    /// Notes that the overload of a peer goes on, although its requests no longer expire.
+    /// Notes that the overload goes on, although requests no longer expire.
     pub(super) fn handle_refusal(&mut self, now: Instant, peer: &PeerId) {
-        if let Some(timeout) = self.peers.get_mut(peer)
-            && now.saturating_duration_since(timeout.given_up_at) < timeout.age.saturating_mul(MAX_RENEWALS)
-        {
-            timeout.seen_at = now;
+        for timeout in self.peers.get_mut(peer).into_iter().chain(&mut self.crowd) {
+            timeout.renew(now);
         }
     }
 
-    /// Whether peers have been giving up before their turn.
-    #[inline]
-    pub(super) fn is_crowded(&self, now: Instant) -> bool {
-        self.crowd.is_some_and(|crowd| crowd.known(now).is_some())
-    }
-
-    /// Whether a request of this age is likely to expire soon, given how long its peer has waited for a turn.
-    pub(super) fn is_likely_late(&self, now: Instant, age: Duration, waited_for_turn: Duration) -> bool {
-        // A request that has outlived the crowd's timeout has a longer one.
-        let is_late =
-            |timeout: Duration| waited_for_turn > percent(timeout, MAX_WAIT_PERCENT) && age < percent(timeout, 125);
-        self.crowd.and_then(|crowd| crowd.known(now)).is_some_and(is_late)
+    fn is_crowd(&self, now: Instant) -> bool {
+        self.peers.values().filter(|timeout| timeout.is_current(now)).take(MIN_CROWD).count() == MIN_CROWD
     }
 
     /// Handles an application that has room and no request. Only the peers that are at their own limit stay overloaded.
@@ -117,7 +125,17 @@ impl Timeout {
         (self.is_confirmed && self.is_current(now)).then_some(self.age)
     }
 
-    fn observe(&mut self, now: Instant, age: Duration) {
+    fn renew(&mut self, now: Instant) {
+        let is_recent = now.saturating_duration_since(self.given_up_at) < self.age.saturating_mul(MAX_RENEWALS);
+        if is_recent && self.known(now).is_some() {
+            self.seen_at = now;
+        }
+    }
+
+    /// Returns true if the timeout has become known, or clearly shorter.
+    fn observe(&mut self, now: Instant, age: Duration) -> bool {
+        let before = self.known(now);
+
         // Requests that are cancelled together, or that were made together, prove no timeout.
         let interval = now.saturating_duration_since(self.seen_at);
         let is_apart = interval.saturating_mul(16) >= self.age;
@@ -128,6 +146,7 @@ impl Timeout {
         } else if interval >= percent(self.age, 50) {
             *self = Self::new(now, age);
         }
+        self.known(now).is_some_and(|after| before.is_none_or(|before| after < percent(before, 90)))
     }
 }
 
@@ -152,7 +171,8 @@ mod tests {
         for (time, age) in abandoned {
             overload.handle_abandoned(at(*time), peer_id(1), SECOND * *age, true);
         }
-        overload.max_wait(at(abandoned.last()?.0), &peer_id(1))
+        let now = at(abandoned.last()?.0);
+        Some(overload.limit(now, &peer_id(1), now, None)?.saturating_duration_since(now))
     }
 
     #[test]
@@ -161,6 +181,17 @@ mod tests {
         assert_eq!(max_wait_after(&[(20, 8), (20, 8), (20, 7)]), None, "cancelled together");
         assert_eq!(max_wait_after(&[(20, 8), (21, 9), (22, 10), (30, 18), (33, 21)]), None, "made together");
         assert_eq!(max_wait_after(&[(20, 8), (40, 8)]), None, "too long ago");
+    }
+
+    #[test]
+    fn only_the_timeout_of_many_peers_counts_for_another() {
+        for (peers, expected) in [(MIN_CROWD - 1, None), (MIN_CROWD, Some(at(32)))] {
+            let mut overload = Overload::default();
+            for (time, peer) in (10..=30).zip((0..peers).cycle()) {
+                overload.handle_abandoned(at(time), peer_id(peer), SECOND * 8, false);
+            }
+            assert_eq!(overload.limit(at(30), &peer_id(99), at(30), None), expected);
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::Server;
+use super::{Server, overload::Affected};
 use crate::{
     Instant, PeerId,
     connection::codes::stream::{DISCARDED, SHED},
@@ -26,10 +26,13 @@ impl Server {
 
         let last_turn = self.scheduler.last_turn(&key.peer());
         let had_turn = last_turn.is_some_and(|at| self.now.saturating_duration_since(at) < age);
-        if self.overload.handle_abandoned(self.now, key.peer(), age, had_turn) {
-            for stream in self.scheduler.streams_of(&key.peer()) {
-                self.due.push(stream);
-            }
+        let affected = match self.overload.handle_abandoned(self.now, key.peer(), age, had_turn) {
+            Affected::None => Vec::new(),
+            Affected::Peer => self.scheduler.streams_of(&key.peer()),
+            Affected::All => self.streams.keys().copied().collect(),
+        };
+        for stream in affected {
+            self.due.push(stream);
         }
         Some(())
     }
@@ -40,7 +43,8 @@ impl Server {
         while !self.overload.is_empty() {
             let inbound = self.streams.get_mut(&stream)?;
             let peer = inbound.requests.key().peer();
-            let limit = inbound.requests.oldest_arrival()?.saturating_add(self.overload.max_wait(self.now, &peer)?);
+            let arrived = inbound.requests.oldest_arrival()?;
+            let limit = self.overload.limit(self.now, &peer, arrived, self.scheduler.last_turn(&peer))?;
             if self.now < limit {
                 return Some(limit);
             }
@@ -55,28 +59,6 @@ impl Server {
             self.refused_early = self.refused_early.saturating_add(1);
         }
         None
-    }
-
-    /// Lets the peers that can still be answered go before those that have waited too long for their turn.
-    #[inline]
-    pub(super) fn skip_late_turns(&mut self) {
-        if !self.overload.is_crowded(self.now) {
-            return;
-        }
-        for _ in 0..self.scheduler.waiting_peers() {
-            if self.is_next_turn_late() != Some(true) {
-                return;
-            }
-            self.scheduler.skip_turn();
-        }
-    }
-
-    fn is_next_turn_late(&self) -> Option<bool> {
-        let requests = &self.streams.get(self.scheduler.peek_turn()?)?.requests;
-        let arrived = requests.oldest_arrival()?;
-        let since = self.scheduler.last_turn(&requests.key().peer()).map_or(arrived, |at| at.max(arrived));
-        let age = self.now.saturating_duration_since(arrived);
-        Some(self.overload.is_likely_late(self.now, age, self.now.saturating_duration_since(since)))
     }
 
     /// Drops the responses of the peers with the most, until the node is within its cap. Returns those peers.

@@ -369,30 +369,9 @@ impl<S: Clone, P> Scheduler<S, P> {
         }
     }
 
-    /// Returns the stream of the next turn.
-    pub(crate) fn peek_turn(&self) -> Option<&S> {
-        let peer = self.peers.get(&self.handlers.next_turn()?)?;
-        peer.ready.front().map(|(_, stream)| stream)
-    }
-
-    /// Sends the peer of the next turn behind the others that have as many requests in the application.
-    pub(crate) fn skip_turn(&mut self) {
-        if let Some(id) = self.handlers.next_turn()
-            && let Some(peer) = self.peers.get_mut(&id)
-        {
-            self.handlers.leave(&mut peer.handlers);
-            self.handlers.join(id, &mut peer.handlers);
-        }
-    }
-
     /// Returns when a peer last had a turn, if it has had a stream ever since.
     pub(crate) fn last_turn(&self, id: &PeerId) -> Option<Instant> {
         self.peers.get(id)?.last_turn
-    }
-
-    /// Returns the number of peers that wait for a turn.
-    pub(crate) fn waiting_peers(&self) -> usize {
-        self.handlers.waiting()
     }
 
     /// Whether the application could take another request, and no peer waits for a turn.

@@ -64,6 +64,12 @@ impl Load {
     }
 
     #[track_caller]
+    fn assert_refused_early(&self) {
+        let refused = self.errors.iter().filter(|error| error.code() == "overloaded" && error.is_unhandled()).count();
+        assert!(refused * 10 >= self.errors.len() * 9, "{refused} of {}", self.errors.len());
+    }
+
+    #[track_caller]
     fn assert_useful(&self, capacity: usize) {
         let Self { handled, successes, .. } = *self;
         assert!(successes * 10 >= handled.max(capacity) * 9, "{successes} of {handled} were useful, of {capacity}");
@@ -76,18 +82,28 @@ fn the_excess_of_a_few_clients_is_refused_early_as_not_handled() {
         let mut load = Load::with_one_worker(kind, 2);
         load.offer(2, 900);
         load.assert_useful(300);
-
-        let refused = load.errors.iter().filter(|error| error.code() == "overloaded" && error.is_unhandled());
-        let refused = refused.count();
-        assert!(refused * 10 >= load.errors.len() * 9, "{kind:?}: {refused} of {}", load.errors.len());
+        load.assert_refused_early();
     }
 }
 
 #[test]
 fn a_crowd_in_which_each_client_calls_seldom_is_served_in_time() {
     let mut load = Load::with_one_worker(Kind::Typed, 120);
-    load.offer(120, 600);
-    load.assert_useful(200);
+    load.offer(120, 900);
+    load.assert_useful(300);
+    load.assert_refused_early();
+}
+
+#[test]
+fn a_caller_with_more_time_than_the_crowd_outlasts_the_overload() {
+    let mut load = Load::with_one_worker(Kind::Typed, 121);
+    load.offer(120, 240);
+    load.crowd.call(121, b"job", 30 * SECOND);
+    load.offer(120, 1000);
+    for _ in 0..200 {
+        load.tick(120);
+    }
+    assert_eq!(load.crowd.results(121), [Ok(())]);
 }
 
 #[test]
