@@ -90,7 +90,7 @@ pub mod stream {
             SHUTDOWN => "it is shutting down",
             GATED => "its policy forbids it",
             HANDLER_FAILED => "its handler has failed",
-            DISCARDED => "it has dropped the response, because too many were unread or this one for too long",
+            DISCARDED => "it has dropped the response, because too many were unread",
             SHED => "it is overloaded, and has not handled the request",
             NOT_HANDLED => "it is shutting down, and has not handled the stream",
             CODE_OUT_OF_RANGE => "for a reason that it cannot express",

@@ -12,7 +12,7 @@ pub const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Smallest send quota of a stream, in bytes. The header of multistream-select and the longest proposal are written
 /// into it at once and must fit.
-pub const MIN_SEND_QUOTA: usize = 1024;
+pub const MIN_SEND_QUOTA: usize = yamux::STREAM_SEND_RESERVE;
 
 /// Who decides whether an authenticated peer is admitted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

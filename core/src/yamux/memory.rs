@@ -4,7 +4,6 @@ use core::{fmt, sync::atomic::Ordering::Relaxed};
 
 use crate::{
     buf::BLOCK_LEN,
-    connection::MIN_SEND_QUOTA,
     heap::Scale,
     sync::{Arc, AtomicUsize},
 };
@@ -12,6 +11,8 @@ use crate::{
 /// Bytes that a session can always queue for sending. The pool counts in steps of this size, so small messages do not
 /// touch it.
 pub(super) const SEND_RESERVE: usize = 64 * 1024;
+/// Bytes that a stream can always queue for sending.
+pub(crate) const STREAM_SEND_RESERVE: usize = 1024;
 
 /// The limits of a [`MemoryPool`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -240,7 +241,7 @@ impl Account {
         if more <= room || !self.are_send_queues_full() {
             return configured;
         }
-        queued.saturating_add(room).max(MIN_SEND_QUOTA).min(configured)
+        queued.saturating_add(room).max(STREAM_SEND_RESERVE).min(configured)
     }
 
     /// Returns the length to which a send queue must fall before its writer is woken.

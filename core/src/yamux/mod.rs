@@ -44,7 +44,7 @@ pub(crate) use header::{go_away_frame, reset_frame};
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
 pub(crate) use lingering::MAX_PAUSED_CHECKS;
-pub(crate) use memory::Account;
+pub(crate) use memory::{Account, STREAM_SEND_RESERVE};
 pub use memory::{MemoryLimits, MemoryPool};
 pub(crate) use outstanding::{Outstanding, Purpose};
 pub(crate) use pacing::Piece;

@@ -10,7 +10,7 @@ use crate::{
         rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
         transmit::Source,
     },
-    connection::codes::stream::{DISCARDED, NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
     grace::Grace,
     machine::{Failure, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
@@ -274,7 +274,6 @@ impl Server {
             }
             Ending::Lost => None,
             Ending::Refused if inbound.requests.is_turned_away() => Some(NOT_HANDLED),
-            Ending::Refused if inbound.has_response && inbound.has_output() => Some(DISCARDED),
             Ending::Refused => Some(inbound.refusal_code),
             Ending::Violation => Some(PROTOCOL_VIOLATION),
             Ending::TooLong => {

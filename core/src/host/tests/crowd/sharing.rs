@@ -7,7 +7,6 @@ use bytes::Bytes;
 use super::{Crowd, KINDS, Kind, PROTOCOL, SECOND, Settings, TIMEOUT};
 use crate::{
     ProtocolId,
-    connection::{ReadError, codes::stream::DISCARDED},
     host::{Event, StreamId},
     node::{self, UndeliveredCause},
     testing::hosts::peer,
@@ -25,10 +24,9 @@ fn begin(crowd: &mut Crowd, client: usize, body: &[u8]) -> StreamId {
     stream
 }
 
-fn ask_without_reading(crowd: &mut Crowd, client: usize) -> StreamId {
+fn ask_without_reading(crowd: &mut Crowd, client: usize) {
     let stream = begin(crowd, client, b"photo");
     crowd.net.hosts[client].stream(stream).unwrap().finish().unwrap();
-    stream
 }
 
 fn with_hard_cap(hard_cap: usize) -> Settings {
@@ -124,7 +122,9 @@ fn requests_that_fill_the_limit_half_received_all_arrive_and_few_wait_at_a_time(
 #[test]
 fn a_peer_with_many_unsent_responses_waits_and_others_do_not() {
     let mut crowd = Crowd::connected(Kind::Typed, 2, with_hard_cap(32 * MIB));
-    let streams = [(); 20].map(|()| ask_without_reading(&mut crowd, 1));
+    for _ in 0..20 {
+        ask_without_reading(&mut crowd, 1);
+    }
     crowd.net.wait(SECOND);
     let mut answered = 0;
     while let Some(request) = crowd.server().next_request() {
@@ -140,9 +140,6 @@ fn a_peer_with_many_unsent_responses_waits_and_others_do_not() {
     // The unread responses time out, which makes room.
     crowd.net.wait(2 * TIMEOUT);
     assert_eq!(crowd.take().len(), 16);
-    let mut stream = crowd.net.hosts[1].stream(streams[0]).unwrap();
-    let error = (0..MIB).find_map(|_| stream.read_chunk(MIB).err());
-    assert_eq!(error, Some(ReadError::Reset(DISCARDED)));
 }
 
 #[test]
