@@ -77,7 +77,7 @@ new_workspace() {
 
     members=$(printf '"%s", ' "$@")
     # Our oldest Rust would keep cargo from choosing the newest crates.
-    rust=$(rustc --version | grep -oE '[0-9]+\.[0-9]+' | head -n 1)
+    rust=$(rustc --version | sed -E 's/^rustc ([0-9]+\.[0-9]+).*/\1/')
     {
         printf '[workspace]\nresolver = "3"\nmembers = [%s]\n\n' "$members"
         git show HEAD:Cargo.toml | awk '/^\[/ { shown = /^\[workspace\./ } shown' |

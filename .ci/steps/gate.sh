@@ -147,7 +147,7 @@ examples() {
     for file in */examples/*.rs */examples/*/main.rs; do
         [[ -e $file ]] || continue
         name=${file#*/examples/} name=${name%/main.rs} name=${name%.rs}
-        printf '%s\n' "${EXAMPLES[@]}" | grep -q "^[^ ]* $name\( \|$\)" ||
+        printf '%s\n' "${EXAMPLES[@]}" | grep "^[^ ]* $name\( \|$\)" >/dev/null ||
             fail "$file is not in EXAMPLES of .ci/steps/shared.sh"
     done
     # The examples of the packages that the second build lacks.

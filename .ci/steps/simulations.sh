@@ -31,7 +31,7 @@ simulate() {
         threads=$((3 - threads))
         # shellcheck disable=SC2046
         "$septa" sim --scenario "$name" $(nodes_of "$name") --seeds "$seed..$((seed + 1))" --threads "$threads" --json |
-            grep -qF "\"hash\":\"$hash\"" || fail "$name with seed $seed does not give the hash in sim/golden.txt"
+            grep -F "\"hash\":\"$hash\"" >/dev/null || fail "$name with seed $seed does not give the hash in sim/golden.txt"
     done <sim/golden.txt
     echo 'the committed hashes came out again'
     play_each "$septa" --seeds "0..$KNOWN_SEEDS"
