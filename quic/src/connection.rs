@@ -265,6 +265,10 @@ impl quic::Connection for Connection {
         }
     }
 
+    fn is_confirmed(&self) -> bool {
+        self.quinn.stats().frame_rx.handshake_done > 0
+    }
+
     fn ping(&mut self) {
         let acks = Some(self.congestion.acks());
         self.is_probe_due = self.acks_at_ping == acks;

@@ -152,6 +152,10 @@ impl Connection {
         if let Some(secured) = self.quic().and_then(|session| session.secured.take()) {
             self.quic_secured(secured);
         }
+        // A late dialer has waited for this input.
+        if self.quic().is_some() {
+            self.open_if_ready();
+        }
         self.after_input();
 
         // The peer may have sent all that it wanted to, and closed, before the node has admitted it.

@@ -374,7 +374,8 @@ impl Connection {
     }
 
     fn is_choosing_muxer(&self) -> bool {
-        matches!(&self.phase, Phase::Secured(upgrade) if matches!(upgrade.muxer, Muxer::Negotiating(_)))
+        let Phase::Secured(upgrade) = &self.phase else { return false };
+        matches!(upgrade.muxer, Muxer::Negotiating(_) | Muxer::Unconfirmed)
     }
 
     fn open_session(&mut self) -> Option<&mut Session> {

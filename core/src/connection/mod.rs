@@ -16,6 +16,7 @@ mod failure;
 mod handshake;
 mod intake;
 mod last_use;
+mod late_handshake;
 mod mux;
 mod negotiation;
 mod open_retry;
@@ -267,13 +268,10 @@ impl Connection {
         self.advance(now);
         let now = self.now;
         self.check_use();
-        if self.timers.expire(Timer::Upgrade, now) {
-            let reason = if self.closes_when_secured().is_some() {
-                CloseReason::Local
-            } else {
-                self.reason_of_upgrade_timeout()
-            };
-            return self.closed(reason);
+        if let Some(deadline) = self.timers.get(Timer::Upgrade)
+            && self.timers.expire(Timer::Upgrade, now)
+        {
+            return self.upgrade_timed_out(deadline);
         }
         if self.timers.expire(Timer::WriteStall, now) {
             self.write_stall_timed_out();

@@ -91,6 +91,8 @@ pub(super) enum Muxer {
     Negotiating(Negotiation),
     /// Agreed inside the handshake; the first plaintext must be Yamux.
     AgreedEarly,
+    /// The same, but this dialer was [late](super::late_handshake) and waits for the listener's first frame.
+    Unconfirmed,
     /// Agreed by multistream-select.
     Agreed,
     /// The transport has its own streams.

@@ -263,7 +263,10 @@ impl Connection {
             Phase::Secured(upgrade) if matches!(upgrade.muxer, Muxer::Negotiating(_)) => {
                 self.recv_muxer_negotiation(plaintext);
             }
-            Phase::Secured(upgrade) => upgrade.pending.extend_from_slice(plaintext),
+            Phase::Secured(upgrade) => {
+                upgrade.pending.extend_from_slice(plaintext);
+                self.open_if_ready();
+            }
             Phase::Open(streams) => {
                 let Some(session) = streams.session.yamux_mut() else { return };
                 let nothing_yet = session.stats().frames_received == 0 && session.is_at_frame_boundary();
@@ -310,11 +313,12 @@ impl Connection {
 
     /// Enters `Open` once the muxer is agreed and the peer is admitted.
     pub(super) fn open_if_ready(&mut self) {
-        let Phase::Secured(upgrade) = &mut self.phase else { return };
-        if !upgrade.admitted || matches!(upgrade.muxer, Muxer::Negotiating(_)) {
+        let Phase::Secured(upgrade) = &self.phase else { return };
+        if !upgrade.admitted || matches!(upgrade.muxer, Muxer::Negotiating(_)) || self.awaits_listener() {
             return;
         }
 
+        let Phase::Secured(upgrade) = &mut self.phase else { return };
         let pending = mem::take(&mut upgrade.pending);
         let ended = upgrade.ended;
         let session = match mem::replace(&mut upgrade.muxer, Muxer::Agreed) {

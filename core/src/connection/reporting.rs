@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     Instant, Role,
+    grace::Grace,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
     node::{Event, UndeliveredCause},
 };
@@ -44,6 +45,8 @@ pub(super) struct Reporting {
     lacks_ids: bool,
     /// The code of a shutdown or an eviction, if the handshake goes on only so that the dialer can be told.
     closes_when_secured: Option<u16>,
+    /// Extends the wait for the end of such a handshake.
+    pub(super) closing_grace: Grace,
     /// See [`Connection::stale_until`].
     pub(super) stale_until: Option<Instant>,
     pub(super) watchdog: Watchdog,

@@ -94,6 +94,10 @@ pub trait Connection: Send + Sync {
     fn path(&self) -> Path;
     /// Processes or drops the datagrams of a [candidate](Path::candidate).
     fn admit_ip(&mut self, ip: IpAddr, is_admitted: bool);
+    /// Whether a dialer knows that the listener has finished the handshake too (RFC 9001, section 4.1.2).
+    fn is_confirmed(&self) -> bool {
+        true
+    }
     /// Asks the peer for a sign of life.
     fn ping(&mut self);
     /// Closes at once with `code`, or without one as a failure. Unacknowledged data is lost.

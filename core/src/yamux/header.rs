@@ -108,6 +108,11 @@ pub(crate) fn go_away_frame(code: u32, has_answered_all: bool) -> [u8; HEADER_LE
     Header { flags, ..Header::go_away(code) }.encode()
 }
 
+/// Returns a ping to send before there is a session. The session ignores the answer, because its own values start at 1.
+pub(crate) fn ping_frame() -> [u8; HEADER_LEN] {
+    Header::ping(0).encode()
+}
+
 /// Returns the reset of a stream, with code 0.
 pub(crate) fn reset_frame(id: StreamId) -> [u8; HEADER_LEN] {
     Header::reset(id, 0).encode()

@@ -40,7 +40,7 @@ pub use flood::FLOOD_INTERVAL;
 pub use header::HEADER_LEN;
 #[cfg(feature = "testing")]
 pub(crate) use header::recode_header;
-pub(crate) use header::{go_away_frame, reset_frame};
+pub(crate) use header::{go_away_frame, ping_frame, reset_frame};
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
 pub(crate) use lingering::MAX_PAUSED_CHECKS;

@@ -1,10 +1,10 @@
-//! A server stands a crowd of honest clients. The scenario has four parts, and each is a test.
+//! A server stands a crowd of honest clients. The scenario has four parts.
 //!
 //! * [`turns`]: polite clients are about as fast with the crowd as without. The heap stays below the documented figure,
 //!   and falls back when the crowd has left.
 //! * [`full`]: a server whose connections all work cuts none of them, and a newcomer gets a true error.
 //! * [`overload`]: at three times the stated capacity, at least 0.9 of the work is useful.
-//! * [`restart`]: clients call through an orderly restart, and none fails.
+//! * [`restart`]: clients call through an orderly restart, and none fails, also on a slow line.
 //!
 //! The seed draws the crowd, the transport and the server's scheduler. The short form lowers the server's limits. With
 //! `SEPTA_SWARM=full`, the server has default settings. `SEPTA_SEED` plays one seed.
@@ -104,4 +104,9 @@ fn overload_costs_only_the_excess() {
 #[test]
 fn no_call_fails_in_an_orderly_restart() {
     check(restart::play);
+}
+
+#[test]
+fn no_call_fails_in_a_restart_on_a_slow_line() {
+    check(restart::play_on_slow_line);
 }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use septa_core::node::Intent;
-use septa_sim::{Failed, Referee};
+use septa_sim::{Failed, LinkOptions, Referee};
 
 use crate::{
     server::{Options, Order, SHUTDOWN_TIMEOUT},
@@ -23,6 +23,12 @@ const ORDER: Order = Order { work: Duration::from_millis(20), response_len: 1 };
 const PAUSE: Duration = Duration::from_secs(1);
 /// The clients behind one address come back at only two a second.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A round trip takes longer than the server waits for a handshake that it evicts.
+pub(crate) fn play_on_slow_line(stage: &mut Stage<'_>) -> Result<(), Failed> {
+    stage.run.simulation.set_link(LinkOptions { latency: Duration::from_millis(600), ..LinkOptions::default() });
+    play(stage)
+}
 
 pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
     let run = stage.run;

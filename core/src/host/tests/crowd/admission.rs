@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::{Crowd, KINDS, Kind, SECOND, Settings, TIMEOUT};
 use crate::{
     node::{self, Intent, Rate, RateLimits},
-    testing::hosts::{addr, peer},
+    testing::hosts::{LATENCY, addr, peer},
 };
 
 fn with_node(node: node::Config) -> Settings {
@@ -122,6 +122,39 @@ fn calls_pass_the_limits_on_handshakes_and_each_is_handled_once() {
         crowd.net.wait(SECOND);
         assert_eq!(Vec::from_iter((1..=12).flat_map(|client| crowd.results(client))), [const { Ok(()) }; 12]);
     }
+}
+
+#[test]
+fn a_stall_of_either_end_in_an_evicted_handshake_fails_no_call() {
+    for (kind, stalled) in KINDS.into_iter().flat_map(|kind| [(kind, 0), (kind, 1)]) {
+        for step in 1..8 {
+            let mut crowd =
+                Crowd::apart(kind, 2, with_node(node::Config { max_pending_inbound: 1, ..Default::default() }));
+            crowd.net.keep(1, 0);
+            crowd.call(1, b"hi", TIMEOUT);
+            crowd.net.wait(LATENCY * 3 / 2);
+            crowd.net.keep(2, 0);
+            crowd.net.wait(LATENCY * step / 2);
+
+            crowd.net.stall(stalled, 2 * SECOND);
+            crowd.serve(5 * SECOND);
+            assert_eq!(crowd.results(1), [Ok(())], "{kind:?}, host {stalled} stalls at step {step}");
+        }
+    }
+}
+
+#[test]
+fn a_late_dialer_opens_at_the_upgrade_timeout_if_its_listener_stays_silent() {
+    let mut crowd = Crowd::apart(Kind::Typed, 1, Settings::default());
+    let is_open = |crowd: &Crowd| crowd.net.hosts[1].node().connection_to(&peer(0)).is_some();
+    crowd.net.keep(1, 0);
+    crowd.net.wait(LATENCY * 5 / 2);
+    crowd.net.stall(1, 2 * SECOND);
+
+    crowd.net.stall(0, 7 * SECOND);
+    assert!(!is_open(&crowd));
+    crowd.net.stall(0, 2 * SECOND);
+    assert!(is_open(&crowd));
 }
 
 #[test]
