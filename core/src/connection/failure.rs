@@ -78,7 +78,7 @@ impl Connection {
             Phase::Negotiating(clear) => (&mut clear.negotiation, Layer::Security),
             Phase::Secured(upgrade) => match &mut upgrade.muxer {
                 Muxer::Negotiating(negotiation) => (negotiation, Layer::Muxer),
-                Muxer::AgreedEarly | Muxer::Unconfirmed | Muxer::Agreed | Muxer::Quic(_) => return None,
+                Muxer::AgreedEarly | Muxer::Agreed | Muxer::Quic(_) => return None,
             },
             _ => return None,
         };

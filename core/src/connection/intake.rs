@@ -375,7 +375,7 @@ impl Connection {
 
     fn is_choosing_muxer(&self) -> bool {
         let Phase::Secured(upgrade) = &self.phase else { return false };
-        matches!(upgrade.muxer, Muxer::Negotiating(_) | Muxer::Unconfirmed)
+        matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.is_late
     }
 
     fn open_session(&mut self) -> Option<&mut Session> {

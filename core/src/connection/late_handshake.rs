@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use super::{
     CloseReason, Connection, Timer,
-    phase::{Muxer, Phase},
+    phase::{Muxer, Phase, Upgrade},
 };
 use crate::{Instant, Role, yamux};
 
@@ -16,44 +16,41 @@ use crate::{Instant, Role, yamux};
 const LATE: Duration = Duration::from_millis(750);
 
 impl Connection {
-    /// Whether an admitted connection must wait for a sign of its listener. Over Yamux, the first call asks for one.
+    /// Whether an admitted connection must wait for a sign of its listener. The first call begins that wait.
     pub(super) fn awaits_listener(&mut self) -> bool {
+        let Phase::Secured(upgrade) = &self.phase else { return false };
+        if has_heard_listener(upgrade) {
+            return false;
+        }
+        if upgrade.is_late {
+            return true;
+        }
+
         // Other implementations would not say that a call was not handled in any case.
-        if self.role != Role::Dialer || !self.has_node() || !self.is_septa() || !self.is_handshake_late() {
+        if self.role != Role::Dialer || !self.has_node() || !self.is_septa() {
+            return false;
+        }
+        let Some(deadline) = self.timers.get(Timer::Upgrade) else { return false };
+        let taken = self.config.upgrade_timeout.saturating_sub(deadline.saturating_duration_since(self.now));
+        if taken < LATE {
             return false;
         }
 
-        let Phase::Secured(upgrade) = &mut self.phase else { return false };
-        match &upgrade.muxer {
-            Muxer::AgreedEarly if upgrade.pending.is_empty() => {
-                upgrade.muxer = Muxer::Unconfirmed;
-                self.sealed_output.extend_from_slice(&yamux::ping_frame());
-                true
-            }
-            Muxer::Unconfirmed => upgrade.pending.is_empty(),
-            // Only a listener that has finished the handshake can close with a code.
-            Muxer::Quic(session) => {
-                !session.quic.is_confirmed() && !matches!(session.ended, Some(CloseReason::Remote { .. }))
-            }
-            Muxer::AgreedEarly | Muxer::Agreed | Muxer::Negotiating(_) => false,
+        // The further round trip must not fail a handshake that was just in time.
+        self.timers.set(Timer::Upgrade, deadline.max(self.now.saturating_add(taken)));
+        if self.quic().is_none() {
+            self.sealed_output.extend_from_slice(&yamux::ping_frame());
         }
-    }
-
-    /// False again after the upgrade timeout, so that the further round trip never fails a connection.
-    fn is_handshake_late(&self) -> bool {
-        let Some(deadline) = self.timers.get(Timer::Upgrade) else { return false };
-        let left = deadline.saturating_duration_since(self.now);
-        self.config.upgrade_timeout.saturating_sub(left) >= LATE
+        if let Phase::Secured(upgrade) = &mut self.phase {
+            upgrade.is_late = true;
+        }
+        true
     }
 
     /// Handles the end of the upgrade timeout, or of the shorter wait of a listener that is closing.
     pub(super) fn upgrade_timed_out(&mut self, deadline: Instant) {
         if self.closes_when_secured().is_none() {
-            self.open_if_ready();
-            if !matches!(self.phase, Phase::Open(_)) {
-                self.closed(self.reason_of_upgrade_timeout());
-            }
-            return;
+            return self.closed(self.reason_of_upgrade_timeout());
         }
 
         // After a stall of this end, the dialer's message can be in the socket.
@@ -61,5 +58,18 @@ impl Connection {
             Some(later) => self.timers.set(Timer::Upgrade, later),
             None => self.closed(CloseReason::Local),
         }
+    }
+}
+
+/// Whether the listener has shown that it has finished the handshake.
+fn has_heard_listener(upgrade: &Upgrade) -> bool {
+    match &upgrade.muxer {
+        Muxer::AgreedEarly => !upgrade.pending.is_empty(),
+        // Only such a listener can close with a code.
+        Muxer::Quic(session) => {
+            session.quic.is_confirmed() || matches!(session.ended, Some(CloseReason::Remote { .. }))
+        }
+        Muxer::Agreed => true,
+        Muxer::Negotiating(_) => false,
     }
 }

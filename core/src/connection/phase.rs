@@ -83,6 +83,8 @@ pub(super) struct Upgrade {
     /// The peer has closed its side after `pending`. Handled once the peer is admitted, because `pending` can hold
     /// everything that it wanted to send.
     pub(super) ended: bool,
+    /// Whether this dialer was [late](super::late_handshake), and has begun to wait for a sign of the listener.
+    pub(super) is_late: bool,
 }
 
 /// Progress of choosing the muxer.
@@ -91,8 +93,6 @@ pub(super) enum Muxer {
     Negotiating(Negotiation),
     /// Agreed inside the handshake; the first plaintext must be Yamux.
     AgreedEarly,
-    /// The same, but this dialer was [late](super::late_handshake) and waits for the listener's first frame.
-    Unconfirmed,
     /// Agreed by multistream-select.
     Agreed,
     /// The transport has its own streams.

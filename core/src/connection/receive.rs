@@ -204,7 +204,8 @@ impl Connection {
         self.events.push(Event::Secured { peer });
 
         let admitted = self.config.admission == Admission::Automatic && self.reporting.is_none();
-        self.phase = Phase::Secured(Box::new(Upgrade { muxer, admitted, pending: Default::default(), ended: false }));
+        let upgrade = Upgrade { muxer, admitted, pending: Default::default(), ended: false, is_late: false };
+        self.phase = Phase::Secured(Box::new(upgrade));
 
         if peer == self.credentials.peer_id() {
             self.deny(self.now, DenyReason::SelfDial);

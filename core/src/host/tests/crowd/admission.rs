@@ -144,17 +144,20 @@ fn a_stall_of_either_end_in_an_evicted_handshake_fails_no_call() {
 }
 
 #[test]
-fn a_late_dialer_opens_at_the_upgrade_timeout_if_its_listener_stays_silent() {
+fn a_late_dialer_gives_a_silent_listener_as_much_time_again_and_then_fails_unopened() {
     let mut crowd = Crowd::apart(Kind::Typed, 1, Settings::default());
-    let is_open = |crowd: &Crowd| crowd.net.hosts[1].node().connection_to(&peer(0)).is_some();
+    let opened_and_failed = |crowd: &Crowd| {
+        let counters = crowd.net.hosts[1].node().stats().counters;
+        (counters.connections_opened, counters.connections_failed)
+    };
     crowd.net.keep(1, 0);
     crowd.net.wait(LATENCY * 5 / 2);
-    crowd.net.stall(1, 2 * SECOND);
+    crowd.net.stall(1, 6 * SECOND);
 
-    crowd.net.stall(0, 7 * SECOND);
-    assert!(!is_open(&crowd));
-    crowd.net.stall(0, 2 * SECOND);
-    assert!(is_open(&crowd));
+    crowd.net.stall(0, 5 * SECOND);
+    assert_eq!(opened_and_failed(&crowd), (0, 0));
+    crowd.net.stall(0, SECOND * 3 / 2);
+    assert_eq!(opened_and_failed(&crowd), (0, 1));
 }
 
 #[test]
