@@ -33,7 +33,8 @@ pub struct Config {
     /// kept peers, there is no reserve. Default: 16.
     pub reserved_connections: usize,
     /// Maximum number of inbound connections that are not open yet. Stops a flood of connections that send nothing. At
-    /// the limit, a new connection replaces the oldest one whose peer is not authenticated yet. Default: 128.
+    /// the limit, a new connection replaces the oldest one whose peer is not authenticated yet. A quarter of the places
+    /// protect their handshakes from that for 5 s, so that a crowd on slow lines gets in. Default: 128.
     pub max_pending_inbound: usize,
     /// Share of one address (IPv4) or /64 network (IPv6) in `max_pending_inbound`. Stops a few networks from pushing
     /// out the connections of all others. A network can exceed its share while there is room, but then loses its

@@ -12,6 +12,7 @@ use septa_core::node::Intent;
 use septa_sim::{Failed, LinkOptions, Referee};
 
 use crate::{
+    scale::Scale,
     server::{Options, Order, SHUTDOWN_TIMEOUT},
     stage::{Client, Stage},
 };
@@ -24,9 +25,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The clients behind one address come back at only two a second.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A round trip takes longer than the server waits for a handshake that it evicts.
+/// More handshakes would run at once than the server allows, and some outlast its wait for one that it evicts.
 pub(crate) fn play_on_slow_line(stage: &mut Stage<'_>) -> Result<(), Failed> {
-    stage.run.simulation.set_link(LinkOptions { latency: Duration::from_millis(600), ..LinkOptions::default() });
+    // The short form allows too few handshakes to spare any.
+    stage.scale = Scale::FULL;
+    stage.run.simulation.set_link(LinkOptions { latency: Duration::from_millis(400), ..LinkOptions::default() });
     play(stage)
 }
 

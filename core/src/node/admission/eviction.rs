@@ -3,18 +3,27 @@
 //! Connections that have not finished their handshake give way to new ones. Ordinary peers give way to *kept* peers,
 //! which are those that are persistent or protected. Idle connections are [trimmed](super::trimming) instead.
 
+use alloc::vec::Vec;
+use core::time::Duration;
+
 use crate::{
     ConnectionId, Multiaddr, PeerId, Role,
     collections::OrdMap,
     node::{LimitName, Node, Prefix, connections::entry::Phase, leading_ip},
 };
 
+/// One in this many places for handshakes is [spared](Node::spared).
+const SPARED_SHARE: usize = 4;
+/// The age up to which a handshake can be spared. It allows for three round trips of a very slow line.
+const MAX_SPARED_AGE: Duration = Duration::from_secs(5);
+
 impl Node {
     /// Selects the connection to evict so that a new one from `remote` fits [`Config::max_pending_inbound`].
     ///
-    /// Picks the oldest unauthenticated connection, or else the oldest that stalled after authenticating a peer that is
-    /// not kept. Networks above their [share](crate::node::Config::max_pending_per_prefix) lose connections first. A network
-    /// that has used its share can replace only its own connections, so it cannot push out the others.
+    /// Picks the oldest unauthenticated connection, with the [spared](Self::spared) ones last, or else the oldest that
+    /// stalled after authenticating a peer that is not kept. Networks above their
+    /// [share](crate::node::Config::max_pending_per_prefix) lose connections first. A network that has used its share can
+    /// replace only its own connections, so it cannot push out the others.
     ///
     /// [`Config::max_pending_inbound`]: crate::node::Config::max_pending_inbound
     pub(in crate::node) fn pending_to_evict(&self, remote: &Multiaddr) -> Option<ConnectionId> {
@@ -26,13 +35,25 @@ impl Node {
         let held_by = |network: Option<Prefix>| network.and_then(|network| held.get(&network)).copied().unwrap_or(0);
         let own = leading_ip(remote).map(Prefix::host);
         let share = self.config.max_pending_per_prefix;
-        let mut silent = self.silent().chain(self.unfinished());
+        let spared = self.spared();
+        let candidates = || {
+            let others = self.silent().filter(|id| !spared.contains(id));
+            others.chain(spared.iter().copied()).chain(self.unfinished())
+        };
         if held_by(own) >= share {
-            return silent.find(|id| self.network_of(*id) == own);
+            return candidates().find(|id| self.network_of(*id) == own);
         }
-        silent
-            .find(|id| held_by(self.network_of(*id)) > share)
-            .or_else(|| self.silent().chain(self.unfinished()).next())
+        candidates().find(|id| held_by(self.network_of(*id)) > share).or_else(|| candidates().next())
+    }
+
+    /// The oldest handshakes that can still be honest. If the oldest always went first, a crowd on slow lines would replace
+    /// each handshake before its end, and nobody would get in.
+    fn spared(&self) -> Vec<ConnectionId> {
+        let is_young = |id: &ConnectionId| {
+            let entry = self.connections.get(id);
+            entry.is_some_and(|entry| self.now.saturating_duration_since(entry.created) < MAX_SPARED_AGE)
+        };
+        self.silent().filter(is_young).take(self.config.max_pending_inbound / SPARED_SHARE).collect()
     }
 
     /// The limit that prevents another inbound connection, if any.

@@ -21,6 +21,21 @@ fn gone(driver: &mut Driver) -> Vec<ConnectionId> {
 }
 
 #[test]
+fn a_quarter_of_the_handshakes_outlast_newcomers_for_five_seconds() {
+    let mut driver = Driver::new(Config { max_pending_inbound: 4, ..Config::default() });
+    let [first, second, third, _] = [1, 2, 3, 4].map(|number| driver.incoming(number));
+    driver.incoming(5);
+    assert_eq!(gone(&mut driver), [second]);
+
+    driver.wait(Duration::from_millis(4999));
+    driver.incoming(6);
+    assert_eq!(gone(&mut driver), [third]);
+    driver.wait(Duration::from_millis(1));
+    driver.incoming(7);
+    assert_eq!(gone(&mut driver), [first]);
+}
+
+#[test]
 fn the_oldest_silent_connection_makes_room_for_a_newcomer_and_is_told_why() {
     let mut driver = Driver::new(Config { max_pending_inbound: 3, ..Config::default() });
     let [first, second, third] = [1, 2, 3].map(|number| driver.incoming(number));

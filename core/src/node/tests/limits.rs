@@ -46,7 +46,8 @@ fn a_limit_is_told_once_and_again_only_after_it_was_not_near() {
     let mut driver = Driver::new(Config { max_pending_inbound: 10, ..Config::default() });
     let ids: Vec<_> = (1..=10).map(|number| driver.incoming(number)).collect();
     assert_eq!(reached(&mut driver), [], "at the limit nobody has to go");
-    // The first three make room.
+    // The first three make room, once they are too old to be spared.
+    driver.wait(Duration::from_secs(5));
     (11..14).for_each(|number| knock(&mut driver, number));
     assert_eq!(reached(&mut driver), [LimitName::PendingInbound]);
     // Eight are as good as full.

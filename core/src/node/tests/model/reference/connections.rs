@@ -23,6 +23,8 @@ pub(in super::super) struct Connection {
     pub(super) remote: Addr,
     /// The last part of the address it comes from.
     host: u8,
+    /// When an inbound one was accepted.
+    created: Instant,
     /// It came beyond the limits.
     is_reserved: bool,
     /// It gives way to another one, but its streams may go on.
@@ -106,7 +108,7 @@ impl Reference {
         match outcome {
             Ok((is_reserved, silent)) => {
                 silent.into_iter().for_each(|silent| self.close(silent));
-                self.make(Connection { is_reserved, ..new(Role::Listener, host) });
+                self.make(Connection { is_reserved, created: self.now, ..new(Role::Listener, host) });
                 let newest = self.connections_made - 1;
                 let of_reserve = self.silent().into_iter().filter(|number| self.connections[number].is_reserved);
                 let oldest = of_reserve.min().filter(|number| *number != newest);
@@ -162,8 +164,13 @@ impl Reference {
             peer.is_some_and(|peer| self.peers[peer].intent != Some(Intent::Persistent))
         };
         let unfinished: Vec<usize> = self.pending().into_iter().filter(is_stranger).collect();
+        let is_young =
+            |number: &usize| self.now.saturating_duration_since(self.connections[number].created).as_secs() < 5;
+        let spared: Vec<usize> =
+            self.silent().into_iter().filter(is_young).take(self.config.max_pending_inbound / 4).collect();
+        let others = self.silent().into_iter().filter(|number| !spared.contains(number)).collect();
         // Those that have said nothing go before those that do not continue.
-        let all = [self.silent(), unfinished];
+        let all = [others, spared, unfinished];
         let oldest = |which: &dyn Fn(&usize) -> bool| {
             all.iter().find_map(|numbers| numbers.iter().copied().filter(|number| which(number)).min())
         };
@@ -592,6 +599,7 @@ fn new(role: Role, host: u8) -> Connection {
         attempt: None,
         remote: network_of(host),
         host,
+        created: Instant::EPOCH,
         is_reserved: false,
         is_retiring: false,
         phase: Phase::Upgrading,
