@@ -8,7 +8,7 @@ use core::{mem, time::Duration};
 
 use super::{
     CloseReason, Connection, codes,
-    phase::{Muxer, Phase},
+    phase::{Lateness, Muxer, Phase},
     records::Records,
 };
 use crate::{
@@ -375,7 +375,7 @@ impl Connection {
 
     fn is_choosing_muxer(&self) -> bool {
         let Phase::Secured(upgrade) = &self.phase else { return false };
-        matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.is_late
+        matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.lateness == Lateness::Waiting
     }
 
     fn open_session(&mut self) -> Option<&mut Session> {

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use super::{
     CloseReason, Connection, Timer,
-    phase::{Muxer, Phase, Upgrade},
+    phase::{Lateness, Muxer, Phase, Upgrade},
 };
 use crate::{Instant, Role, yamux};
 
@@ -22,8 +22,10 @@ impl Connection {
         if has_heard_listener(upgrade) {
             return false;
         }
-        if upgrade.is_late {
-            return true;
+        match upgrade.lateness {
+            Lateness::Excused => return false,
+            Lateness::Waiting => return true,
+            Lateness::Unchecked => {}
         }
 
         // Other implementations would not say that a call was not handled in any case.
@@ -41,10 +43,14 @@ impl Connection {
         if self.quic().is_none() {
             self.sealed_output.extend_from_slice(&yamux::ping_frame());
         }
-        if let Phase::Secured(upgrade) = &mut self.phase {
-            upgrade.is_late = true;
-        }
+        self.set_lateness(Lateness::Waiting);
         true
+    }
+
+    pub(super) fn set_lateness(&mut self, lateness: Lateness) {
+        if let Phase::Secured(upgrade) = &mut self.phase {
+            upgrade.lateness = lateness;
+        }
     }
 
     /// Handles the end of the upgrade timeout, or of the shorter wait of a listener that is closing.

@@ -83,8 +83,17 @@ pub(super) struct Upgrade {
     /// The peer has closed its side after `pending`. Handled once the peer is admitted, because `pending` can hold
     /// everything that it wanted to send.
     pub(super) ended: bool,
-    /// Whether this dialer was [late](super::late_handshake), and has begun to wait for a sign of the listener.
-    pub(super) is_late: bool,
+    pub(super) lateness: Lateness,
+}
+
+/// Whether a dialer waits for a sign of its listener, because its handshake was [late](super::late_handshake).
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lateness {
+    Unchecked,
+    /// A failover has held the handshake on purpose. The connection opens at once, because only an open one notices soon
+    /// that its path has died during the hold.
+    Excused,
+    Waiting,
 }
 
 /// Progress of choosing the muxer.

@@ -7,7 +7,7 @@ use super::{
     Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError,
     mux::Mux,
     negotiation::{Negotiation, YAMUX},
-    phase::{Muxer, Phase, Upgrade},
+    phase::{Lateness, Muxer, Phase, Upgrade},
     records::{End, Opened, Records},
     security::{Established, Local, Secured},
     streams::{Ending, Streams},
@@ -204,7 +204,8 @@ impl Connection {
         self.events.push(Event::Secured { peer });
 
         let admitted = self.config.admission == Admission::Automatic && self.reporting.is_none();
-        let upgrade = Upgrade { muxer, admitted, pending: Default::default(), ended: false, is_late: false };
+        let upgrade =
+            Upgrade { muxer, admitted, pending: Default::default(), ended: false, lateness: Lateness::Unchecked };
         self.phase = Phase::Secured(Box::new(upgrade));
 
         if peer == self.credentials.peer_id() {

@@ -146,6 +146,8 @@ pub struct ToConnection(pub(crate) ConnectionMessage);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionMessage {
     Admission(Result<(), DenyReason>),
+    /// The admission waits for the hold of a failover.
+    Held,
     /// The verdict on the candidate of a [`NodeMessage::Path`].
     IpAdmission {
         ip: IpAddr,
@@ -215,7 +217,7 @@ impl Slotted for ToConnection {
         match self.0 {
             // Precedes admission, which at once answers the streams that the peer has already opened.
             ConnectionMessage::Policy(_) => 0,
-            ConnectionMessage::Admission(_) | ConnectionMessage::IpAdmission { .. } => 1,
+            ConnectionMessage::Admission(_) | ConnectionMessage::Held | ConnectionMessage::IpAdmission { .. } => 1,
             ConnectionMessage::Query(_) => 2,
             ConnectionMessage::Confirm
             | ConnectionMessage::Retire { .. }

@@ -242,6 +242,7 @@ impl Node {
         if let Some(entry) = self.connections.get_mut(&held) {
             entry.rank = rank;
         }
+        self.connections.send(held, ConnectionMessage::Held);
         true
     }
 

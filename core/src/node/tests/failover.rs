@@ -27,7 +27,7 @@ fn holding(silence: Silence) -> (Driver, ConnectionId, ConnectionId) {
     report(&mut driver, old, Some(silence));
     let new = driver.dialed(driver.only_dial()).unwrap().id().unwrap();
     driver.secure(new, peer(3));
-    assert_eq!(driver.take(new), None);
+    assert_eq!((driver.take(new), driver.take(new)), (Some(ConnectionMessage::Held), None));
     (driver, old, new)
 }
 
