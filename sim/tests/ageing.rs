@@ -16,6 +16,8 @@ const ALLOWANCES: [(&str, i64); 2] = [
 ];
 /// Trees and vectors grow in steps, and the sizes of buffers vary.
 const TOLERANCE: i64 = 24 * 1024;
+/// The full tables of the long form vary by 70 KiB from one day to the next.
+const FULL_TOLERANCE: i64 = 128 * 1024;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
@@ -77,5 +79,6 @@ fn the_heap_of_old_nodes_stops_growing() {
     let third = by_day.len() / 3;
     let before = *by_day[third..2 * third].iter().max().unwrap();
     let after = *by_day[2 * third..].iter().max().unwrap();
-    assert!(after <= before + TOLERANCE, "the heap has grown from {before} to {after} bytes");
+    let tolerance = if is_full { FULL_TOLERANCE } else { TOLERANCE };
+    assert!(after <= before + tolerance, "the heap has grown from {before} to {after} bytes");
 }
