@@ -114,9 +114,9 @@ fn ping_on_the_address_of_a_listener_says_relayed_and_then_direct() {
 async fn a_limited_relay_is_enough_for_identify_but_not_for_data() {
     let home = Folder::new("relay-limited");
     let relay = Relay::start(&home, &[]);
-    // Neither end listens, so hole punching fails.
-    let builder = Node::builder(identity(1)).agent_version("hidden").relays([relay.address.parse().unwrap()]);
-    let node = septa_tokio::build_node(builder).unwrap();
+    // On loopback, a punch can succeed although this node does not listen.
+    let builder = Node::builder(identity(1)).agent_version("hidden").hole_punching(false);
+    let node = septa_tokio::build_node(builder.relays([relay.address.parse().unwrap()])).unwrap();
     let address = node.relay_addrs().await.unwrap()[0].to_string();
     let identified = septa(&["identify", &address]);
     assert!(identified.status.success() && stdout(&identified).contains("hidden"), "{identified:?}");
