@@ -319,7 +319,7 @@ impl Intake {
                 len
             }
             // Byte by byte, because frames can follow the last one. They wait here for the admission.
-            None if connection.is_choosing_muxer() => 1,
+            None if connection.opens_on_input() => 1,
             Some(Piece::Wait) | None => return false,
         };
 
@@ -373,7 +373,7 @@ impl Connection {
         }
     }
 
-    fn is_choosing_muxer(&self) -> bool {
+    fn opens_on_input(&self) -> bool {
         let Phase::Secured(upgrade) = &self.phase else { return false };
         matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.lateness == Lateness::Waiting
     }

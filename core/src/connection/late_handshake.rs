@@ -38,8 +38,6 @@ impl Connection {
             return false;
         }
 
-        // The further round trip must not fail a handshake that was just in time.
-        self.timers.set(Timer::Upgrade, deadline.max(self.now.saturating_add(taken)));
         if self.quic().is_none() {
             self.sealed_output.extend_from_slice(&yamux::ping_frame());
         }

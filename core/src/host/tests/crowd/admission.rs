@@ -144,7 +144,7 @@ fn a_stall_of_either_end_in_an_evicted_handshake_fails_no_call() {
 }
 
 #[test]
-fn a_late_dialer_gives_a_silent_listener_as_much_time_again_and_then_fails_unopened() {
+fn a_late_dialer_of_a_silent_listener_fails_unopened_at_the_upgrade_timeout() {
     let mut crowd = Crowd::apart(Kind::Typed, 1, Settings::default());
     let opened_and_failed = |crowd: &Crowd| {
         let counters = crowd.net.hosts[1].node().stats().counters;
@@ -154,7 +154,7 @@ fn a_late_dialer_gives_a_silent_listener_as_much_time_again_and_then_fails_unope
     crowd.net.wait(LATENCY * 5 / 2);
     crowd.net.stall(1, 6 * SECOND);
 
-    crowd.net.stall(0, 5 * SECOND);
+    crowd.net.stall(0, 3 * SECOND);
     assert_eq!(opened_and_failed(&crowd), (0, 0));
     crowd.net.stall(0, SECOND * 3 / 2);
     assert_eq!(opened_and_failed(&crowd), (0, 1));
