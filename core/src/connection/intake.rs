@@ -8,7 +8,7 @@ use core::{mem, time::Duration};
 
 use super::{
     CloseReason, Connection, codes,
-    phase::{Lateness, Muxer, Phase},
+    phase::{Muxer, Phase},
     records::Records,
 };
 use crate::{
@@ -375,7 +375,7 @@ impl Connection {
 
     fn opens_on_input(&self) -> bool {
         let Phase::Secured(upgrade) = &self.phase else { return false };
-        matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.lateness == Lateness::Waiting
+        matches!(upgrade.muxer, Muxer::Negotiating(_)) || upgrade.listener_checks.is_some()
     }
 
     fn open_session(&mut self) -> Option<&mut Session> {

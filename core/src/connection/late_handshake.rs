@@ -8,7 +8,8 @@ use core::time::Duration;
 
 use super::{
     CloseReason, Connection, Timer,
-    phase::{Lateness, Muxer, Phase, Upgrade},
+    phase::{Muxer, Phase, Upgrade},
+    watchdog::{QUIET_TICKS, TICK},
 };
 use crate::{Instant, Role, yamux};
 
@@ -22,10 +23,8 @@ impl Connection {
         if has_heard_listener(upgrade) {
             return false;
         }
-        match upgrade.lateness {
-            Lateness::Excused => return false,
-            Lateness::Waiting => return true,
-            Lateness::Unchecked => {}
+        if upgrade.listener_checks.is_some() {
+            return true;
         }
 
         // Other implementations would not say that a call was not handled in any case.
@@ -41,14 +40,34 @@ impl Connection {
         if self.quic().is_none() {
             self.sealed_output.extend_from_slice(&yamux::ping_frame());
         }
-        self.set_lateness(Lateness::Waiting);
+        if let Phase::Secured(upgrade) = &mut self.phase {
+            upgrade.listener_checks = Some(0);
+        }
+        self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
         true
     }
 
-    pub(super) fn set_lateness(&mut self, lateness: Lateness) {
+    pub(super) fn note_hold(&mut self) {
         if let Phase::Secured(upgrade) = &mut self.phase {
-            upgrade.lateness = lateness;
+            upgrade.was_held = true;
         }
+    }
+
+    /// Handles another second without a sign of the listener.
+    pub(super) fn check_listener(&mut self) {
+        let Phase::Secured(upgrade) = &mut self.phase else { return };
+        let Some(checks) = &mut upgrade.listener_checks else { return };
+        *checks = checks.saturating_add(1);
+
+        // The path can have died during the hold. The failover then dials again as soon as for an open connection.
+        if upgrade.was_held && *checks > QUIET_TICKS {
+            return self.closed(CloseReason::UpgradeTimeout);
+        }
+        // A QUIC listener ignores the handshake packets of a connection that it has forgotten, but answers a ping with a reset.
+        if let Muxer::Quic(session) = &mut upgrade.muxer {
+            session.probe();
+        }
+        self.timers.set(Timer::Watchdog, self.now.saturating_add(TICK));
     }
 
     /// Handles the end of the upgrade timeout, or of the shorter wait of a listener that is closing.

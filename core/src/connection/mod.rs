@@ -286,7 +286,10 @@ impl Connection {
             self.drain_timed_out();
         }
         if self.timers.expire(Timer::Watchdog, now) {
-            self.watchdog_timed_out();
+            match self.phase {
+                Phase::Secured(_) => self.check_listener(),
+                _ => self.watchdog_timed_out(),
+            }
         }
         if self.timers.expire(Timer::Linger, now) {
             return self.closed(CloseReason::Local);

@@ -83,17 +83,10 @@ pub(super) struct Upgrade {
     /// The peer has closed its side after `pending`. Handled once the peer is admitted, because `pending` can hold
     /// everything that it wanted to send.
     pub(super) ended: bool,
-    pub(super) lateness: Lateness,
-}
-
-/// Whether a dialer waits for a sign of its listener, because its handshake was [late](super::late_handshake).
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lateness {
-    Unchecked,
-    /// A failover has held the handshake on purpose. The connection opens at once, because only an open one notices soon
-    /// that its path has died during the hold.
-    Excused,
-    Waiting,
+    /// Whether a failover has held back the end of the handshake.
+    pub(super) was_held: bool,
+    /// The checks so far, if a [late](super::late_handshake) dialer waits for a sign of its listener.
+    pub(super) listener_checks: Option<u8>,
 }
 
 /// Progress of choosing the muxer.

@@ -7,7 +7,7 @@ use super::{
     Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError,
     mux::Mux,
     negotiation::{Negotiation, YAMUX},
-    phase::{Lateness, Muxer, Phase, Upgrade},
+    phase::{Muxer, Phase, Upgrade},
     records::{End, Opened, Records},
     security::{Established, Local, Secured},
     streams::{Ending, Streams},
@@ -204,8 +204,14 @@ impl Connection {
         self.events.push(Event::Secured { peer });
 
         let admitted = self.config.admission == Admission::Automatic && self.reporting.is_none();
-        let upgrade =
-            Upgrade { muxer, admitted, pending: Default::default(), ended: false, lateness: Lateness::Unchecked };
+        let upgrade = Upgrade {
+            muxer,
+            admitted,
+            pending: Default::default(),
+            ended: false,
+            was_held: false,
+            listener_checks: None,
+        };
         self.phase = Phase::Secured(Box::new(upgrade));
 
         if peer == self.credentials.peer_id() {
@@ -334,6 +340,7 @@ impl Connection {
 
         self.phase = Phase::Open(Box::new(Streams::new(session, self.now, self.secured.as_deref())));
         self.timers.stop(super::Timer::Upgrade);
+        self.timers.stop(super::Timer::Watchdog);
         self.events.push(Event::Open);
         self.begin_handshake();
 

@@ -7,7 +7,7 @@ use super::{
     Connection, Timer,
     codes::connection::{RESOURCE_LIMIT, SHUTDOWN},
     last_use::LastUse,
-    phase::{Lateness, Phase},
+    phase::Phase,
     watchdog::Watchdog,
 };
 use crate::{
@@ -79,7 +79,7 @@ impl Connection {
             ConnectionMessage::Admission(verdict) if self.decide_on_client(verdict) => {}
             ConnectionMessage::Admission(Ok(())) => self.admit(now),
             ConnectionMessage::Admission(Err(reason)) => self.deny(now, reason),
-            ConnectionMessage::Held => self.set_lateness(Lateness::Excused),
+            ConnectionMessage::Held => self.note_hold(),
             ConnectionMessage::IpAdmission { ip, is_admitted } => self.admit_ip(ip, is_admitted),
             ConnectionMessage::Policy(protocols) => self.serve(protocols),
             ConnectionMessage::Query(query) => self.query(query),

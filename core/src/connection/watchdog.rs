@@ -14,9 +14,9 @@ use crate::{
 };
 
 /// Time between two checks. Silence is counted in checks, so that a pause of this process does not count.
-const TICK: Duration = Duration::from_secs(1);
+pub(super) const TICK: Duration = Duration::from_secs(1);
 /// Checks without a sign of life before the peer is pinged. One more makes the connection silent.
-const QUIET_TICKS: u8 = 2;
+pub(super) const QUIET_TICKS: u8 = 2;
 /// So many bytes between two checks can mean a full line, on which a pong is late.
 const BUSY_LEN: u32 = 500;
 

@@ -110,3 +110,8 @@ fn no_call_fails_in_an_orderly_restart() {
 fn no_call_fails_in_a_restart_on_a_slow_line() {
     check(restart::play_on_slow_line);
 }
+
+#[test]
+fn a_call_survives_a_restart_inside_its_handshake() {
+    check(restart::play_inside_handshake);
+}

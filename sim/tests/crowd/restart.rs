@@ -2,19 +2,19 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use septa_core::node::Intent;
+use septa_core::{multiaddr::Transport, node::Intent};
 use septa_sim::{Failed, LinkOptions, Referee};
 
 use crate::{
     scale::Scale,
-    server::{Options, Order, SHUTDOWN_TIMEOUT},
-    stage::{Client, Stage},
+    server::{Options, Order, SHUTDOWN_TIMEOUT, Server},
+    stage::{CALL_TIMEOUT, Client, Stage, unmet},
 };
 
 /// The time in which the clients arrive for the first time.
@@ -31,6 +31,42 @@ pub(crate) fn play_on_slow_line(stage: &mut Stage<'_>) -> Result<(), Failed> {
     stage.scale = Scale::FULL;
     stage.run.simulation.set_link(LinkOptions { latency: Duration::from_millis(400), ..LinkOptions::default() });
     play(stage)
+}
+
+/// The server gives up a client's handshake, because the line is slower than its wait for the last message.
+///
+/// A short outage then takes the datagram that would tell a QUIC client.
+pub(crate) fn play_inside_handshake(stage: &mut Stage<'_>) -> Result<(), Failed> {
+    let run = stage.run;
+    let latency = Duration::from_millis(550);
+    run.simulation.set_link(LinkOptions { latency, ..LinkOptions::default() });
+    let server = stage.start_server(Options::default());
+    let client = stage.client(&server, Intent::Dormant)?;
+
+    // TCP has its own handshake first, and a round trip more in each later step.
+    let (first_message, timeout) = match run.transport {
+        Transport::Quic => (latency, CALL_TIMEOUT),
+        _ => (3 * latency, 2 * CALL_TIMEOUT),
+    };
+    let result = Arc::new(OnceLock::new());
+    let (caller, slot) = (client.clone(), result.clone());
+    client.spawn(async move {
+        _ = slot.set(caller.requests.request(caller.server, ORDER.encode(0), timeout).await);
+    });
+
+    run.simulation.run_for(first_message)?;
+    server.state().must_stop = true;
+    run.simulation.run_for(latency)?;
+    run.simulation.cut_network();
+    wait_until_stopped(stage, &server)?;
+    run.simulation.heal_network();
+
+    stage.start_server(Options::default());
+    run.simulation.run_for(timeout)?;
+    match result.get() {
+        Some(Ok(_)) => Ok(()),
+        other => Err(unmet("the call reaches the new server", format!("{other:?}"))),
+    }
 }
 
 pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
@@ -53,10 +89,7 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
     run.eventually("each client is served", TIMEOUT, || check_served(&counters))?;
 
     server.state().must_stop = true;
-    run.eventually("the server stops", 2 * SHUTDOWN_TIMEOUT, || match server.state().has_stopped {
-        true => Ok(()),
-        false => Err("it still runs".to_owned()),
-    })?;
+    wait_until_stopped(stage, &server)?;
     run.simulation.run_for(DOWNTIME)?;
 
     for answered in &counters {
@@ -64,6 +97,13 @@ pub(crate) fn play(stage: &mut Stage<'_>) -> Result<(), Failed> {
     }
     stage.start_server(options);
     run.eventually("each client is served again", TIMEOUT, || check_served(&counters))
+}
+
+fn wait_until_stopped(stage: &Stage<'_>, server: &Server) -> Result<(), Failed> {
+    stage.run.eventually("the server stops", 2 * SHUTDOWN_TIMEOUT, || match server.state().has_stopped {
+        true => Ok(()),
+        false => Err("it still runs".to_owned()),
+    })
 }
 
 async fn call_steadily(client: Client, answered: Arc<AtomicUsize>, referee: Referee) {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::{Crowd, KINDS, Kind, SECOND, Settings, TIMEOUT};
 use crate::{
     node::{self, Intent, Rate, RateLimits},
-    testing::hosts::{LATENCY, addr, peer},
+    testing::hosts::{LATENCY, Net, addr, peer},
 };
 
 fn with_node(node: node::Config) -> Settings {
@@ -158,6 +158,48 @@ fn a_late_dialer_of_a_silent_listener_fails_unopened_at_the_upgrade_timeout() {
     assert_eq!(opened_and_failed(&crowd), (0, 0));
     crowd.net.stall(0, SECOND * 3 / 2);
     assert_eq!(opened_and_failed(&crowd), (0, 1));
+}
+
+/// Returns a client whose connection has fallen silent, at the moment when it has dialed a replacement.
+fn failing_over() -> Crowd {
+    let config = node::Config { max_pending_inbound: 1, ..Default::default() };
+    let mut crowd = Crowd::apart(Kind::Typed, 2, with_node(config));
+    crowd.net.keep(1, 0);
+    crowd.net.wait(SECOND);
+    crowd.net.silence_sockets();
+    crowd.call(1, b"hi", 5 * SECOND);
+    assert!(crowd.net.run(TIMEOUT, |net| net.sockets.len() == 4));
+    crowd
+}
+
+fn run_until_replaced(crowd: &mut Crowd, limit: Duration) -> bool {
+    crowd.net.run(limit, |net| net.hosts[1].node().stats().counters.connections_opened == 2)
+}
+
+#[test]
+fn a_replacement_that_its_listener_gives_up_takes_no_call() {
+    // The listener gives up a second after the eviction, and so around the end of the hold of 2.5 s.
+    for step in 0..20 {
+        let mut crowd = failing_over();
+        crowd.net.wait(SECOND * 3 / 2 - LATENCY * 5 + LATENCY * step / 2);
+        crowd.net.keep(2, 0);
+        assert!(run_until_replaced(&mut crowd, 2 * TIMEOUT), "step {step}");
+
+        crowd.results(1);
+        crowd.call(1, b"hi", TIMEOUT);
+        crowd.serve(TIMEOUT);
+        assert_eq!(crowd.results(1), [Ok(())], "step {step}");
+    }
+}
+
+#[test]
+fn a_replacement_whose_path_dies_in_its_hold_is_given_up_before_the_upgrade_timeout() {
+    let mut crowd = failing_over();
+    crowd.net.wait(SECOND);
+    crowd.net.silence_sockets();
+    let has_failed = |net: &mut Net| net.hosts[1].node().stats().counters.connections_failed == 1;
+    assert!(crowd.net.run(5 * SECOND, has_failed));
+    assert!(run_until_replaced(&mut crowd, TIMEOUT));
 }
 
 #[test]
