@@ -165,6 +165,7 @@ impl<S> Inboxes<S> {
             return Err(Stopped::Violation);
         }
         entry.has_polled = true;
+        entry.is_waiting = !has_room;
         Ok(ReadStep { wants_input: has_room && entry.inbox.wants_input(), stream })
     }
 

@@ -54,6 +54,8 @@ pub(super) struct Entry<S> {
     pub(super) stream: Option<S>,
     /// The reader has polled since it was last woken.
     pub(super) has_polled: bool,
+    /// The channel's limit stopped the reader at its last poll.
+    pub(super) is_waiting: bool,
     /// This end has sent a whole message on the stream.
     pub(super) has_sent: bool,
     /// This end sends no more on the stream.
@@ -135,10 +137,12 @@ impl<S> Peer<S> {
         account.set(&mut self.share, held, unfinished);
     }
 
-    /// Wakes the readers that only the channel's limit can have stopped. False if there are none.
+    /// Wakes the readers that only the channel's limit stops. False if there are none.
+    ///
+    /// Quiet streams must sleep on. They would line up again, and two peers would wake each other for ever.
     pub(super) fn wake_readers(&mut self, readers: &mut impl Readers<S>) -> bool {
         let mut has_any = false;
-        for entry in self.entries.iter_mut().filter(|entry| entry.wants_input()) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.is_waiting && entry.wants_input()) {
             entry.wake(readers);
             has_any = true;
         }
@@ -159,6 +163,7 @@ impl<S> Entry<S> {
             inbox,
             stream: Some(stream),
             has_polled: false,
+            is_waiting: false,
             has_sent: false,
             is_retired: false,
             is_rejected: false,

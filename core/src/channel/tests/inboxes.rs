@@ -139,6 +139,26 @@ fn at_the_limit_the_peer_with_the_fewest_bytes_is_read_next() {
 }
 
 #[test]
+fn quiet_streams_of_two_waiting_peers_are_each_read_once_and_then_rest() {
+    let mut channel = Channel::new(4);
+    let full = channel.open(0).unwrap();
+    channel.deliver(full, b"full");
+    let streams = [(1, Opener::Remote), (1, Opener::Local), (2, Opener::Remote), (2, Opener::Local)];
+    let quiet = streams.map(|(from, opener)| channel.add(from, opener).unwrap());
+    assert_eq!(quiet.map(|stream| channel.poll(stream)), [Ok(false); 4]);
+
+    channel.recv();
+    let mut read = Vec::new();
+    for _ in 0..20 {
+        for stream in mem::take(&mut channel.io.woken) {
+            read.extend(channel.poll(stream).unwrap().then_some(stream));
+        }
+    }
+    read.sort_unstable();
+    assert_eq!((read, channel.io.woken), (quiet.to_vec(), Vec::new()));
+}
+
+#[test]
 fn a_quiet_peer_has_a_reserve_and_half_received_messages_count() {
     let limits = TotalLimits { max_received_bytes: 100_000, ..TotalLimits::default() };
     let mut channel = Channel { inboxes: Inboxes::new(&Config::default(), limits), ..Channel::new(1) };
