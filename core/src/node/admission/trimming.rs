@@ -94,6 +94,9 @@ impl Node {
         if let (Some(at), Some(end)) = (self.trim_at, self.grace_end(id)) {
             self.trim_at = Some(at.min(end));
         }
+        // A census that was left when the node had room again has stale reports.
+        let now = self.now;
+        self.census.take_if(|census| census.is_over(now));
         self.trim();
     }
 

@@ -134,7 +134,8 @@ impl World {
             Transition::Opened(number, is_ready) => self.tell(number, NodeMessage::Opened { is_ready }),
             Transition::Reported(number, rtt) => {
                 self.read(number);
-                let report = Report { probe: self.tasks[number].probe, rtt: Some(rtt), ..Report::default() };
+                let probe = self.tasks[number].probe;
+                let report = Report { probe, rtt: Some(rtt), are_streams_idle: true, ..Report::default() };
                 self.tell(number, NodeMessage::Report(Box::new(report)))
             }
             Transition::Closed(number, reason) => self.close(number, reason),
@@ -260,7 +261,7 @@ impl World {
     fn read(&mut self, number: usize) {
         let task = &mut self.tasks[number];
         while let Some(message) = task.to_connection.take() {
-            if let ConnectionMessage::Query(Query::Probe(probe)) = message.0 {
+            if let ConnectionMessage::Query(Query::Probe(probe) | Query::Census(probe)) = message.0 {
                 task.probe = probe;
             }
         }

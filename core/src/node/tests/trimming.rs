@@ -83,6 +83,27 @@ fn connections_that_do_not_report_are_trimmed_after_a_second_and_working_ones_on
 }
 
 #[test]
+fn reports_from_an_earlier_crowd_cost_no_working_connection_its_place() {
+    let mut driver = Driver::new(config());
+    let mut ids = Vec::new();
+    for number in 10..17 {
+        let id = driver.incoming(number);
+        driver.open(id, peer(number));
+        ids.push(id);
+    }
+    driver.wait(MINUTE);
+    driver.close(ids[0], CloseReason::Eof);
+    driver.answer_census(|_| Report::default());
+
+    // The node has no timer meanwhile.
+    driver.now = driver.now.saturating_add(MINUTE);
+    let id = driver.incoming(17);
+    driver.open(id, peer(17));
+    driver.answer_census(|_| Report { has_work: true, ..Report::default() });
+    assert_eq!(trimmed(&mut driver), []);
+}
+
+#[test]
 fn default_watermarks_rise_with_a_max_inbound_above_them() {
     let driver = Driver::new(Config { max_connections: 6000, max_inbound: 5000, ..Config::default() });
     assert_eq!(driver.node.watermarks(), (4932, 5132));

@@ -144,6 +144,8 @@ pub(super) struct Reference {
     network_ban: Option<Instant>,
     /// When it is worth to look again which connections are too many.
     trim_at: Option<Instant>,
+    /// Until when trimming waits for reports, and for which connections.
+    census: Option<(Instant, Vec<usize>)>,
     pub(super) answer: Answer,
     pub(super) told: Vec<Told>,
 }
@@ -175,6 +177,7 @@ impl Reference {
             has_queued: false,
             network_ban: None,
             trim_at: None,
+            census: None,
             answer: Answer::Nothing,
             told: Vec::new(),
         }

@@ -325,6 +325,9 @@ impl Reference {
         self.resume_deferred(peer);
         self.suspect(peer, number);
         self.settle(peer);
+        self.census.take_if(|(deadline, _)| *deadline <= now);
+        let grace_end = self.unwanted().into_iter().find(|(.., other)| *other == number).map(|(end, ..)| end);
+        self.trim_at = self.trim_at.map(|at| at.min(grace_end.unwrap_or(at)));
         self.trim();
     }
 
@@ -356,7 +359,15 @@ impl Reference {
     pub(in super::super) fn reported(&mut self, number: usize, rtt: Duration) {
         let connection = self.connections.get_mut(&number).unwrap();
         (connection.alive, connection.rtt) = (connection.asked, rtt);
-        if let Some(peer) = connection.peer.filter(|peer| *peer != MYSELF) {
+        let peer = connection.peer.filter(|peer| *peer != MYSELF);
+        if let Some((_, awaited)) = &mut self.census {
+            awaited.retain(|other| *other != number);
+            if awaited.is_empty() {
+                self.trim_at = None;
+                self.trim();
+            }
+        }
+        if let Some(peer) = peer {
             self.settle(peer);
         }
     }
@@ -535,7 +546,7 @@ impl Reference {
     }
 
     pub(super) fn next_trim(&self) -> Option<Instant> {
-        self.trim_at.filter(|_| self.is_crowded())
+        self.trim_at.filter(|at| self.is_crowded() && *at != Instant::NEVER)
     }
 
     /// A peer is wanted no more, perhaps.
@@ -548,12 +559,25 @@ impl Reference {
 
     pub(super) fn trim(&mut self) {
         if !self.is_crowded() {
-            self.trim_at = None;
-        } else if self.trim_at.is_none_or(|at| at <= self.now) {
+            (self.trim_at, self.census) = (None, None);
+        } else if self.trim_at.is_none_or(|at| at <= self.now) && self.has_all_reports() {
             self.trim_now();
             let next = self.unwanted().into_iter().map(|(end, ..)| end).filter(|end| *end > self.now).min();
-            self.trim_at = next.filter(|_| self.is_crowded());
+            self.trim_at = self.is_crowded().then_some(next.unwrap_or(Instant::NEVER));
         }
+    }
+
+    /// The connections that can go have a second to report their work.
+    fn has_all_reports(&mut self) -> bool {
+        let now = self.now;
+        let old = self.unwanted().into_iter().filter(|(end, ..)| *end <= now).map(|(.., number)| number).collect();
+        let (deadline, awaited) = self.census.take().unwrap_or((now.saturating_add(Duration::from_secs(1)), old));
+        if awaited.is_empty() || deadline <= now {
+            return true;
+        }
+        self.trim_at = Some(deadline);
+        self.census = Some((deadline, awaited));
+        false
     }
 
     /// Drains down to the low watermark: those that others have replaced first, then those that misbehave, and then the
