@@ -199,7 +199,10 @@ impl Session {
         } else {
             write(&mut stream.send, &mut stream.pinned, quota, &mut self.spares)
         };
-        self.account.recount_unsent(occupied, stream.send_memory());
+        // Most writes fit the block that the queue already has.
+        if stream.send_memory() != occupied {
+            self.account.recount_unsent(occupied, stream.send_memory());
+        }
 
         if core::mem::take(&mut stream.corked) {
             self.refresh(id);

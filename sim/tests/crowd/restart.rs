@@ -49,7 +49,8 @@ pub(crate) fn play_inside_handshake(stage: &mut Stage<'_>) -> Result<(), Failed>
         _ => (3 * latency, 2 * CALL_TIMEOUT),
     };
     let result = Arc::new(OnceLock::new());
-    let (caller, slot) = (client.clone(), result.clone());
+    let caller = client.clone();
+    let slot = result.clone();
     client.spawn(async move {
         _ = slot.set(caller.requests.request(caller.server, ORDER.encode(0), timeout).await);
     });

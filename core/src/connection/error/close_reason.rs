@@ -46,7 +46,8 @@ pub enum CloseReason {
         /// The cause as the operating system describes it.
         cause: String,
     },
-    /// The connection was not open within the upgrade timeout.
+    /// The connection was not open within the upgrade timeout. One that was held ready for a failover also ends so if
+    /// the peer says nothing in the 3 s after it is put to use.
     #[error("the peer did not complete the handshake in time")]
     UpgradeTimeout,
     /// The peer sent nothing within the keep-alive timeout after a Yamux ping.
