@@ -1,11 +1,11 @@
-//! Messages for a kept peer that is away: when a binding queues them, and which losses its close must not hide.
+//! Messages for a peer that is away: when a binding queues them, and which losses its close must not hide.
 
 use std::collections::BTreeMap;
 
 use septa_core::{
     PeerId,
     machine::Unreached,
-    node::{self, FailedAttempt, Intent, Undelivered, UndeliveredCause},
+    node::{self, FailedAttempt, Intent, Provenance, Undelivered, UndeliveredCause, WallTime},
 };
 
 use super::{Host, Running};
@@ -71,7 +71,7 @@ impl Host {
         }
     }
 
-    /// Describes the messages that were queued for a kept peer while it was away, and then given up.
+    /// Describes the messages that were queued for a peer while it was away, and then given up.
     ///
     /// A binding fails its close with this, because its `send` has hidden the failed dial. Messages do not count once a
     /// [flush](Self::flush) has reported their loss, or the program has [taken them back](Self::take_returned).
@@ -172,7 +172,7 @@ impl Running {
             // A peer that denies this node looks connected until the denial arrives.
             (cause, None) if is_denied => Some(cause.to_string()),
             // So does one that has stopped, until this node reads its sockets.
-            (cause, None) if is_unreached(cause) && !report.is_in_doubt && self.is_kept(&peer) => {
+            (cause, None) if is_unreached(cause) && !report.is_in_doubt && self.is_named(&peer) => {
                 let failure = self.absent.failures.get(&peer);
                 Some(failure.map_or_else(|| cause.to_string(), |failure| failure.reason.clone()))
             }
@@ -202,6 +202,13 @@ impl Running {
 
     fn is_away(&self, peer: &PeerId) -> bool {
         self.core.node().connection_to(peer).is_none() && self.is_kept(peer)
+    }
+
+    /// Whether the program has kept the peer or given its address. A reply to a visitor that has left fails no close.
+    fn is_named(&self, peer: &PeerId) -> bool {
+        let known = self.core.node().book().get(peer, self.now, WallTime::default());
+        self.is_kept(peer)
+            || known.is_some_and(|known| known.addrs.iter().any(|it| it.provenance == Provenance::Manual))
     }
 
     fn is_kept(&self, peer: &PeerId) -> bool {

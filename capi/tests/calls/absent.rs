@@ -112,7 +112,7 @@ fn messages_count_if_their_peer_returns_and_never_accepts_them() {
 }
 
 #[test]
-fn messages_count_if_their_kept_peer_had_left_unnoticed() {
+fn messages_count_if_their_peer_had_left_unnoticed() {
     for is_kept in [false, true] {
         let mut pair = Pair::joined(&[]);
         let channel = pair.a.host.channel(0, "chat").unwrap();
@@ -122,8 +122,21 @@ fn messages_count_if_their_kept_peer_had_left_unnoticed() {
         pair.a.host.send(0, channel, &pair.b.id, b"1").unwrap();
         pair.a.host.failed(0, pair.a.socket, &io::Error::other("no cable")).unwrap();
         pair.settle();
-        assert_eq!(losses_after_shutdown(&mut pair).is_some(), is_kept);
+        assert!(losses_after_shutdown(&mut pair).is_some());
     }
+}
+
+#[test]
+fn a_reply_to_a_visitor_that_has_left_does_not_count() {
+    let mut pair = Pair::joined(&[]);
+    let channel = pair.b.host.channel(0, "chat").unwrap();
+    pair.b.host.send(0, channel, &pair.a.id, b"1").unwrap();
+    pair.b.host.failed(0, pair.b.socket, &io::Error::other("no cable")).unwrap();
+    pair.b.host.shutdown_within(0, Duration::ZERO).unwrap();
+    pair.settle();
+
+    assert_eq!(pair.b.host.losses_to_absent_peers(), Ok(None));
+    assert_eq!(pair.b.host.take_returned(channel).unwrap().body, &b"1"[..]);
 }
 
 #[test]
