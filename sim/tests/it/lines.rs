@@ -10,10 +10,9 @@ use std::{
 
 use bytes::Bytes;
 use septa_core::{
-    ExpectedPeer, ProtocolId,
+    ExpectedPeer, Identity, ProtocolId,
     connection::{Config, Congestion},
     multiaddr::Transport::{self, Quic, Tcp},
-    testing::identity,
     yamux::{self, MemoryLimits, MemoryPool},
 };
 use septa_driver::{Connection, Endpoint};
@@ -66,13 +65,14 @@ impl Upload {
         simulation.set_max_steps(100_000_000);
         simulation.set_link(line.link());
 
-        let mut sender = Endpoint::builder(identity(1));
+        let mut sender = Endpoint::builder(Identity::from_ed25519_seed([1; 32]));
         if let Some(congestion) = congestion {
             sender = sender.congestion(congestion);
         }
         let sender = sender.build(simulation.host("sender")).unwrap();
         let yamux = Arc::new(yamux::Config { memory: memory.clone(), ..Default::default() });
-        let receiver = Endpoint::builder(identity(2)).connection_config(Config { yamux, ..Config::default() });
+        let receiver = Endpoint::builder(Identity::from_ed25519_seed([2; 32]))
+            .connection_config(Config { yamux, ..Config::default() });
         let receiver = receiver.serve([PROTOCOL]).build(simulation.host("receiver")).unwrap();
 
         let addr = transport.at((simulation.ip(2), 4001).into());
