@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 330
+EXPECTED = 329
 
 COMMENT_OR_LITERAL = re.compile(
     r"""

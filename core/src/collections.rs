@@ -7,6 +7,7 @@
 
 #[cfg(any(test, all(target_pointer_width = "32", any(target_os = "none", target_os = "unknown"))))]
 mod compact;
+mod rare;
 
 #[cfg(not(all(target_pointer_width = "32", any(target_os = "none", target_os = "unknown"))))]
 use standard as chosen;
@@ -15,6 +16,7 @@ use standard as chosen;
 use compact as chosen;
 
 pub(crate) use chosen::{Entry, OrdMap, OrdSet, sort_by_key};
+pub(crate) use rare::RareList;
 
 /// Whether this is a small target.
 pub(crate) const ARE_ARRAYS: bool =

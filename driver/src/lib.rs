@@ -94,7 +94,7 @@ mod waiters;
 pub mod websocket;
 
 pub use channel::Channel;
-pub use connection::{Connection, Stream, TypedStream, TypedStreamError};
+pub use connection::{Connection, Stream, TypedReceiver, TypedSender, TypedStream, TypedStreamError};
 pub use endpoint::{Endpoint, EndpointBuilder, EndpointStats, Limits, Listener, PROTOCOL_VERSION, expected_peer};
 pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,

@@ -1,9 +1,11 @@
 //! Spawns the tasks of one endpoint, counts them and contains their panics.
 
 use std::{
+    cell::Cell,
     future::poll_fn,
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::Pin,
+    pin::{Pin, pin},
+    ptr,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
 };
@@ -12,6 +14,11 @@ use crate::{
     runtime::Runtime,
     waiters::{Waiters, Woken},
 };
+
+thread_local! {
+    /// The address of the `Tasks` whose end the current poll of a task has awaited, or 0.
+    static AWAITED: Cell<usize> = const { Cell::new(0) };
+}
 
 /// The tasks that a shutdown waits for.
 pub(crate) struct Tasks {
@@ -39,14 +46,15 @@ impl Tasks {
     /// Works like [`spawn`](Self::spawn), without boxing the task.
     pub(crate) fn spawn_unpin(self: &Arc<Self>, name: &str, task: impl Future<Output = ()> + Send + Unpin + 'static) {
         self.state(|state| state.live += 1);
-        let counted = Counted { task: Some(task), tasks: self.clone() };
+        let counted = Counted { task: Some(task), tasks: self.clone(), is_counted: true };
         self.runtime.spawn(name, Box::pin(counted));
     }
 
-    /// Waits until no task is alive.
+    /// Waits until no task is alive. A task that calls this no longer counts, because it would wait for itself.
     pub(crate) async fn idle(&self) {
         let mut waiting = WaitingForIdle { tasks: self, key: None };
         poll_fn(|cx| {
+            AWAITED.set(ptr::from_ref(self).addr());
             self.state(|state| {
                 if state.live == 0 {
                     return Poll::Ready(());
@@ -56,6 +64,11 @@ impl Tasks {
             })
         })
         .await;
+    }
+
+    /// Whether the calling task, which must be one of these, has called [`idle`](Self::idle) in its current poll.
+    pub(crate) fn are_awaited(&self) -> bool {
+        AWAITED.get() == ptr::from_ref(self).addr()
     }
 
     pub(crate) fn live(&self) -> usize {
@@ -98,6 +111,7 @@ struct Counted<F> {
     /// `None` once it has ended.
     task: Option<F>,
     tasks: Arc<Tasks>,
+    is_counted: bool,
 }
 
 impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
@@ -105,7 +119,13 @@ impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let Some(task) = &mut self.task else { return Poll::Ready(()) };
-        match catch_unwind(AssertUnwindSafe(|| Pin::new(task).poll(cx))) {
+        AWAITED.set(0);
+        let polled = catch_unwind(AssertUnwindSafe(|| Pin::new(task).poll(cx)));
+        if self.tasks.are_awaited() && std::mem::take(&mut self.is_counted) {
+            self.tasks.task_ended();
+        }
+
+        match polled {
             Ok(Poll::Pending) => return Poll::Pending,
             Ok(Poll::Ready(())) => {}
             Err(_) => {
@@ -122,8 +142,21 @@ impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
 impl<F> Drop for Counted<F> {
     fn drop(&mut self) {
         self.task = None;
-        self.tasks.task_ended();
+        if self.is_counted {
+            self.tasks.task_ended();
+        }
     }
+}
+
+/// Runs `work` until it ends, or until `end` does.
+pub(crate) async fn until<T>(end: impl Future<Output = ()>, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = pin!(work);
+    let mut end = pin!(end);
+    poll_fn(|cx| match work.as_mut().poll(cx) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending => end.as_mut().poll(cx).map(|()| None),
+    })
+    .await
 }
 
 /// Lets other tasks run.

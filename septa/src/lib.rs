@@ -117,8 +117,8 @@ pub use septa_core::{
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{
-    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream, TypedStream,
-    TypedStreamError,
+    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream, TypedReceiver,
+    TypedSender, TypedStream, TypedStreamError,
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
     fs,

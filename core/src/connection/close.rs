@@ -10,10 +10,10 @@ use super::{
     streams::{RETIRE_CHECKS, Retiring},
 };
 use crate::{
-    Instant, ProtocolId, Role,
+    Instant, Role,
     node::UndeliveredCause,
     time::TimerTable,
-    yamux::{self, Outstanding, Receipt, StreamId},
+    yamux::{self, Receipt},
 };
 
 /// How soon after [`Event::Open`] an unexplained end counts as a denial by the listener. Listeners decide at once, and
@@ -102,13 +102,6 @@ impl Connection {
             }
             _ => self.close(now, code),
         }
-    }
-
-    /// Returns until when a shutdown waits for the inbound streams that `is_work` selects.
-    #[doc(hidden)]
-    pub fn busy_until(&mut self, now: Instant, is_work: &dyn Fn(StreamId, &ProtocolId) -> bool) -> Instant {
-        let Phase::Open(streams) = &mut self.phase else { return Instant::EPOCH };
-        streams.inbound_busy_until(now, self.role, is_work)
     }
 
     /// Checks whether the streams of a retiring connection still carry data, and drains it if they do not.
@@ -351,32 +344,20 @@ impl Connection {
         }
     }
 
-    /// Notes for the node whether an open connection that ends now may lose data of the application.
-    fn record_loss(&mut self, reason: &CloseReason) {
+    /// Decides what has become of the application's data on an open connection that ends now.
+    fn end_outputs(&mut self, reason: &CloseReason) {
         let Phase::Open(streams) = &mut self.phase else { return };
-        streams.confirm_read_uploads();
-        let outstanding = streams.outstanding_of_application();
-        let is_lost = match reason {
-            // Peers usually close right after the last data that they expect, before a ping could confirm it.
-            CloseReason::Local | CloseReason::Remote { .. } | CloseReason::Eof => {
-                outstanding >= Outstanding::Unanswered || streams.has_overtaken_data()
-            }
-            _ => outstanding != Outstanding::Nothing,
+        let deadline = streams.drain.as_ref().and_then(|drain| drain.deadline);
+        let cause = match reason {
+            _ if deadline.is_some_and(|deadline| deadline <= self.now) => UndeliveredCause::Stopped,
+            CloseReason::DrainTimeout | CloseReason::WriteStall => UndeliveredCause::NotTaken,
+            _ => UndeliveredCause::Broken,
         };
-        let has_peer_closed = matches!(reason, CloseReason::Remote { .. } | CloseReason::Eof);
-        let is_unread = streams.draining.is_some() && !has_peer_closed && streams.endangers_reader();
-        if is_lost || is_unread || streams.has_unseen_rejection() {
-            let deadline = streams.drain.as_ref().and_then(|drain| drain.deadline);
-            *streams.session.loss() = Some(match reason {
-                _ if deadline.is_some_and(|deadline| deadline <= self.now) => UndeliveredCause::Stopped,
-                CloseReason::DrainTimeout | CloseReason::WriteStall => UndeliveredCause::NotTaken,
-                _ => UndeliveredCause::Broken,
-            });
-        }
+        streams.end_outputs(reason, cause);
     }
 
     pub(super) fn linger(&mut self, reason: CloseReason) {
-        self.record_loss(&reason);
+        self.end_outputs(&reason);
         self.record_reason(reason);
         let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {
@@ -401,7 +382,7 @@ impl Connection {
 
     /// Enters `Closed`.
     pub(super) fn end(&mut self, reason: CloseReason) {
-        self.record_loss(&reason);
+        self.end_outputs(&reason);
         self.record_reason(reason);
         let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {

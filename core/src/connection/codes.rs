@@ -62,6 +62,11 @@ pub mod stream {
         is_receipt(code).then(|| (len.saturating_sub(arrived) % RECEIPT_MODULUS) as u32)
     }
 
+    /// Works like [`missing`], but returns at most how many, unless the receipt fits all of them.
+    pub(crate) fn most_missing(code: u32, len: u64) -> Option<u64> {
+        missing(code, len).map(|least| if least == 0 { 0 } else { len.saturating_sub((code & 0xffff).into()) })
+    }
+
     /// Returns the code that the application sees. To it, every drop is a reset with code 0.
     pub(crate) fn visible(code: u32) -> u32 {
         if code == UNREAD || is_receipt(code) { NO_ERROR } else { code }

@@ -52,7 +52,7 @@ impl Connection {
 
     /// Whether data of the application is unconfirmed. True without a look if there are more than `max_streams`.
     pub(crate) fn may_have_undelivered(&self, max_streams: usize) -> bool {
-        let has_unreported_loss = self.streams().is_some_and(|streams| streams.session.has_loss());
+        let has_unreported_loss = self.streams().is_some_and(|streams| streams.has_loss());
         let Phase::Open(streams) = &self.phase else { return has_unreported_loss };
         has_unreported_loss || streams.may_have_undelivered(max_streams) || streams.endangers_reader()
     }

@@ -32,6 +32,9 @@ impl Connection {
     #[doc(hidden)]
     pub fn cut_off(&mut self, now: Instant) {
         self.advance(now);
+        if let Phase::Open(streams) = &mut self.phase {
+            streams.cut_uploads();
+        }
         self.closed(CloseReason::DrainTimeout);
     }
 

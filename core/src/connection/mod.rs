@@ -20,7 +20,6 @@ mod late_handshake;
 mod mux;
 mod negotiation;
 mod open_retry;
-mod peer_reads;
 mod phase;
 mod private;
 mod receive;
@@ -57,12 +56,13 @@ pub use event::Event;
 pub(crate) use intake::{Allowance, End, Intake};
 pub use negotiation::YAMUX;
 pub use open_retry::open_retry_delay;
-pub use peer_reads::PeerReads;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
 pub use security::Security;
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
 pub use stream::Stream;
+pub(crate) use streams::Losses;
 pub use streams::MAX_ANSWER_DELAY;
+pub use streams::PeerReads;
 pub use tracking::Tracking;
 
 use crate::{
@@ -360,7 +360,7 @@ impl Connection {
             return Err(OpenError::NotReady);
         }
 
-        let opened = streams.open(negotiation, yamux::Purpose::Unsolicited, &mut cx);
+        let opened = streams.open(negotiation, yamux::Purpose::Unsolicited, protocols.first(), &mut cx);
         match opened {
             Err(yamux::OpenError::Blocked) => streams.opening.arm(),
             Err(yamux::OpenError::IdsExhausted) => self.report_lack_of_ids(),
@@ -511,6 +511,7 @@ impl Connection {
             peer: self.secured.as_ref().map(|secured| &secured.peer),
             now: self.now,
             negotiation_timeout: self.config.negotiation_timeout,
+            linger_timeout: self.config.yamux.linger_timeout,
             blocked_at,
         };
         Some((streams, cx))

@@ -1,17 +1,15 @@
 //! The multiplexer of an open connection: Yamux over a byte stream, or the streams of QUIC.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use bytes::Bytes;
 
 use crate::{
-    Instant, ProtocolId, Role,
-    node::UndeliveredCause,
-    quic,
+    Instant, ProtocolId, Role, quic,
     yamux::{
-        self, Delivery, DeliveryStatus, Event, KeepAliveTimeout, OpenError, Outstanding, Priority, Purpose, ReadError,
-        StreamId, StreamStats, WriteError,
+        self, Delivery, DeliveryStatus, DroppedOutputs, Event, KeepAliveTimeout, OpenError, OutputState, Outstanding,
+        Priority, Purpose, ReadError, StreamId, StreamStats, WriteError,
     },
 };
 
@@ -44,6 +42,7 @@ impl Mux {
     forward! {
         open(self: &mut Self) -> Result<StreamId, OpenError>;
         accept(self: &mut Self) -> Option<StreamId>;
+        hand_out(self: &mut Self, id: StreamId);
         refuse_inbound(self: &mut Self, code: u32);
         read(self: &mut Self, id: StreamId, out: &mut [u8]) -> Result<usize, ReadError>;
         read_chunk(self: &mut Self, id: StreamId, max: usize) -> Result<Option<Bytes>, ReadError>;
@@ -64,13 +63,18 @@ impl Mux {
         stop(self: &mut Self, id: StreamId, code: u32);
         reset(self: &mut Self, id: StreamId, code: u32);
         release_with_limit(self: &mut Self, id: StreamId, max_discarded: u64);
-        watch_input(self: &mut Self, id: StreamId, protocol: &ProtocolId);
+        watch_input(self: &mut Self, id: StreamId);
+        watch_reset(self: &mut Self, id: StreamId) -> bool;
+        has_unread_data(self: &Self, id: StreamId) -> bool;
+        output_state(self: &mut Self, id: StreamId) -> Option<&mut OutputState>;
+        arrival(self: &Self, id: StreamId) -> Result<(), WriteError>;
+        ask_for_arrival(self: &mut Self, id: StreamId);
         track(self: &mut Self, id: StreamId, purpose: Purpose);
         untrack(self: &mut Self, id: StreamId);
         purpose(self: &Self, id: StreamId) -> Purpose;
         outstanding(self: &Self, id: StreamId, purpose: Purpose) -> Outstanding;
         outstanding_of_released(self: &Self) -> Outstanding;
-        any_released(self: &Self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool;
+        released(self: &Self) -> Vec<StreamId>;
         stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;
         stream_count(self: &Self) -> usize;
         has_events(self: &Self) -> bool;
@@ -99,20 +103,19 @@ impl Mux {
         if let Self::Yamux(session) = self { Some(session) } else { None }
     }
 
-    /// Whether tracked output was dropped, and that is not reported yet.
+    /// Whether tracked output was dropped since the connection last looked.
     #[inline]
-    pub(super) fn has_loss(&self) -> bool {
+    pub(super) fn has_dropped(&self) -> bool {
         match self {
-            Self::Yamux(session) => session.loss.is_some(),
-            Self::Quic(session) => session.loss.is_some(),
+            Self::Yamux(session) => !session.dropped.is_empty(),
+            Self::Quic(session) => !session.dropped.is_empty(),
         }
     }
 
-    /// The cause of that loss.
-    pub(super) fn loss(&mut self) -> &mut Option<UndeliveredCause> {
+    pub(super) fn dropped(&mut self) -> &mut DroppedOutputs {
         match self {
-            Self::Yamux(session) => &mut session.loss,
-            Self::Quic(session) => &mut session.loss,
+            Self::Yamux(session) => &mut session.dropped,
+            Self::Quic(session) => &mut session.dropped,
         }
     }
 

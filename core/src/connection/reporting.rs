@@ -14,7 +14,7 @@ use crate::{
     Instant, Role,
     grace::Grace,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
-    node::{Event, UndeliveredCause},
+    node::Event,
 };
 
 const ABANDONED: &str = "the path fell silent, and a new connection has replaced it";
@@ -39,8 +39,6 @@ pub(super) struct Reporting {
     input_before: Option<u32>,
     /// The last probe that was answered.
     probe: u32,
-    /// See [`Report::loss`].
-    loss: Option<(u16, UndeliveredCause)>,
     /// See [`Report::lacks_ids`].
     lacks_ids: bool,
     /// The code of a shutdown or an eviction, if the handshake goes on only so that the dialer can be told.
@@ -146,7 +144,7 @@ impl Connection {
             Reported::Closed => return None,
             _ if is_closed => {
                 let reason = self.close_reason().cloned()?;
-                self.count_loss();
+                self.take_news_of_streams();
                 (Reported::Closed, NodeMessage::Closed { reason, last: Box::new(self.report()) })
             }
             Reported::Nothing => match self.peer() {
@@ -165,9 +163,9 @@ impl Connection {
                 (reported, NodeMessage::Path(Box::new(session.path)))
             }
             Reported::Secured | Reported::Opened | Reported::Ready => {
-                let has_loss = self.count_loss();
+                let has_news = self.take_news_of_streams();
                 let has_changed = mem::take(&mut self.reporting.as_mut()?.watchdog.has_changed);
-                if self.answer_query().is_none() && !has_loss && !has_changed {
+                if self.answer_query().is_none() && !has_news && !has_changed {
                     return None;
                 }
                 (reported, NodeMessage::Report(Box::new(self.report())))
@@ -185,7 +183,7 @@ impl Connection {
         }
         // The usual case, which event loops ask about for every message.
         if let (Reported::Ready, None, Phase::Open(streams)) = (&reporting.reported, &reporting.query, &self.phase) {
-            return streams.session.has_loss() || reporting.watchdog.has_changed;
+            return streams.has_loss() || reporting.watchdog.has_changed || streams.have_watched_ended();
         }
         match reporting.reported {
             Reported::Closed => false,
@@ -196,7 +194,7 @@ impl Connection {
             Reported::Secured | Reported::Opened | Reported::Ready => {
                 self.has_answer()
                     || reporting.watchdog.has_changed
-                    || self.streams().is_some_and(|streams| streams.session.has_loss())
+                    || self.streams().is_some_and(|streams| streams.has_loss() || streams.have_watched_ended())
             }
         }
     }
@@ -221,12 +219,13 @@ impl Connection {
         Some(Event::Unread { peer, protocol })
     }
 
-    /// Moves a new loss into the next report. Returns false if there is none.
-    fn count_loss(&mut self) -> bool {
-        let cause = self.any_streams().and_then(|streams| streams.session.loss().take());
-        let (Some(cause), Some(reporting)) = (cause, &mut self.reporting) else { return false };
-        reporting.loss = Some((reporting.loss.map_or(0, |(number, _)| number.wrapping_add(1)), cause));
-        true
+    /// Whether the node needs a report, for a new loss or because the streams that it waits for have ended.
+    fn take_news_of_streams(&mut self) -> bool {
+        let Some(streams) = self.any_streams() else { return false };
+        streams.end_dropped_outputs();
+        let have_ended = streams.have_watched_ended();
+        streams.are_watched &= !have_ended;
+        mem::take(&mut streams.has_new_loss) || have_ended
     }
 
     fn query(&mut self, query: Query) {
@@ -294,7 +293,7 @@ impl Connection {
             probe,
             is_twin,
             lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
-            loss: self.reporting.as_ref().and_then(|reporting| reporting.loss),
+            losses: self.streams().map(|streams| streams.losses.clone()).unwrap_or_default(),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),
             has_work: self.streams().is_some_and(|streams| streams.has_any_work()),

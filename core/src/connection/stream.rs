@@ -5,15 +5,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{
-    Connection, ReadError, Tracking, WriteError, codes,
-    event::Wake,
-    mux::Mux,
-    phase::Phase,
-    streams::{Entry, EntryState},
+    Connection, ReadError, Tracking, WriteError, codes, event::Wake, mux::Mux, phase::Phase, streams::EntryState,
 };
 use crate::{
-    Instant, ProtocolId,
-    yamux::{self, Outstanding, Priority, Purpose, StreamId},
+    ProtocolId,
+    yamux::{self, Outcome, Priority, StreamId},
 };
 
 /// A stream of a [`Connection`], borrowed for a few calls.
@@ -67,19 +63,22 @@ impl Stream<'_> {
     /// The quota does not depend on the peer's window: bytes are queued here until the peer grants credit.
     pub fn write(&mut self, data: &[u8]) -> Result<usize, WriteError> {
         self.check_closing()?;
-        self.write_with(|session, id| session.write(id, data))
+        self.write_with(|session, id| session.write(id, data)).or_else(|error| self.discard(data.len(), error))
     }
 
     /// Takes as much from the front of `data` as the send quota allows, and returns the number of bytes.
     pub fn write_chunk(&mut self, data: &mut Bytes) -> Result<usize, WriteError> {
         self.check_closing()?;
         self.write_with(|session, id| session.write_chunk(id, data))
+            .or_else(|error| self.discard(data.len(), error).inspect(|_| data.clear()))
     }
 
-    /// Copies all of `data`, unless the send quota is already used up.
-    pub(crate) fn write_whole(&mut self, data: &[u8]) -> Result<(), WriteError> {
+    /// Copies all of `data`, whatever its length, or nothing if earlier data fills the send quota.
+    pub fn write_whole(&mut self, data: &[u8]) -> Result<(), WriteError> {
         self.check_closing()?;
-        self.write_with(|session, id| session.write_whole(id, data)).map(drop)
+        self.write_with(|session, id| session.write_whole(id, data))
+            .or_else(|error| self.discard(data.len(), error))
+            .map(drop)
     }
 
     /// Appends all received bytes to `out`. Returns true at the end of the stream.
@@ -130,17 +129,30 @@ impl Stream<'_> {
         self.write_with(|session, id| session.flushed(id).map(|()| 0)).map(drop)
     }
 
-    /// Whether the peer has confirmed all data of a finished stream. Over Yamux, this sends the ping that asks for it.
-    #[doc(hidden)]
-    pub fn confirm_arrival(&mut self) -> bool {
-        let (Some(streams), None) = self.connection.streams_mut() else { return false };
-        let outstanding = streams.session.outstanding(self.id, Purpose::Expected);
-        if outstanding == Outstanding::Unconfirmed
-            && let Some(session) = streams.session.yamux_mut()
-        {
-            session.confirm();
-        }
-        outstanding == Outstanding::Nothing
+    /// Succeeds once the peer's node has all that was written, and the end if the stream is finished.
+    ///
+    /// Only a response shows that the peer's application has read the data.
+    ///
+    /// # Errors
+    /// After [`Blocked`](WriteError::Blocked), [`Event::Writable`](super::Event::Writable) follows when the answer is
+    /// known, or earlier. Any other error means that some data may not have arrived.
+    #[doc(alias = "stopped")]
+    pub fn confirmed(&mut self) -> Result<(), WriteError> {
+        let result = self.connection.any_streams().map_or(Err(WriteError::Unknown), |streams| streams.confirm(self.id));
+        result.map_err(|error| match (error, self.connection.lost()) {
+            (WriteError::Unknown, Some(reason)) => WriteError::ConnectionLost(reason),
+            (error, _) => error,
+        })
+    }
+
+    /// Whether the peer has reset or dropped the stream, or its connection has ended. Received data may still be unread.
+    ///
+    /// After false, [`Event::Writable`](super::Event::Writable) follows when that changes, or earlier.
+    pub fn is_cancelled(&mut self) -> bool {
+        let (Some(streams), None) = self.connection.streams_mut() else { return true };
+        let Some((session, entry)) = streams.held(self.id) else { return true };
+        entry.is_watched = true;
+        session.watch_reset(self.id)
     }
 
     /// Lets the peer send `len` bytes without waiting for credit, if the limits on windows and memory allow it.
@@ -168,44 +180,11 @@ impl Stream<'_> {
         self.connection.streams().is_some_and(|streams| streams.is_unhandled(self.id))
     }
 
-    /// Makes the stream [best-effort](Tracking::BestEffort), unless earlier output is still queued.
-    #[doc(hidden)]
-    pub fn excuse_output(&mut self) {
-        if let Phase::Open(streams) = &mut self.connection.phase {
-            streams.excuse_output(self.id);
-        }
-    }
-
-    /// Returns until when a shutdown waits for the handler of this stream, unless more input comes.
-    #[doc(hidden)]
-    pub fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
-        self.connection.any_streams().map_or(Instant::NEVER, |streams| streams.busy_until(self.id, now, awaits_input))
-    }
-
-    /// Makes [`Host::shutdown_within`](crate::Host::shutdown_within) wait for an upload on this stream, even if it pauses.
-    ///
-    /// The stream then counts as work while you have read input since your last write. Without this, it is idle once you
-    /// have waited 2 s for more.
-    pub fn set_draining(&mut self) {
-        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.is_drained = true;
-        }
-    }
-
-    /// Declares how the connection treats a loss of the stream's data.
+    /// Declares who owns the stream, and who reports a loss of its data.
     #[doc(hidden)]
     pub fn set_tracking(&mut self, tracking: Tracking) {
-        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.set_tracking(tracking);
-        }
-    }
-
-    /// Makes the connection report a loss of the output from now on, as if the stream were finished after each write.
-    #[doc(hidden)]
-    pub fn track_responses(&mut self) {
-        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.best_effort_from = None;
-            entry.carries_responses = true;
+        if let Some((session, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.set_tracking(tracking, self.id, session);
         }
     }
 
@@ -245,11 +224,7 @@ impl Stream<'_> {
             return Err(WriteError::ConnectionLost(reason));
         }
         let streams = streams.ok_or(WriteError::Unknown)?;
-        if let Some((_, Entry { state: EntryState::Refused(reason), knows_reset, .. })) = streams.held(self.id) {
-            *knows_reset = true;
-            return Err(WriteError::Refused(reason.clone()));
-        }
-        streams.finish(self.id).map_err(write_error)
+        streams.finish(self.id)
     }
 
     /// Aborts both halves and sends the peer an advisory code (see [`codes::stream`]).
@@ -289,8 +264,9 @@ impl Stream<'_> {
     /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset. If either reset can cost written
     /// data, the node emits [`Undelivered`](crate::node::Event::Undelivered).
     ///
-    /// If this end has sent a request of at most 4 KiB and has tried to read the response, 64 KiB more of that reset the
-    /// stream, too.
+    /// If this end has sent a request of at most 4 KiB and has tried to read the response, the release cancels that
+    /// response. The peer's writes fail after at most 64 KiB more. A Septa peer sees [`is_cancelled`](Self::is_cancelled)
+    /// at once.
     pub fn release(self) {
         self.connection.release_stream(self.id);
     }
@@ -329,15 +305,7 @@ impl Stream<'_> {
     #[doc(hidden)]
     pub fn cancel_output(&mut self) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.best_effort_from = Some(0);
-        }
-    }
-
-    /// Notes that the application has learned of the peer's refusal, so that the release reports no loss.
-    #[doc(hidden)]
-    pub fn note_refusal_seen(&mut self) {
-        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.knows_reset = true;
+            entry.output.end(Outcome::Cancelled);
         }
     }
 
@@ -347,8 +315,7 @@ impl Stream<'_> {
         let Some(streams) = self.connection.any_streams() else { return };
         let code = if code == Some(codes::stream::RECEIPT) { Some(streams.receipt_code(self.id)) } else { code };
         let Some((_, entry)) = streams.held(self.id) else { return };
-        entry.knows_reset = true;
-        entry.is_input_excused = true;
+        entry.is_of_machine = true;
         if code.is_some() || !(entry.finished || entry.is_finishing()) {
             self.reset(code.unwrap_or(codes::stream::NO_ERROR));
         }
@@ -377,6 +344,16 @@ impl Stream<'_> {
         Ok(())
     }
 
+    /// Turns the error of a write into a success while a dropped download has slack.
+    fn discard(&mut self, len: usize, error: WriteError) -> Result<usize, WriteError> {
+        let is_reset = matches!(error, WriteError::Reset(_));
+        if is_reset && self.connection.any_streams().is_some_and(|streams| streams.discard(self.id, len)) {
+            Ok(len)
+        } else {
+            Err(error)
+        }
+    }
+
     #[inline]
     fn drops_input(&mut self) -> bool {
         self.connection.any_streams().is_some_and(|streams| streams.drops_input)
@@ -399,8 +376,9 @@ impl Stream<'_> {
             EntryState::Negotiating(_) if entry.is_stopped() => Err(yamux::ReadError::Unknown),
             EntryState::Negotiating(_) => Err(yamux::ReadError::Blocked),
             EntryState::Refused(reason) => {
-                entry.knows_reset = true;
-                return Err(ReadError::Refused(reason.clone()));
+                let error = ReadError::Refused(reason.clone());
+                entry.handle_seen_refusal();
+                return Err(error);
             }
         };
         match outcome {
@@ -426,7 +404,7 @@ impl Stream<'_> {
                 Err(ReadError::Blocked)
             }
             Err(yamux::ReadError::Reset(code)) => {
-                entry.knows_reset = true;
+                entry.handle_seen_reset(code);
                 Err(ReadError::Reset(codes::stream::visible(code)))
             }
             Err(yamux::ReadError::ResourceLimit) => Err(ReadError::ResourceLimit),
@@ -444,8 +422,9 @@ impl Stream<'_> {
         let streams = self.connection.any_streams().ok_or(WriteError::Unknown)?;
         let (session, entry) = streams.held(self.id).ok_or(WriteError::Unknown)?;
         if let EntryState::Refused(reason) = &entry.state {
-            entry.knows_reset = true;
-            return Err(WriteError::Refused(reason.clone()));
+            let error = WriteError::Refused(reason.clone());
+            entry.handle_seen_refusal();
+            return Err(error);
         }
         if entry.is_finishing() {
             return Err(WriteError::Finished);
@@ -454,28 +433,20 @@ impl Stream<'_> {
             entry.writable.arm();
             return Err(WriteError::Blocked);
         }
-        let outcome = write(session, self.id);
-        match outcome {
-            Ok(count @ 1..) => {
+        match write(session, self.id) {
+            Ok(0) => Ok(0),
+            Ok(count) => {
                 entry.traffic.count_sent(count);
                 entry.has_response = false;
                 entry.note_write();
                 streams.answered(self.id);
+                Ok(count)
             }
-            Err(yamux::WriteError::Blocked) => entry.writable.arm(),
-            Err(yamux::WriteError::Reset(_)) => entry.knows_reset = true,
-            _ => {}
+            Err(yamux::WriteError::Blocked) => {
+                entry.writable.arm();
+                Err(WriteError::Blocked)
+            }
+            Err(error) => Err(entry.handle_write_error(error)),
         }
-        outcome.map_err(write_error)
-    }
-}
-
-fn write_error(error: yamux::WriteError) -> WriteError {
-    match error {
-        yamux::WriteError::Blocked => WriteError::Blocked,
-        yamux::WriteError::Reset(code) => WriteError::Reset(codes::stream::visible(code)),
-        yamux::WriteError::ResourceLimit => WriteError::ResourceLimit,
-        yamux::WriteError::Finished => WriteError::Finished,
-        yamux::WriteError::Unknown => WriteError::Unknown,
     }
 }

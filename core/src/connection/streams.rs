@@ -5,13 +5,16 @@ mod deadlines;
 mod deferring;
 mod direct;
 mod draining;
+mod dropped_downloads;
 mod entry;
 mod expiry;
+mod guesses;
 mod handshake_progress;
 mod holding;
 mod internal;
 mod late_readers;
 mod negotiating;
+mod outcomes;
 mod outstanding;
 mod receipts;
 mod retiring;
@@ -26,12 +29,14 @@ use deadlines::Deadlines;
 use deferring::Deferred;
 use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
+pub use guesses::PeerReads;
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
+pub(crate) use outcomes::Losses;
 use receipts::LastReleased;
 pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 
 use super::{
-    Event,
+    Event, WriteError,
     event::{Events, Wake},
     mux::Mux,
     negotiation::Negotiation,
@@ -40,9 +45,9 @@ use super::{
 };
 use crate::{
     Instant, PeerId, ProtocolId, ProtocolSet, Role,
-    collections::OrdMap,
+    collections::{OrdMap, RareList},
     time::earlier,
-    yamux::{self, Purpose, StreamId, Violation},
+    yamux::{self, Outcome, Purpose, StreamId, Violation},
 };
 
 /// How long the answer to an inbound stream's proposal waits for the application to write, so that both are sent
@@ -92,6 +97,15 @@ pub(super) struct Streams {
     /// Traffic of the streams that have ended.
     ended: ProtocolCounters,
     last_released: LastReleased,
+    /// The streams whose owners wait for a confirmation.
+    confirming: RareList<StreamId>,
+    pub(super) losses: Losses,
+    /// Whether the node has yet to get the latest of those.
+    pub(super) has_new_loss: bool,
+    /// Whether the node waits for the end of the application's streams.
+    pub(super) are_watched: bool,
+    /// Whether only a shutdown's deadline ends the wait of a close for the application's data.
+    is_patient: bool,
 }
 
 /// How the peer ended the session.
@@ -110,6 +124,7 @@ pub(super) struct Context<'c> {
     pub(super) peer: Option<&'c PeerId>,
     pub(super) now: Instant,
     pub(super) negotiation_timeout: Duration,
+    pub(super) linger_timeout: Duration,
     /// When the transport last refused bytes.
     pub(super) blocked_at: Option<Instant>,
 }
@@ -152,6 +167,11 @@ impl Streams {
             lost: false,
             ended: ProtocolCounters::default(),
             last_released: LastReleased::default(),
+            confirming: RareList::default(),
+            losses: Losses::default(),
+            has_new_loss: false,
+            are_watched: false,
+            is_patient: false,
         }
     }
 
@@ -192,11 +212,14 @@ impl Streams {
         &mut self,
         negotiation: Negotiation,
         purpose: Purpose,
+        protocol: Option<&ProtocolId>,
         cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
         let id = self.session.open()?;
+        self.session.hand_out(id);
         let mut entry = Entry::new(negotiation, cx.negotiation_deadline(), false);
         entry.purpose = purpose;
+        entry.output.protocol = protocol.cloned();
         entry.transmit_negotiation(id, &mut self.session);
         self.deadlines.insert(entry.deadline, id);
         self.entries.insert(id, Box::new(entry));
@@ -209,6 +232,7 @@ impl Streams {
         while let Some(id) = self.incoming.pop_front() {
             if let Some(entry) = self.entries.get_mut(&id) {
                 entry.unaccepted = false;
+                self.session.hand_out(id);
                 // Data may have arrived with the negotiation. Then the first `Readable` is due.
                 if self.lost || has_something_to_read(&mut self.session, id) {
                     entry.wake_readable(id, events);
@@ -223,19 +247,27 @@ impl Streams {
     /// Handles the session's events after any input. The end of the session comes last, so that data that arrived with
     /// it counts.
     pub(super) fn handle_session_events(&mut self, cx: &mut Context<'_>) -> Option<Ending> {
+        if self.session.has_dropped() {
+            self.end_dropped_outputs();
+        }
+
         let mut go_away = None;
         while let Some(event) = self.session.poll_event() {
             match event {
                 yamux::Event::Incoming => self.accept_all(cx),
                 yamux::Event::Readable(id) => self.handle_readable(id, cx),
                 yamux::Event::Writable(id) => {
+                    self.check_dropped_download(id, cx);
                     if let Some(entry) = self.entries.get_mut(&id) {
-                        entry.wake_writable(id, cx.events);
+                        entry.wake_watcher(id, cx.events);
                     }
                 }
                 yamux::Event::OpenUnblocked => self.wake_open(cx.events),
                 yamux::Event::GoAway { code } => go_away = Some(Ending::GoAway(code)),
             }
+        }
+        if !self.confirming.is_empty() {
+            self.check_confirmations(cx.events);
         }
         go_away.or_else(|| self.session.yamux()?.violation().map(Ending::Broke))
     }
@@ -253,8 +285,10 @@ impl Streams {
         match entry.state {
             EntryState::Negotiating(_) => self.drive_negotiation(id, cx),
             EntryState::Agreed(_) | EntryState::Refused(_) => {
-                entry.check_receipt(id, &mut self.session);
                 entry.wake_readable(id, cx.events);
+                if let Some(outcome) = entry.outcome_of_receipt(id, &mut self.session) {
+                    self.end_output(id, outcome);
+                }
             }
         }
     }
@@ -269,25 +303,40 @@ impl Streams {
     /// Finishes the application's half of the stream, now or as soon as the protocol is agreed. Not earlier, even if
     /// data was sent, unless the peer has said that it can handle that: a handler of js-libp2p that starts to read
     /// after the end of the stream never returns.
-    pub(super) fn finish(&mut self, id: StreamId) -> Result<(), yamux::WriteError> {
+    pub(super) fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
         let takes_early_end = self.takes_early_end;
-        let Some((session, entry)) = self.held(id) else { return Err(yamux::WriteError::Unknown) };
+        let (session, entry) = self.held(id).ok_or(WriteError::Unknown)?;
+        if let EntryState::Refused(reason) = &entry.state {
+            let error = WriteError::Refused(reason.clone());
+            entry.handle_seen_refusal();
+            return Err(error);
+        }
         if entry.finished || entry.finish_when_agreed {
-            return Err(yamux::WriteError::Finished);
+            return Err(WriteError::Finished);
         }
-        let is_early = matches!(entry.state, EntryState::Negotiating(_));
-        if is_early && !(takes_early_end && entry.is_writable_state()) {
+        if entry.is_negotiating() && !(takes_early_end && entry.is_writable_state()) {
             entry.finish_when_agreed = true;
-        } else {
-            let finished = session.finish(id);
-            entry.knows_reset |= finished.is_err();
-            finished?;
-            entry.finished = true;
-            if !entry.delays_close {
-                entry.track(id, session);
-            }
-            self.answered(id);
+            return Ok(());
         }
+
+        match session.finish(id) {
+            Ok(()) => {}
+            // A caller can leave as soon as it has its response, without waiting for the end.
+            Err(yamux::WriteError::Reset(code))
+                if entry.purpose == Purpose::Expected && entry.is_whole_receipt(code) =>
+            {
+                entry.output.end(Outcome::Confirmed);
+            }
+            Err(yamux::WriteError::Reset(_)) if entry.has_slack() => {
+                entry.output.end(Outcome::Cancelled);
+            }
+            Err(error) => return Err(entry.handle_write_error(error)),
+        }
+        entry.finished = true;
+        if !entry.delays_close {
+            entry.track(id, session);
+        }
+        self.answered(id);
         Ok(())
     }
 
@@ -304,7 +353,8 @@ impl Streams {
 
     /// Resets the stream for the application and forgets it.
     pub(super) fn reset(&mut self, id: StreamId, code: u32, events: &mut Events) {
-        let Some((session, _)) = self.held(id) else { return };
+        let Some((session, entry)) = self.held(id) else { return };
+        entry.output.end(Outcome::Cancelled);
         session.track(id, Purpose::Untracked);
         session.reset(id, code);
         self.forget(id, events);
@@ -322,11 +372,11 @@ impl Streams {
         }
         let Some((_, entry)) = self.held(id) else { return };
         let finished = entry.finished || entry.finish_when_agreed;
-        let is_negotiating = matches!(entry.state, EntryState::Negotiating(_));
-        let awaits_answer = finished && !lost && is_negotiating;
+        let awaits_answer = finished && !lost && entry.is_negotiating();
         entry.released = awaits_answer;
         if let Some(whole) = entry.whole_receipt(id).filter(|_| finished) {
-            self.last_released.push(whole);
+            let state = entry.output.clone();
+            self.last_released.push(whole, state);
         }
 
         if awaits_answer {
@@ -346,8 +396,8 @@ impl Streams {
 
     fn forget(&mut self, id: StreamId, events: &mut Events) {
         let mut max_discarded = yamux::MAX_DISCARDED;
-        if let Some(entry) = self.entries.remove(&id) {
-            entry.track(id, &mut self.session);
+        if let Some(mut entry) = self.entries.remove(&id) {
+            self.hand_over(id, &mut entry);
             max_discarded = entry.max_discarded();
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
@@ -398,7 +448,7 @@ impl Streams {
         self.session.end();
         for (id, entry) in &mut self.entries {
             entry.wake_readable(*id, events);
-            entry.wake_writable(*id, events);
+            entry.wake_watcher(*id, events);
         }
         self.wake_open(events);
     }

@@ -1,13 +1,22 @@
 //! What the owner of a stream declares about its data.
 
-/// How a connection treats the loss of a stream's data. The stream's owner declares it, and no protocol's name does.
+/// Who owns a stream, and who reports the loss of its data. The owner declares it, and no protocol's name does.
+///
+/// Each value but the first is that of a machine or a service. Those handle resets and unread input by themselves, and
+/// a shutdown does not wait for the end of their streams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[doc(hidden)]
 pub enum Tracking {
-    /// A close waits for the next writes, and their loss is reported. Every stream begins with this.
+    /// The stream is the application's, and each loss is reported. Every stream begins with this.
+    Application,
+    /// A close waits for the next writes, and their loss is reported.
     Reported,
+    /// Like `Reported`, but as if the stream were finished after each write.
+    Responses,
     /// The owner recovers by itself if the next writes are lost.
     BestEffort,
+    /// Like `BestEffort`, but only once the earlier responses have left the queue.
+    Refusals,
     /// Like `BestEffort`, but for the rest of the stream's life a close waits briefly for all output.
     Gossip,
     /// The owner handles every loss in both directions, for the rest of the stream's life. It also continues on another

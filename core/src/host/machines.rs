@@ -67,6 +67,7 @@ trait AnyCarried: Any + Send + Sync {
     fn drop_banned(&mut self, node: &Node);
     fn drain(&mut self);
     fn work(&self) -> Option<usize>;
+    fn calls(&self) -> usize;
     fn backlog(&self) -> usize;
     fn has_undelivered(&self) -> bool;
     fn stop(&mut self, now: Instant, host: &mut Host);
@@ -105,6 +106,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
 
     fn work(&self) -> Option<usize> {
         self.carrier.work()
+    }
+
+    fn calls(&self) -> usize {
+        self.carrier.calls()
     }
 
     fn backlog(&self) -> usize {
@@ -316,6 +321,10 @@ impl Host {
         self.slots_of_machines().filter_map(|slot| slot.carrier.work()).fold(0, usize::saturating_add)
     }
 
+    pub(super) fn calls_of_machines(&self) -> usize {
+        self.slots_of_machines().map(|slot| slot.carrier.calls()).fold(0, usize::saturating_add)
+    }
+
     /// Whether a peer's stream would be new work for the application: a request, or a stream that no machine serves.
     pub(super) fn brings_work(&self, protocol: &ProtocolId) -> bool {
         let server = self.slots_of_machines().find(|slot| slot.carrier.served().contains(protocol));
@@ -393,10 +402,6 @@ impl Host {
 impl Machines {
     fn slot_mut(&mut self, id: MachineId) -> Option<&mut Slot> {
         self.slots.iter_mut().find(|slot| slot.id == id)
-    }
-
-    pub(super) fn serves(&self, protocol: &ProtocolId) -> bool {
-        self.slots.iter().any(|slot| slot.carrier.served().contains(protocol))
     }
 
     /// Passes an event to the machines. Returns it unless it is about a stream of theirs.

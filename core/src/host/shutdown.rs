@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use super::{Event, Host, Output};
+#[cfg(doc)]
+use crate::node;
 use crate::{
-    ConnectionId, Instant, ProtocolId,
-    node::{self, Shutdown, Stage, Undelivered, UndeliveredCause},
-    protocol::perf,
-    services,
+    Connection, Instant,
+    node::{Shutdown, Stage},
     time::earlier,
 };
 
@@ -21,9 +21,18 @@ pub(super) struct Ending {
     /// The deadline, until the connections are cut off.
     pub(super) cut_at: Option<Instant>,
     /// When a stream that counts as work becomes idle.
-    idle_at: Option<Instant>,
+    pub(super) idle_at: Option<Instant>,
     /// Whether the application has yet to ask for the stages after [`Stage::Draining`].
-    is_held: bool,
+    pub(super) is_held: bool,
+}
+
+/// The call that begins a shutdown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Graceful,
+    Guessing,
+    /// It stays in [`Stage::Draining`] until another call follows.
+    Held,
 }
 
 impl Host {
@@ -31,10 +40,13 @@ impl Host {
     ///
     /// New connections, requests and streams of peers are refused. Once the application has answered its requests, it
     /// can no longer dial or send. Each wait ends after 10 s without progress, and the connections then
-    /// [close](crate::Connection::close) within their own limits. [`Undelivered`](node::Event::Undelivered)
+    /// [close](Connection::close) within their own limits. [`Undelivered`](node::Event::Undelivered)
     /// reports the rest. [`Event::ShutDown`] follows once the last socket is closed.
+    ///
+    /// It waits neither for open streams nor for this node's own calls. Prefer
+    /// [`shutdown_gracefully`](Self::shutdown_gracefully), which does.
     pub fn shutdown(&mut self, now: Instant) {
-        self.begin_shutdown(now, None, false);
+        self.begin_shutdown(now, None, Kind::Guessing);
     }
 
     /// Works like [`shutdown`](Self::shutdown), but waits until `deadline` whether or not there is progress.
@@ -47,7 +59,26 @@ impl Host {
     /// It ends sooner if a peer has received the messages of a channel, but its application takes none. To wait for
     /// such a reader, flush the channel first.
     pub fn shutdown_within(&mut self, now: Instant, deadline: Duration) {
-        self.begin_shutdown(now, Some(deadline), false);
+        self.begin_shutdown(now, Some(deadline), Kind::Guessing);
+    }
+
+    /// Shuts the node down once all work of the application has ended, or at `deadline`.
+    ///
+    /// New connections, requests and streams of peers are refused. The node stays usable while the application has a taken
+    /// request, a call without a result, or an open stream. A stream is open until you release it, or until both halves have
+    /// ended and you have read all its data. So end whatever would last for ever, such as a subscription.
+    ///
+    /// Then it delivers what was sent, and closes every connection. [`Undelivered`](node::Event::Undelivered) reports what
+    /// the deadline cuts off, by protocol. [`Event::ShutDown`] comes last. Of several calls, the earliest deadline counts.
+    pub fn shutdown_gracefully(&mut self, now: Instant, deadline: Duration) {
+        self.begin_shutdown(now, Some(deadline), Kind::Graceful);
+    }
+
+    /// Tells a graceful shutdown whether handlers of a binding are running. They can outlive their streams.
+    #[doc(hidden)]
+    pub fn set_has_handlers(&mut self, has_handlers: bool) {
+        self.has_handlers = has_handlers;
+        self.has_backlog = true;
     }
 
     /// Refuses new work as a shutdown does, but keeps the node usable until [`shutdown`](Self::shutdown) is called.
@@ -56,7 +87,7 @@ impl Host {
     #[doc(hidden)]
     pub fn drain(&mut self, now: Instant) {
         if self.ending.is_none() {
-            self.begin_shutdown(now, None, true);
+            self.begin_shutdown(now, None, Kind::Held);
         }
     }
 
@@ -84,6 +115,10 @@ impl Host {
     #[inline]
     pub(super) fn stage(&self) -> Stage {
         self.ending.as_ref().map_or(Stage::Running, |ending| ending.stages.stage())
+    }
+
+    pub(super) fn is_graceful(&self) -> bool {
+        self.ending.as_ref().is_some_and(|ending| ending.stages.is_graceful())
     }
 
     pub(super) fn shutdown_deadline(&self) -> Option<Instant> {
@@ -143,7 +178,7 @@ impl Host {
         self.find_next_deadline();
     }
 
-    fn begin_shutdown(&mut self, now: Instant, deadline: Option<Duration>, is_held: bool) {
+    fn begin_shutdown(&mut self, now: Instant, deadline: Option<Duration>, kind: Kind) {
         self.advance(now);
         match self.stage() {
             Stage::Running => self.flush_machines(),
@@ -154,7 +189,11 @@ impl Host {
         let ending = self.ending.get_or_insert_default();
         ending.stages.begin(deadline.map(|deadline| self.now.saturating_add(deadline)), &mut self.node);
         ending.cut_at = ending.stages.deadline();
-        ending.is_held = is_held;
+        ending.is_held = kind == Kind::Held;
+        if kind == Kind::Graceful {
+            ending.stages.make_graceful();
+            ending.idle_at = None;
+        }
         self.has_backlog = true;
         self.drain_machines();
 
@@ -166,7 +205,9 @@ impl Host {
     }
 
     fn enter_next_stage(&mut self) {
-        if self.stage() == Stage::Draining {
+        if self.is_graceful() {
+            self.cut_open_streams();
+        } else if self.stage() == Stage::Draining {
             self.report_busy_streams();
         }
         if let Some(ending) = &mut self.ending {
@@ -182,35 +223,28 @@ impl Host {
         }
     }
 
-    /// Counts the requests that the application holds. Its streams count as one more.
+    /// Counts the requests that the application holds, and for a graceful shutdown its calls. Its streams count as one more.
     fn work(&mut self) -> usize {
-        let busy_until = self.slots.connections().into_iter().filter_map(|id| self.busy_until(id)).max();
-        if let Some(ending) = &mut self.ending {
-            ending.idle_at = busy_until.filter(|until| *until != Instant::NEVER && !ending.is_held);
+        let requests = self.work_of_machines();
+        if !self.is_graceful() {
+            return requests.saturating_add(self.has_busy_stream().into());
         }
-        self.work_of_machines().saturating_add(busy_until.is_some().into())
+
+        let calls = requests.saturating_add(self.calls_of_machines());
+        if calls > 0 { calls } else { (self.has_handlers || self.has_open_stream()).into() }
     }
 
-    /// Returns until when the application's streams on a connection count as work, if they do.
-    fn busy_until(&mut self, id: ConnectionId) -> Option<Instant> {
-        // Without a deadline, a stream that the application has forgotten would always delay the end.
-        self.ending.as_ref().filter(|ending| ending.is_held || ending.stages.deadline().is_some())?;
-        self.builtins.as_ref()?;
-
-        let is_work = |_, protocol: &ProtocolId| {
-            let is_built_in = services::PROTOCOLS.contains(protocol) || *protocol == perf::PROTOCOL;
-            !is_built_in && !self.machines.as_ref().is_some_and(|machines| machines.serves(protocol))
-        };
-        let until = self.slots.get_mut(id)?.connection.busy_until(self.now, &is_work);
-        (until > self.now).then_some(until)
+    fn has_open_stream(&mut self) -> bool {
+        let connections = self.slots.connections();
+        connections
+            .into_iter()
+            .any(|id| self.slots.get_mut(id).is_some_and(|entry| entry.connection.watch_open_streams()))
     }
 
-    fn report_busy_streams(&mut self) {
+    fn cut_open_streams(&mut self) {
         for id in self.slots.connections() {
-            if self.busy_until(id).is_some() {
-                let peer = self.connection_ref(id).and_then(|connection| connection.peer());
-                let report = Undelivered::new(peer, None, 0, UndeliveredCause::InUse);
-                self.push(Output::Event(Event::Node(node::Event::Undelivered(report))));
+            for report in self.connection(id).map(Connection::cut_open_streams).unwrap_or_default() {
+                self.push(Output::Event(Event::Node(report)));
             }
         }
     }

@@ -139,7 +139,8 @@ impl Host {
             | connection::Event::Readable { id }
             | connection::Event::Writable { id } => *id,
             connection::Event::Refused { id, .. } => {
-                entry.connection.stream(*id).note_refusal_seen();
+                // The event tells the application, so the stream's release need not.
+                let _ = entry.connection.stream(*id).lost();
                 *id
             }
             connection::Event::Incoming => {

@@ -137,20 +137,8 @@ impl Transport for Host {
         self.connection_ref(stream.connection).is_some_and(|connection| !connection.is_open())
     }
 
-    fn track_responses(&mut self, stream: StreamId) {
-        if let Some(mut stream) = self.stream(stream) {
-            stream.track_responses();
-        }
-    }
-
     fn is_unhandled(&mut self, stream: StreamId) -> bool {
         self.stream(stream).is_some_and(|stream| stream.is_unhandled())
-    }
-
-    fn excuse_output(&mut self, stream: StreamId) {
-        if let Some(mut stream) = self.stream(stream) {
-            stream.excuse_output();
-        }
     }
 
     fn memory(&mut self) -> MemoryPool {
@@ -163,6 +151,10 @@ impl Transport for Host {
 
     fn is_shutting_down(&mut self) -> bool {
         Host::is_shutting_down(self)
+    }
+
+    fn is_graceful(&mut self) -> bool {
+        Host::is_graceful(self)
     }
 
     fn overtime(&mut self) -> Option<Duration> {
@@ -179,7 +171,9 @@ impl Transport for Host {
     }
 
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
-        self.open_on(now, connection, protocols).ok()
+        let stream = self.open_on(now, connection, protocols).ok()?;
+        self.set_tracking(stream, Tracking::Reported);
+        Some(stream)
     }
 
     fn set_priority(&mut self, stream: StreamId, priority: Priority) {
@@ -261,7 +255,7 @@ impl Transport for Host {
     }
 
     fn confirm_arrival(&mut self, stream: StreamId) -> bool {
-        self.stream(stream).is_some_and(|mut stream| stream.confirm_arrival())
+        self.stream(stream).is_some_and(|mut stream| stream.confirmed().is_ok())
     }
 
     fn grow_window(&mut self, stream: StreamId, len: u32) {

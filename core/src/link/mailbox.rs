@@ -5,8 +5,7 @@ use core::{net::IpAddr, time::Duration};
 
 use crate::{
     Instant, PeerId, ProtocolSet,
-    connection::{CloseReason, DenyReason, Stats},
-    node::UndeliveredCause,
+    connection::{CloseReason, DenyReason, Losses, Stats},
 };
 
 /// Number of slots in a [`Mailbox`], and so the maximum number of messages that it holds.
@@ -112,8 +111,7 @@ pub(crate) struct Report {
     pub(crate) is_twin: bool,
     /// Whether this end has used up its stream IDs.
     pub(crate) lacks_ids: bool,
-    /// The serial number and the cause of the last possible loss of written data.
-    pub(crate) loss: Option<(u16, UndeliveredCause)>,
+    pub(crate) losses: Losses,
     /// Set while the peer does not answer.
     pub(crate) silence: Option<Silence>,
     /// Whether every stream is open only for later messages or calls.

@@ -38,8 +38,8 @@ pub use buffers::Buffers;
 pub use carrier::Unreached;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, AsUnmanaged, Carrier, Runnable};
 pub(crate) use carrier::{
-    Deadlines, Decision, Defaults, Excess, Hold, Io, LONG_STREAM_WAIT, Obstacle, Redial, Route, Setback, UniqueQueue,
-    Unmanaged, Verdict, Waiter, report_loss,
+    Deadlines, Decision, Defaults, Excess, Hold, Io, LONG_STREAM_WAIT, Obstacle, Redial, Route, Served, Setback,
+    UniqueQueue, Unmanaged, Verdict, Waiter, report_loss,
 };
 pub use command::Wish;
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};

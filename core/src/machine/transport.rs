@@ -136,19 +136,11 @@ pub trait Transport {
         false
     }
 
-    /// Calls [`Stream::track_responses`](crate::connection::Stream::track_responses).
-    #[doc(hidden)]
-    fn track_responses(&mut self, _stream: StreamId) {}
-
     /// Calls [`Stream::is_unhandled`](crate::connection::Stream::is_unhandled).
     #[doc(hidden)]
     fn is_unhandled(&mut self, _stream: StreamId) -> bool {
         false
     }
-
-    /// Calls [`Stream::excuse_output`](crate::connection::Stream::excuse_output).
-    #[doc(hidden)]
-    fn excuse_output(&mut self, _stream: StreamId) {}
 
     /// The memory that the node's connections share.
     #[doc(hidden)]
@@ -161,6 +153,12 @@ pub trait Transport {
 
     /// Whether the node is shutting down, and no longer waits for the application's work.
     fn is_shutting_down(&mut self) -> bool {
+        false
+    }
+
+    /// Whether only its deadline limits the node's shutdown.
+    #[doc(hidden)]
+    fn is_graceful(&mut self) -> bool {
         false
     }
 
@@ -251,7 +249,7 @@ pub trait Transport {
         Poll::Ready(Ok(()))
     }
 
-    /// Whether the peer's node has all data of a finished stream. If that is unknown, it is asked; no wake follows.
+    /// Whether the peer's node has all data of a finished stream. If that is unknown, it is asked.
     #[doc(hidden)]
     fn confirm_arrival(&mut self, stream: StreamId) -> bool {
         self.poll_flushed(stream) == Poll::Ready(Ok(()))

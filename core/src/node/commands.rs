@@ -374,8 +374,7 @@ impl Node {
     }
 
     /// Refuses inbound connections and the application's dials, while machines deliver their last messages.
-    #[doc(hidden)]
-    pub fn prepare_shutdown(&mut self) {
+    pub(crate) fn prepare_shutdown(&mut self) {
         self.stage = self.stage.max(Stage::Delivering);
     }
 

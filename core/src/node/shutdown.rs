@@ -48,6 +48,7 @@ pub struct Shutdown {
     deadline: Option<Instant>,
     /// The least that was left in this stage, and since when.
     progress: Option<(usize, Instant)>,
+    is_graceful: bool,
 }
 
 impl Shutdown {
@@ -61,6 +62,16 @@ impl Shutdown {
             self.deadline = Some(deadline);
             node.set_drain_deadline(deadline);
         }
+    }
+
+    /// Makes the shutdown wait for all work of the application and guess nothing, unless it has stopped waiting for work.
+    pub fn make_graceful(&mut self) {
+        self.is_graceful |= self.stage <= Stage::Draining;
+    }
+
+    /// Whether it waits for every handler, request, call and open stream, until its deadline.
+    pub fn is_graceful(&self) -> bool {
+        self.is_graceful
     }
 
     /// The current stage.

@@ -3,7 +3,7 @@
 mod error;
 mod queue;
 
-use alloc::{boxed::Box, collections::VecDeque};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{fmt, task::Poll};
 
 #[doc(hidden)]
@@ -13,9 +13,10 @@ use self::queue::{Call, Queue};
 use crate::{
     Instant, PeerId, ProtocolId,
     collections::OrdMap,
+    connection::Tracking,
     heap::Scale,
-    machine::{AsUnmanaged, Carrier, Deadlines, Io, Protocol, Runnable, UniqueQueue, Unmanaged},
-    node,
+    machine::{AsUnmanaged, Carrier, Deadlines, Io, Protocol, Runnable, Served, UniqueQueue, Unmanaged, report_loss},
+    node::{self, UndeliveredCause},
     stream_id::StreamId,
 };
 
@@ -29,11 +30,12 @@ use crate::{
 /// | is shutting down, or has no room for a stream | asks again for 10 s |
 /// | has `max_streams` open | waits its turn without a deadline; after 10 s the node reports `LimitReached` |
 /// | has lost the connection unnoticed | dials once more |
+/// | has served the protocol before its restart, and lacks it now | asks again for 10 s, unless a call has done that in vain |
 /// | denies this node, has another key, or lacks the protocol | fails at once |
 ///
 /// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses whether a call waits for a peer that is away.
 ///
-/// Its memory grows only with the application's calls.
+/// Its memory grows only with the application's calls, and with up to 1,024 pairs of a peer and a protocol.
 #[derive(Default)]
 pub struct Opener {
     /// The calls that have not ended, each with its stream if it has one.
@@ -46,6 +48,9 @@ pub struct Opener {
     /// The peers whose calls were cancelled after a failed dial, until the node knows it.
     abandoned: UniqueQueue<PeerId>,
     outcomes: VecDeque<OpenOutcome>,
+    served: Served<(PeerId, ProtocolId)>,
+    /// The calls that the close has failed, until the next round.
+    cut: Vec<(PeerId, ProtocolId)>,
     last_id: u64,
     is_closed: bool,
 }
@@ -112,6 +117,11 @@ impl Opener {
     #[doc(hidden)]
     pub fn close(&mut self) {
         self.is_closed = true;
+        let negotiating =
+            self.negotiating.values().map(|call| &**call).filter(|call| self.calls.contains_key(&call.id));
+        let calls = self.queues.values().flat_map(|queue| queue.calls()).chain(negotiating);
+        self.cut.extend(calls.map(|call| (call.peer, call.protocol.clone())));
+
         while let Some(id) = self.calls.keys().next().copied() {
             self.finish(id, Err(Cause::Closed));
         }
@@ -188,12 +198,16 @@ impl Opener {
 
         self.calls.insert(id, (peer, None));
         let outcome = match agreed {
-            Poll::Ready(Ok(_)) => Poll::Ready(Ok(())),
-            _ => queue.handle_failure(io, stream, *call),
+            Poll::Ready(Ok(protocol)) => {
+                self.served.handle_success((peer, protocol), stream.connection, io.now);
+                Poll::Ready(Ok(()))
+            }
+            _ => queue.handle_failure(io, stream, *call, &mut self.served),
         };
         match outcome {
             Poll::Ready(Ok(())) => {
                 queue.route.handle_success();
+                io.transport.set_tracking(stream, Tracking::Application);
                 self.finish(id, Ok(stream));
                 return None;
             }
@@ -230,7 +244,7 @@ impl Protocol for Opener {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let is_due = self.due_peers.len() > 0 || self.due_streams.len() > 0 || self.abandoned.len() > 0;
-        if is_due { Some(Instant::EPOCH) } else { self.attempts.next() }
+        if is_due || !self.cut.is_empty() { Some(Instant::EPOCH) } else { self.attempts.next() }
     }
 }
 
@@ -264,7 +278,17 @@ impl Unmanaged for Opener {
         }
     }
 
+    fn calls(&self) -> usize {
+        self.calls.len()
+    }
+
     fn drive(&mut self, io: &mut Io<'_>) {
+        for (peer, protocol) in self.cut.drain(..) {
+            // They have sent nothing, so only a shutdown that has promised to wait for them has failed.
+            if io.transport.is_graceful() {
+                report_loss(io.transport, Some(peer), Some(&protocol), 1, UndeliveredCause::StillCalling);
+            }
+        }
         while let Some(peer) = self.abandoned.pop() {
             io.stop_waiting_if_absent(peer);
         }
@@ -292,6 +316,7 @@ impl Unmanaged for Opener {
 
     /// Peers cannot make it allocate.
     fn bound_heap(&mut self, _: Scale) -> usize {
+        self.served.is_off = true;
         0
     }
 }

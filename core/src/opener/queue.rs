@@ -12,7 +12,7 @@ use crate::{
         codes::stream::{NOT_HANDLED, RESOURCE_LIMIT},
         open_retry_delay,
     },
-    machine::{Decision, Defaults, Io, LONG_STREAM_WAIT, Obstacle, Route, Setback, Waiter},
+    machine::{Decision, Defaults, Io, LONG_STREAM_WAIT, Obstacle, Route, Served, Setback, Waiter},
     node::{Event, LimitName},
     stream_id::StreamId,
     time::earlier,
@@ -26,17 +26,38 @@ const DEFAULTS: Defaults =
 pub(super) struct Call {
     pub(super) id: OpenId,
     pub(super) peer: PeerId,
-    protocol: ProtocolId,
+    pub(super) protocol: ProtocolId,
     pub(super) waiter: Waiter,
     /// Since when the peer has no room.
     full_since: Option<Instant>,
+    /// Since when a restarted peer lacks the protocol.
+    unserved_since: Option<Instant>,
     /// Whether a connection has ended under it, and the peer may have seen the stream.
     was_lost: bool,
 }
 
 impl Call {
     pub(super) fn new(id: OpenId, peer: PeerId, protocol: ProtocolId) -> Self {
-        Self { id, peer, protocol, waiter: Waiter::default(), full_since: None, was_lost: false }
+        Self { id, peer, protocol, waiter: Waiter::default(), full_since: None, unserved_since: None, was_lost: false }
+    }
+
+    /// Whether it waits for a peer that has refused the protocol, because it has served it before a restart.
+    fn awaits_service(
+        &mut self,
+        served: &mut Served<(PeerId, ProtocolId)>,
+        connection: ConnectionId,
+        now: Instant,
+    ) -> bool {
+        let key = (self.peer, self.protocol.clone());
+        let waited = now.saturating_duration_since(*self.unserved_since.get_or_insert(now));
+        match self.waiter.wait_for_ready {
+            Some(false) => false,
+            None if waited >= FOLLOW_TIMEOUT => {
+                served.forget(&key);
+                false
+            }
+            _ => served.handle_refusal(&key, connection, now),
+        }
     }
 }
 
@@ -65,6 +86,11 @@ impl Queue {
     /// Returns a call that has no stream.
     pub(super) fn call(&mut self, id: OpenId) -> Option<&mut Call> {
         self.waiting.get_mut(&id).or_else(|| self.refused.get_mut(&id))
+    }
+
+    /// The calls that have no stream.
+    pub(super) fn calls(&self) -> impl Iterator<Item = &Call> {
+        self.waiting.values().chain(self.refused.values())
     }
 
     /// Whether a call waits although a dial has failed.
@@ -154,6 +180,7 @@ impl Queue {
         io: &mut Io<'_>,
         stream: StreamId,
         mut call: Call,
+        served: &mut Served<(PeerId, ProtocolId)>,
     ) -> Poll<Result<(), Cause>> {
         let error = match io.transport.poll_read_chunk(stream) {
             Poll::Ready(Err(error)) => error,
@@ -170,7 +197,9 @@ impl Queue {
             _ if io.transport.is_unhandled(stream) => {
                 self.route.handle_turned_away(io.now, stream.connection, Obstacle::PeerLeaving);
             }
-            ReadError::Refused(RefuseReason::Unsupported) if self.route.is_peer_starting(io.now) => {
+            ReadError::Refused(RefuseReason::Unsupported)
+                if self.route.is_peer_starting(io.now) || call.awaits_service(served, stream.connection, io.now) =>
+            {
                 self.route.handle_turned_away(io.now, stream.connection, Obstacle::PeerStarting);
             }
             // A handler's reset has overtaken the agreement. The first read reports it, as it otherwise would.

@@ -1,11 +1,13 @@
 //! Written data that the peer has not acknowledged. A graceful close waits for it, and its loss is reported.
 
+use alloc::vec::Vec;
+
 use super::{
     Session,
     receiving::QUEUE_LEN,
     stream::{Input, Output, Stream, to_wire},
 };
-use crate::yamux::{Outstanding, Purpose, StreamId};
+use crate::yamux::{OutputState, Outstanding, Purpose, StreamId, WriteError};
 
 impl Stream {
     pub(super) fn has_tracked_queue(&self) -> bool {
@@ -22,6 +24,10 @@ impl Session {
         if let Some(stream) = self.held(id) {
             stream.purpose = purpose;
         }
+    }
+
+    pub(crate) fn output_state(&mut self, id: StreamId) -> Option<&mut OutputState> {
+        self.streams.get_mut(&id).map(|stream| &mut stream.output_state)
     }
 
     pub(crate) fn untrack(&mut self, id: StreamId) {
@@ -66,8 +72,25 @@ impl Session {
         released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).max().unwrap_or_default()
     }
 
-    pub(crate) fn any_released(&self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool {
-        self.streams.iter().any(|(id, stream)| stream.released.is_some() && is_wanted(*id))
+    pub(crate) fn released(&self) -> Vec<StreamId> {
+        self.streams.iter().filter(|(_, stream)| stream.released.is_some()).map(|(id, _)| *id).collect()
+    }
+
+    pub(crate) fn arrival(&self, id: StreamId) -> Result<(), WriteError> {
+        let stream = self.streams.get(&id).ok_or(WriteError::Unknown)?;
+        match stream.output {
+            Output::Stopped(code) => Err(WriteError::Reset(code)),
+            Output::Delivered => Ok(()),
+            Output::Open if stream.queued() == 0 && stream.is_acknowledged => Ok(()),
+            Output::Open | Output::Finishing | Output::Finished => Err(WriteError::Blocked),
+        }
+    }
+
+    pub(crate) fn ask_for_arrival(&mut self, id: StreamId) {
+        if self.is_sending(id) {
+            self.uncork(id);
+            self.check_acknowledged(id);
+        }
     }
 
     /// Whether the peer has said that it reads a stream no further.

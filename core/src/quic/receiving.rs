@@ -1,5 +1,6 @@
 //! The input of streams: from the library to their queues, and from there to the application.
 
+use alloc::boxed::Box;
 use core::{mem, time::Duration};
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use super::{
 use crate::{
     buf::{BLOCK_LEN, ChunkQueue, SpareBlocks},
     node::UndeliveredCause,
-    yamux::{INITIAL_WINDOW, Purpose, ReadError, StreamId},
+    yamux::{INITIAL_WINDOW, Outcome, Purpose, ReadError, StreamId},
 };
 
 /// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
@@ -45,8 +46,8 @@ impl Session {
                 None => stream.recv.append_received(data, usize::MAX, &mut self.spares),
             }
         });
-        if let Some(protocol) = stream.watched.take_if(|_| taken > 0) {
-            self.unread = Some(protocol);
+        if taken > 0 && mem::take(&mut stream.is_input_watched) {
+            self.unread = stream.output_state.protocol.clone().map(Box::new);
         }
 
         stream.input = match next {
@@ -64,7 +65,7 @@ impl Session {
             && matches!(next, Read::Reset(code) if stream.purpose.is_rejected_by(code, stream.stats.bytes_sent))
         {
             stream.purpose = Purpose::Untracked;
-            self.loss = Some(UndeliveredCause::Broken);
+            self.dropped.push(id, &mut stream.output_state, Outcome::Lost(UndeliveredCause::Broken));
         }
 
         self.window.lagging = self.window.lagging.saturating_sub(stream.lag);
@@ -83,6 +84,9 @@ impl Session {
                 self.quic.set_window(len);
             }
             self.may_transmit = true;
+            if matches!(next, Read::Finished | Read::Reset(_)) {
+                self.check_reset(id);
+            }
         }
     }
 
@@ -131,11 +135,18 @@ impl Session {
         let occupied = stream.recv.capacity();
         let taken = take(&mut stream.recv, &mut self.spares);
         self.account.recount(occupied, stream.recv.capacity());
+        if stream.is_reset() {
+            self.check_reset(id);
+        }
         Ok(Some(taken))
     }
 
     pub(crate) fn is_receiving(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|stream| stream.input == Input::Open)
+    }
+
+    pub(crate) fn has_unread_data(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| !stream.recv.is_empty())
     }
 
     pub(crate) fn reset_code(&self, id: StreamId) -> Option<u32> {

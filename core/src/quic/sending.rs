@@ -13,8 +13,7 @@ use crate::{
     Instant,
     buf::{Pinned, SendQueue, SpareBlocks},
     connection::codes,
-    node::UndeliveredCause,
-    yamux::{Priority, StreamId, WriteError},
+    yamux::{Outcome, Priority, StreamId, WriteError},
 };
 
 /// The most bytes that a stream passes to the library in one turn.
@@ -89,6 +88,12 @@ impl Session {
         })
     }
 
+    pub(crate) fn watch_reset(&mut self, id: StreamId) -> bool {
+        let Some(stream) = self.held(id) else { return true };
+        stream.reset_armed = !stream.is_reset();
+        stream.is_reset()
+    }
+
     pub(crate) fn is_sending(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|stream| stream.output == Output::Open)
     }
@@ -158,14 +163,15 @@ impl Session {
         let is_aborted =
             matches!(output, Output::Stopped(code) if code != 0 || matches!(stream.input, Input::Reset(_)));
         stream.is_cut_off = is_aborted || stream.queued() > 0;
-        if stream.has_tracked_queue() {
-            self.loss = Some(UndeliveredCause::Broken);
+        if let (true, Output::Stopped(code)) = (stream.has_tracked_queue(), output) {
+            self.dropped.push(id, &mut stream.output_state, Outcome::of_reset(code, stream.is_inbound));
         }
 
         stream.drop_unsent(&mut self.account);
         stream.output = output;
         stream.wake_writer(id, &mut self.events);
         self.stop_if_due(id);
+        self.check_reset(id);
     }
 
     /// Passes queued output to the library, as far as it has credit and room.

@@ -16,7 +16,10 @@ use crate::{
     node::UndeliveredCause,
     sync::Arc,
     time::earlier,
-    yamux::{self, Account, KeepAliveTimeout, MAX_PAUSED_CHECKS, OpenError, StreamId, StreamStats},
+    yamux::{
+        self, Account, DroppedOutputs, KeepAliveTimeout, MAX_PAUSED_CHECKS, MAX_UNREAD_WITHOUT_PLACE,
+        MAX_WITHOUT_PLACE, OpenError, Outcome, StreamId, StreamStats,
+    },
 };
 
 /// A released stream is aborted after this many checks without progress, which are a
@@ -41,8 +44,10 @@ pub(crate) struct Session {
     pub(crate) is_path_unreported: bool,
     /// The streams that this end has opened. They have a limit of their own, since the peer's are already granted.
     outbound: usize,
+    /// The number of streams that no longer count against a limit.
+    without_place: u16,
     pub(super) streams: OrdMap<StreamId, Box<Stream>>,
-    /// At most two for each stream, and two others.
+    /// At most three for each stream, and two others.
     pub(super) events: VecDeque<yamux::Event>,
     /// The streams that have output and may have credit, by [`Stream::place`].
     pub(super) ready: OrdSet<(u8, u64, StreamId)>,
@@ -61,8 +66,7 @@ pub(crate) struct Session {
     pub(crate) secured: Option<Event>,
     /// Until the connection has taken it.
     pub(crate) ended: Option<CloseReason>,
-    /// Why tracked output was dropped, until the connection has reported it.
-    pub(crate) loss: Option<UndeliveredCause>,
+    pub(crate) dropped: DroppedOutputs,
     /// The protocol of watched input that was dropped, until the connection has reported it.
     pub(crate) unread: Option<Box<ProtocolId>>,
     check_released_at: Option<Instant>,
@@ -83,6 +87,7 @@ impl Session {
             path: quic.path(),
             is_path_unreported: false,
             outbound: 0,
+            without_place: 0,
             quic,
             now,
             status: Status::default(),
@@ -100,7 +105,7 @@ impl Session {
             is_flushed: false,
             secured: None,
             ended: None,
-            loss: None,
+            dropped: DroppedOutputs::default(),
             unread: None,
             check_released_at: None,
             refusing: None,
@@ -282,9 +287,9 @@ impl Session {
     }
 
     /// Makes the first input that the stream discards set `unread`.
-    pub(crate) fn watch_input(&mut self, id: StreamId, protocol: &ProtocolId) {
+    pub(crate) fn watch_input(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
-            stream.watched = Some(Box::new(protocol.clone()));
+            stream.is_input_watched = true;
         }
     }
 
@@ -300,7 +305,7 @@ impl Session {
             *checks = if has_moved { 0 } else { checks.saturating_add(1) };
             // A close has its own limits.
             if is_tracked && self.draining.is_none() && *checks >= LINGER_CHECKS + MAX_PAUSED_CHECKS {
-                self.loss = Some(UndeliveredCause::NotTaken);
+                self.dropped.push(*id, &mut stream.output_state, Outcome::Lost(UndeliveredCause::NotTaken));
                 stuck.push(*id);
             } else if !is_tracked && !is_awaited && *checks >= LINGER_CHECKS {
                 stuck.push(*id);
@@ -340,6 +345,39 @@ impl Session {
 
         if stream.is_inbound {
             self.last_forgotten = self.last_forgotten.max(id.get());
+        }
+        if stream.has_freed_place {
+            self.without_place = self.without_place.saturating_sub(1);
+        } else {
+            self.return_place(stream.is_inbound);
+        }
+    }
+
+    pub(crate) fn hand_out(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.is_handed_out = true;
+        }
+        self.check_reset(id);
+    }
+
+    /// Tells the application of a reset, and frees the stream's place once both halves are over.
+    pub(super) fn check_reset(&mut self, id: StreamId) {
+        let Some(stream) = held(&mut self.streams, id).filter(|stream| stream.is_reset()) else { return };
+        if mem::take(&mut stream.reset_armed) {
+            self.events.push_back(yamux::Event::Writable(id));
+        }
+
+        let is_over = stream.is_output_over() && stream.input != Input::Open;
+        let can_free = self.without_place < MAX_WITHOUT_PLACE && stream.recv.len() <= MAX_UNREAD_WITHOUT_PLACE;
+        if stream.is_handed_out && is_over && can_free && !mem::replace(&mut stream.has_freed_place, true) {
+            let is_inbound = stream.is_inbound;
+            self.without_place = self.without_place.saturating_add(1);
+            self.return_place(is_inbound);
+        }
+    }
+
+    fn return_place(&mut self, is_inbound: bool) {
+        if is_inbound {
             self.quic.grant_stream();
             self.may_transmit = true;
         } else {

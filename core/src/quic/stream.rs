@@ -1,15 +1,14 @@
 //! One stream, and its id.
 
-use alloc::{boxed::Box, collections::VecDeque};
+use alloc::collections::VecDeque;
 use core::mem;
 
 use bytes::Bytes;
 
 use super::window::StreamWindow;
 use crate::{
-    ProtocolId,
     buf::{ChunkQueue, Pinned, SendQueue},
-    yamux::{Account, Event, Priority, Purpose, StreamId, StreamStats, WriteError},
+    yamux::{Account, Event, OutputState, Priority, Purpose, StreamId, StreamStats, WriteError},
 };
 
 /// Maps a QUIC id. The dialer's streams 0, 4, 8 become 1, 3, 5, and the listener's 1, 5, 9 become 2, 4, 6, so that an odd
@@ -46,8 +45,13 @@ pub(super) struct Stream {
     pub(super) purpose: Purpose,
     /// Set at its release: the bytes of input that it can discard before it is stopped.
     pub(super) max_discarded: u64,
-    /// Its protocol, if input that is discarded has to be reported.
-    pub(super) watched: Option<Box<ProtocolId>>,
+    pub(super) output_state: OutputState,
+    /// Whether input that is discarded has to be reported.
+    pub(super) is_input_watched: bool,
+    /// Whether it no longer counts against the limit of streams.
+    pub(super) has_freed_place: bool,
+    /// Whether the application has got it, so that a reset frees its place.
+    pub(super) is_handed_out: bool,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,
     /// When it last passed data to the library, in turns of the session.
@@ -56,6 +60,8 @@ pub(super) struct Stream {
     pub(super) released: Option<(u64, u8)>,
     pub(super) read_armed: bool,
     pub(super) write_armed: bool,
+    /// Whether a reset emits `Writable`, although no write is blocked.
+    pub(super) reset_armed: bool,
     /// Whether the writer was woken and has not written since.
     pub(super) was_woken: bool,
     pub(super) stats: StreamStats,
@@ -113,6 +119,11 @@ impl Stream {
     /// Whether nothing more can be sent, and nothing that was sent is still under way.
     pub(super) fn is_output_over(&self) -> bool {
         matches!(self.output, Output::Delivered | Output::Stopped(_))
+    }
+
+    /// Whether the peer has given up either half.
+    pub(super) fn is_reset(&self) -> bool {
+        matches!(self.output, Output::Stopped(_)) || matches!(self.input, Input::Reset(_))
     }
 
     pub(super) fn check_writable(&self) -> Result<(), WriteError> {

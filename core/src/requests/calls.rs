@@ -11,11 +11,11 @@ use super::{
     event::{Event, OutboundId},
 };
 use crate::{
-    Instant, PeerId,
+    ConnectionId, Instant, PeerId,
     channel::rpc::RequestId,
     collections::OrdMap,
     grace::Grace,
-    machine::{Deadlines, Waiter},
+    machine::{Deadlines, Served, Waiter},
     metrics::{Histogram, Metrics, Tally},
     stream_id::StreamId,
     trace::Span,
@@ -29,6 +29,7 @@ pub(super) struct Calls {
     pub(super) deadlines: Deadlines<OutboundId>,
     pub(super) responses: VecDeque<Event>,
     pub(super) breakers: Option<Breakers>,
+    pub(super) served: Served<PeerId>,
     pub(super) outcomes: Tally,
     times: Histogram,
 }
@@ -77,6 +78,14 @@ impl Calls {
         id
     }
 
+    /// Whether a request waits for a peer that has refused the protocol, because it has served it before a restart.
+    pub(super) fn awaits_service(&mut self, id: OutboundId, connection: ConnectionId, now: Instant) -> bool {
+        let Some(call) = self.open.get(&id).filter(|call| call.waiter.wait_for_ready != Some(false)) else {
+            return false;
+        };
+        self.served.handle_refusal(&call.peer, connection, now)
+    }
+
     /// Ends a request without a result.
     pub(super) fn remove(&mut self, id: OutboundId, outcome: Result<&'static str, &'static str>) -> Option<Call> {
         self.deadlines.stop(id);
@@ -90,6 +99,11 @@ impl Calls {
         let call = self.remove(id, result.as_ref().map(|_| "ok").map_err(RequestError::code))?;
         if result.is_ok() {
             self.times.observe(now.saturating_duration_since(call.began));
+        }
+        if let Err(RequestError::Unsupported { .. }) = result
+            && call.deadline <= now
+        {
+            self.served.forget(&call.peer);
         }
         if let Some(breakers) = &mut self.breakers {
             breakers.handle_result(now, call.peer, result.as_ref().err());

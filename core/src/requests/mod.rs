@@ -290,6 +290,7 @@ impl Requests {
     /// [reported](crate::node::Event::Undelivered) if the peer reads nothing for 10 s. Unanswered requests are refused.
     pub fn close(&mut self) {
         if !self.is_closed() {
+            self.server.report_cut_calls(self.client.calls.open.values().map(|call| call.peer));
             self.client.close(&self.setup);
             self.server.close();
         }
@@ -379,6 +380,10 @@ impl Unmanaged for Requests {
         Some(if self.is_closed() { 0 } else { self.answering() })
     }
 
+    fn calls(&self) -> usize {
+        self.client.calls.open.len()
+    }
+
     fn drive(&mut self, io: &mut Io<'_>) {
         self.server.drive(io, &self.setup);
         self.client.drive(io, &self.setup);
@@ -389,6 +394,7 @@ impl Unmanaged for Requests {
     }
 
     fn bound_heap(&mut self, scale: Scale) -> usize {
+        self.client.calls.served.is_off = true;
         self.lower_limits(scale)
     }
 

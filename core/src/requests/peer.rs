@@ -50,6 +50,8 @@ pub(super) struct Peer {
     min_percent_left: u8,
     /// The limit at which requests have waited then.
     limit: Option<&'static str>,
+    /// The connection of the latest response.
+    served_on: Option<ConnectionId>,
 }
 
 impl Peer {
@@ -128,12 +130,15 @@ impl Peer {
 
         let obstacle = match attempt {
             Attempt::TurnedAway(obstacle) => obstacle,
-            Attempt::Ended(Err(RequestError::Unsupported { .. })) if self.route.is_peer_starting(now) => {
+            Attempt::Ended(Err(RequestError::Unsupported { .. }))
+                if self.route.is_peer_starting(now) || calls.awaits_service(id, connection, now) =>
+            {
                 Obstacle::PeerStarting
             }
             Attempt::Ended(result) => {
                 if result.is_ok() {
                     self.route.handle_success();
+                    self.note_service(calls, id, (now, connection));
                 }
                 calls.finish(now, id, result);
                 return;
@@ -147,6 +152,15 @@ impl Peer {
         self.route.handle_turned_away(now, connection, obstacle);
         if obstacle == Obstacle::PeerAnswering {
             self.takes_surplus = Some(false);
+        }
+    }
+
+    /// Remembers that the peer serves the protocol. Once for each connection is enough.
+    fn note_service(&mut self, calls: &mut Calls, id: OutboundId, (now, connection): (Instant, ConnectionId)) {
+        if self.served_on.replace(connection) != Some(connection)
+            && let Some(call) = calls.open.get(&id)
+        {
+            calls.served.handle_success(call.peer, connection, now);
         }
     }
 

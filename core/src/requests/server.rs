@@ -329,15 +329,18 @@ impl Server {
         }
     }
 
+    /// Reports the node's own calls to these peers, if it is a shutdown that ends them.
+    pub(super) fn report_cut_calls(&mut self, peers: impl Iterator<Item = PeerId>) {
+        if self.is_draining {
+            self.losses.extend(count_by_peer(peers, UndeliveredCause::StillCalling));
+        }
+    }
+
     /// Refuses every unanswered request.
     pub(super) fn close(&mut self) {
         if self.is_draining {
-            let mut counts = OrdMap::<PeerId, usize>::new();
-            for taken in self.taken.values() {
-                let count = counts.entry(taken.peer).or_default();
-                *count = count.saturating_add(1);
-            }
-            self.losses.extend(counts.iter().map(|(peer, count)| (*peer, *count, UndeliveredCause::Unanswered)));
+            self.losses
+                .extend(count_by_peer(self.taken.values().map(|taken| taken.peer), UndeliveredCause::Unanswered));
         }
         for stream in self.stop_taking() {
             self.settle(stream, |requests, wake| requests.close(wake));
@@ -433,4 +436,17 @@ impl Inbound {
     fn awaits(&self, taken: &Taken, id: InboundId) -> bool {
         self.awaited.get(&taken.id) == Some(&id)
     }
+}
+
+/// Returns one loss for each peer, with the number of times that it is named.
+fn count_by_peer(
+    peers: impl Iterator<Item = PeerId>,
+    cause: UndeliveredCause,
+) -> Vec<(PeerId, usize, UndeliveredCause)> {
+    let mut counts = OrdMap::<PeerId, usize>::new();
+    for peer in peers {
+        let count = counts.entry(peer).or_default();
+        *count = count.saturating_add(1);
+    }
+    counts.iter().map(|(peer, count)| (*peer, *count, cause)).collect()
 }

@@ -123,6 +123,17 @@ impl Session {
         self.streams.get(&id).is_some_and(|stream| stream.recv_half == RecvHalf::Open)
     }
 
+    pub(crate) fn has_unread_data(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| !stream.recv.is_empty())
+    }
+
+    /// Whether the stream was reset. If not, `Writable` follows when it is.
+    pub(crate) fn watch_reset(&mut self, id: StreamId) -> bool {
+        let Some(stream) = self.held_stream(id) else { return true };
+        stream.reset_armed = true;
+        stream.is_reset()
+    }
+
     /// Whether this end can still write to a stream.
     pub(crate) fn is_sending(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|stream| stream.send_half == SendHalf::Open)
@@ -227,6 +238,9 @@ impl Session {
         // Reading changes what is to be sent only if it makes credit due.
         if stream.update_due || stream.is_drained() {
             place(id, stream, &mut self.control, &mut self.ready, &mut self.account);
+            if stream.is_reset() {
+                self.free_place(id);
+            }
         }
         Ok(Some(taken))
     }

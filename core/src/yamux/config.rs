@@ -15,8 +15,8 @@ pub const INITIAL_WINDOW: u32 = 256 * 1024;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
     /// Maximum number of live streams in both directions. Includes streams that are not accepted yet and those the
-    /// application still holds. Stops a peer that opens a flood of streams, each of which can fill a window. At the
-    /// limit, an inbound stream is reset with code 0x1002 and `open` returns `Blocked`.
+    /// application still holds, unless they were reset. Stops a peer that opens a flood of streams, each of which can fill a
+    /// window. At the limit, an inbound stream is reset with code 0x1002 and `open` returns `Blocked`.
     /// Over QUIC, each end can open this many, and a peer at the limit waits. Default: 256.
     pub max_streams: usize,
     /// Maximum number of inbound streams that wait for `accept`. Stops a peer that opens streams faster than the

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    OpenError, Priority, Purpose, Session, StreamId,
+    OpenError, Outcome, Priority, Purpose, Session, StreamId,
     flow::{ReceiveWindow, SendWindow},
     lingering::MAX_DISCARDED,
     memory::Account,
@@ -11,7 +11,7 @@ use super::{
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
-use crate::{ProtocolId, connection::codes, node::UndeliveredCause};
+use crate::{connection::codes, node::UndeliveredCause};
 
 impl Session {
     /// Opens a stream. Nothing is sent before the first write or [`finish`](Self::finish): the SYN is a flag of the
@@ -122,10 +122,10 @@ impl Session {
 
     /// Like [`reset`](Self::reset), but also for streams that the application does not hold.
     pub(super) fn abort(&mut self, id: StreamId, code: u32) {
-        let Some(stream) = self.streams.get(&id) else { return };
+        let Some(stream) = self.streams.get_mut(&id) else { return };
         let remote_knows = stream.opening != Opening::Unsent;
         if stream.released && stream.has_tracked_queue() {
-            self.loss = Some(UndeliveredCause::NotTaken);
+            self.dropped.push(id, &mut stream.output_state, Outcome::Lost(UndeliveredCause::NotTaken));
         }
         if remote_knows && !stream.is_closed() && !stream.is_reset() {
             self.owe_reset(id, code);
@@ -187,9 +187,9 @@ impl Session {
     }
 
     /// Makes the first input that the stream discards set `unread`.
-    pub(crate) fn watch_input(&mut self, id: StreamId, protocol: &ProtocolId) {
+    pub(crate) fn watch_input(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
-            stream.watched = Some(Box::new(protocol.clone()));
+            stream.is_input_watched = true;
         }
     }
 
@@ -283,7 +283,10 @@ impl Session {
         let Some(mut stream) = self.streams.remove(&id) else { return };
         self.lingering.remove(id);
         if stream.purpose != Purpose::Untracked && stream.send_half == SendHalf::Finished {
-            self.confirming_ping = self.confirming_ping.max(stream.confirming_ping);
+            self.remember_unconfirmed(&mut stream);
+        }
+        if !stream.has_place {
+            self.without_place = self.without_place.saturating_sub(1);
         }
         if stream.is_unacknowledged() {
             self.unacknowledged = self.unacknowledged.saturating_sub(1);

@@ -16,9 +16,11 @@ mod keep_alive;
 mod lifecycle;
 mod lingering;
 mod memory;
+mod outcome;
 mod outstanding;
 mod owed;
 mod pacing;
+mod places;
 #[doc(hidden)]
 pub mod raw;
 mod receipts;
@@ -46,8 +48,10 @@ pub use lingering::MAX_DISCARDED;
 pub(crate) use lingering::MAX_PAUSED_CHECKS;
 pub(crate) use memory::{Account, STREAM_SEND_RESERVE};
 pub use memory::{MemoryLimits, MemoryPool};
+pub(crate) use outcome::{DroppedOutputs, Loss, Outcome, OutputState};
 pub(crate) use outstanding::{Outstanding, Purpose};
 pub(crate) use pacing::Piece;
+pub(crate) use places::{MAX_UNREAD_WITHOUT_PLACE, MAX_WITHOUT_PLACE};
 #[doc(hidden)]
 pub use receipts::{MAX_RECEIPTS, Receipt};
 pub use scheduler::Priority;

@@ -1,13 +1,17 @@
 //! Written data that the remote may not have yet. A graceful close waits for it, and its loss is reported.
 
+use alloc::vec::Vec;
+
 use super::{
-    INITIAL_WINDOW, Session, StreamId,
+    INITIAL_WINDOW, OutputState, Session, StreamId, WriteError,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
 use crate::connection::codes;
 
 /// Readers grant credit when they have read half of their window, which has at least its initial size.
 const GRANT_THRESHOLD: u32 = INITIAL_WINDOW / 2;
+/// The most protocols that the report of unconfirmed streams can name, once both ends have finished those.
+const MAX_FORGOTTEN: usize = 64;
 
 /// How much the output of a stream matters to the application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -89,6 +93,11 @@ impl Session {
         }
     }
 
+    /// The state of a stream's output, which counts from its release on.
+    pub(crate) fn output_state(&mut self, id: StreamId) -> Option<&mut OutputState> {
+        self.streams.get_mut(&id).map(|stream| &mut stream.output_state)
+    }
+
     /// Undoes [`track`](Self::track), also for a released stream.
     pub(crate) fn untrack(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
@@ -113,14 +122,58 @@ impl Session {
 
     /// The state of the output of all released streams. Looks at every stream.
     pub(crate) fn outstanding_of_released(&self) -> Outstanding {
-        let is_confirmed = self.pinger.is_answered(self.confirming_ping);
+        let is_confirmed = self.forgotten.as_slice().iter().all(|(_, ping)| self.pinger.is_answered(*ping));
         let forgotten = if is_confirmed { Outstanding::Nothing } else { Outstanding::Unconfirmed };
         let released = self.streams.iter().filter(|(_, stream)| stream.released);
         released.map(|(id, stream)| self.outstanding(*id, stream.purpose)).fold(forgotten, Ord::max)
     }
 
-    pub(crate) fn any_released(&self, is_wanted: &dyn Fn(StreamId) -> bool) -> bool {
-        self.streams.iter().any(|(id, stream)| stream.released && is_wanted(*id))
+    pub(crate) fn released(&self) -> Vec<StreamId> {
+        self.streams.iter().filter(|(_, stream)| stream.released).map(|(id, _)| *id).collect()
+    }
+
+    /// Keeps the state of a finished stream that is forgotten, until a pong confirms its data.
+    pub(super) fn remember_unconfirmed(&mut self, stream: &mut Stream) {
+        if self.pinger.is_answered(stream.confirming_ping) {
+            return;
+        }
+        let protocol = &stream.output_state.protocol;
+        let earlier = self.forgotten.as_slice().iter().filter(|(state, _)| state.protocol == *protocol);
+        let ping = earlier.map(|(_, ping)| *ping).fold(stream.confirming_ping, Ord::max);
+
+        let latest = (stream.output_state.take(), ping);
+        self.forgotten.push_latest(latest, MAX_FORGOTTEN, |(new, _), (old, _)| new.protocol == old.protocol);
+    }
+
+    /// Takes the states of the forgotten streams whose data is unconfirmed.
+    pub(crate) fn take_unconfirmed(&mut self) -> Vec<OutputState> {
+        let forgotten = self.forgotten.take().into_iter();
+        forgotten.filter(|(_, ping)| !self.pinger.is_answered(*ping)).map(|(state, _)| state).collect()
+    }
+
+    /// Succeeds if the remote has all that was written, and the FIN if there is one.
+    pub(crate) fn arrival(&self, id: StreamId) -> Result<(), WriteError> {
+        let stream = self.streams.get(&id).ok_or(WriteError::Unknown)?;
+        let ping = match stream.send_half {
+            SendHalf::Reset(code) => return Err(WriteError::Reset(code)),
+            SendHalf::Shed => return Err(WriteError::ResourceLimit),
+            _ if stream.is_unflushed() => return Err(WriteError::Blocked),
+            SendHalf::Finished => stream.ping_after_fin,
+            _ => stream.confirming_ping,
+        };
+        if self.pinger.is_answered(ping) { Ok(()) } else { Err(WriteError::Blocked) }
+    }
+
+    /// Sends the ping that [`arrival`](Self::arrival) waits for, once the output is framed. Repeat it after each pong.
+    pub(crate) fn ask_for_arrival(&mut self, id: StreamId) {
+        if self.arrival(id) != Err(WriteError::Blocked) {
+            return;
+        }
+        self.uncork(id);
+        match self.streams.get_mut(&id) {
+            Some(stream) if stream.is_unflushed() => stream.wants_ping = true,
+            _ => self.pinger.force(),
+        }
     }
 
     /// Whether the remote has yet to end a finished stream. Looks at every stream.

@@ -46,11 +46,6 @@ impl Session {
         self.unblock_open();
     }
 
-    /// Whether there is no room for another stream.
-    pub(super) fn has_max_streams(&self) -> bool {
-        self.streams.len() >= self.allowed_streams.map_or(usize::MAX, usize::from).min(self.config.max_streams)
-    }
-
     /// Whether `open` has returned `Blocked`, and no event has followed yet.
     pub(crate) fn is_open_blocked(&self) -> bool {
         self.open_armed

@@ -1,7 +1,9 @@
 //! Input: frames from a byte stream that can be cut anywhere.
 
+use alloc::boxed::Box;
+
 use super::{
-    INITIAL_WINDOW, Purpose, Session, StreamId, Violation,
+    INITIAL_WINDOW, Outcome, Purpose, Session, StreamId, Violation,
     header::{Flags, HEADER_LEN, Header, Kind},
     lifecycle::queue_readable,
     session::OwnGoAway,
@@ -350,7 +352,12 @@ impl Session {
         let is_rejected =
             matches!(recv_half, RecvHalf::Reset(code) if stream.purpose.is_rejected_by(code, stream.stats.bytes_sent));
         if stream.has_tracked_queue() || (is_unwatched && is_rejected) {
-            self.loss = Some(UndeliveredCause::Broken);
+            let is_inbound = id.is_dialer_initiated() != (self.role == Role::Dialer);
+            let outcome = match send_half {
+                SendHalf::Reset(code) => Outcome::of_reset(code, is_inbound),
+                _ => Outcome::Lost(UndeliveredCause::Broken),
+            };
+            self.dropped.push(id, &mut stream.output_state, outcome);
         }
         stream.purpose = Purpose::Untracked;
         if stream.released {
@@ -369,10 +376,12 @@ impl Session {
         stream.drop_unsent(&mut self.spares, &mut self.account);
         stream.opening = Opening::Established;
         stream.update_due = false;
+        stream.write_armed |= stream.reset_armed;
 
         self.refresh(id);
         self.notify_readable(id);
         self.notify_writable(id);
+        self.free_place(id);
     }
 
     fn handle_fin(&mut self, id: StreamId) {
@@ -423,8 +432,8 @@ impl Session {
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(saturating_u64(part.len()));
         if stream.stopped {
             stream.consumed(part.len());
-            if let Some(protocol) = stream.watched.take_if(|_| !part.is_empty()) {
-                self.unread = Some(protocol);
+            if !part.is_empty() && core::mem::take(&mut stream.is_input_watched) {
+                self.unread = stream.output_state.protocol.clone().map(Box::new);
             }
             if stream.released && self.lingering.is_flooded(id, stream.stats.bytes_received) {
                 return self.abort(id, 0);

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::{
-    Config, KeepAliveTimeout, StreamId, StreamStats, Violation,
+    Config, DroppedOutputs, KeepAliveTimeout, OutputState, StreamId, StreamStats, Violation,
     backlog::BacklogLimit,
     flood::FloodGuard,
     keep_alive::{PingId, Pinger},
@@ -16,7 +16,7 @@ use super::{
     scheduler::{Popped, Ready, Ring, Streams},
     stream::RingName,
 };
-use crate::{Instant, ProtocolId, Role, buf::SpareBlocks, node::UndeliveredCause, sync::Arc, time::earlier};
+use crate::{Instant, ProtocolId, Role, buf::SpareBlocks, collections::RareList, sync::Arc, time::earlier};
 
 /// A Yamux session over an ordered, secure byte stream.
 ///
@@ -57,10 +57,11 @@ pub struct Session {
     pub(super) owed: Owed,
     pub(super) parser: Parser,
     pub(super) pinger: Pinger,
-    /// The first ping after the data of all tracked streams that were forgotten.
-    pub(super) confirming_ping: PingId,
-    /// Why tracked output was dropped, until the connection has reported it.
-    pub(crate) loss: Option<UndeliveredCause>,
+    /// The latest tracked stream of each protocol that was forgotten, and the ping that confirms its data.
+    pub(super) forgotten: RareList<(OutputState, PingId)>,
+    pub(crate) dropped: DroppedOutputs,
+    /// The number of streams that no longer count against the limit.
+    pub(super) without_place: u16,
     /// The protocol of watched input that was dropped, until the connection has reported it.
     pub(crate) unread: Option<Box<ProtocolId>>,
     /// Whether the remote is known to accept a window update for a stream that does not exist.
@@ -191,8 +192,9 @@ impl Session {
             backlog_limit: None,
             owed: Owed::default(),
             parser: Parser::default(),
-            confirming_ping: PingId::default(),
-            loss: None,
+            forgotten: RareList::default(),
+            dropped: DroppedOutputs::default(),
+            without_place: 0,
             unread: None,
             takes_signs_of_life: false,
             is_sign_of_life_due: false,

@@ -1,17 +1,13 @@
 //! One stream: its state, its queues and its credit.
 
-use alloc::boxed::Box;
 use core::{fmt, num::NonZeroU32};
 
 use super::{
-    Account, Priority, Purpose,
+    Account, OutputState, Priority, Purpose,
     flow::{ReceiveWindow, SendWindow},
     keep_alive::PingId,
 };
-use crate::{
-    ProtocolId,
-    buf::{ChunkQueue, Pinned, SendQueue, SpareBlocks},
-};
+use crate::buf::{ChunkQueue, Pinned, SendQueue, SpareBlocks};
 
 /// Identifies a stream within its session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -115,8 +111,12 @@ pub(super) struct Stream {
     pub(super) stopped: bool,
     /// The application's handle is gone; the entry lives until its last frame is framed.
     pub(super) released: bool,
-    /// Its protocol, if input that is discarded has to be reported.
-    pub(super) watched: Option<Box<ProtocolId>>,
+    /// Whether input that is discarded has to be reported.
+    pub(super) is_input_watched: bool,
+    /// Whether it counts against the limit of streams.
+    pub(super) has_place: bool,
+    /// Whether the application has got it, so that a reset frees its place.
+    pub(super) is_handed_out: bool,
     /// Reset with this code once our FIN is framed, unless the remote has finished by then, or once the corked output
     /// is framed.
     pub(super) reset_after_fin: Option<u32>,
@@ -127,6 +127,10 @@ pub(super) struct Stream {
     /// The next change of the condition emits an event.
     pub(super) read_armed: bool,
     pub(super) write_armed: bool,
+    /// Whether a reset emits `Writable`, although no write is blocked.
+    pub(super) reset_armed: bool,
+    /// Whether a ping follows as soon as all its output is framed.
+    pub(super) wants_ping: bool,
     /// Whether the writer was woken and has not written since.
     pub(super) was_woken: bool,
     /// Events that wait to be polled.
@@ -139,6 +143,9 @@ pub(super) struct Stream {
     pub(super) purpose: Purpose,
     /// The first ping after its last data frame.
     pub(super) confirming_ping: PingId,
+    /// The first ping after its FIN.
+    pub(super) ping_after_fin: PingId,
+    pub(super) output_state: OutputState,
     pub(super) stats: StreamStats,
 }
 
@@ -188,12 +195,16 @@ impl Stream {
             recv_window,
             stopped: false,
             released: false,
-            watched: None,
+            is_input_watched: false,
+            has_place: true,
+            is_handed_out: false,
             reset_after_fin: None,
             update_due: false,
             corked: false,
             read_armed: true,
             write_armed: false,
+            reset_armed: false,
+            wants_ping: false,
             was_woken: false,
             readable: false,
             writable: false,
@@ -202,6 +213,8 @@ impl Stream {
             deficit: 0,
             purpose: Purpose::Untracked,
             confirming_ping: PingId::default(),
+            ping_after_fin: PingId::default(),
+            output_state: OutputState::default(),
             stats: StreamStats::default(),
         }
     }

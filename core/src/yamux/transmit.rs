@@ -216,7 +216,12 @@ impl Session {
                 self.ready.insert(id, stream);
                 return false;
             }
+            if stream.wants_ping && !stream.is_unflushed() {
+                stream.wants_ping = false;
+                self.pinger.force();
+            }
             if stream.send_half != SendHalf::Open {
+                stream.ping_after_fin = self.pinger.upcoming();
                 self.end_if_flushed(id);
             }
         }

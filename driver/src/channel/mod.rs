@@ -53,7 +53,15 @@ use crate::{
 /// | the peer rejects one as too long | are handed back if they were sent and not acknowledged |
 /// | the queue is full, and [`WhenFull`] is set to drop | are only counted |
 ///
-/// Dropping the last clone [closes](Self::close) the channel.
+/// A channel needs one of its connection's streams. If it has waited 10 s for that, the node reports [`Undelivered`] with
+/// `is_queued`, and `flush` waits on. A cause that will not pass, such as a denial or a wrong key, fails a `flush` at once.
+///
+/// When a restarted peer connects, new messages go to its new process. If this node had dialed the old one, it may first
+/// probe that connection for about a second, and the messages of that time are handed back as in doubt. A channel that needs
+/// more than 4,096 queues hands back the messages of an absent peer early, unless that peer is kept.
+///
+/// Dropping the last clone [closes](Self::close) the channel. One that is opened again sends after the closed one. Its `flush`
+/// also covers that one, except for losses that a `flush` has already returned. Only the closed handle can hand those back.
 #[derive(Clone)]
 pub struct Channel {
     shared: Arc<ChannelShared>,

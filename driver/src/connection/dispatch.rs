@@ -63,6 +63,10 @@ impl Inner {
     }
 
     fn dispatch_all(&mut self, owner: &dyn Owner, effects: &mut Effects) {
+        if self.is_outlived && (self.broken || !self.core.watch_open_streams()) {
+            self.is_outlived = false;
+            effects.report().is_spent = true;
+        }
         if self.broken {
             self.ended(CloseReason::Io, effects);
             return self.call_node(effects);
@@ -122,7 +126,7 @@ impl Inner {
                     effects.woken.extend(state.closer.take_if(|_| !self.core.is_open()));
                 }
             }
-            Event::Writable { id } => self.stream_event(id, |state| effects.woken.extend(state.writer.take())),
+            Event::Writable { id } => self.stream_event(id, |state| state.wake_writers(&mut effects.woken)),
             Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
             Event::Ready | Event::HandshakeReadable => self.phase.wake_into(&mut effects.woken),
             Event::Closed => {

@@ -8,7 +8,7 @@ use std::{
 
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
-    connection::{CloseReason, OpenError, Security, Stats, StreamId, codes},
+    connection::{CloseReason, OpenError, Security, Stats, StreamId, Tracking, codes},
     node::Path,
 };
 
@@ -166,9 +166,14 @@ impl Connection {
         self.handle.shared().with_lock(|inner| !inner.core().is_ok_and(|core| core.takes_streams()))
     }
 
-    /// Opens a stream without waiting for the stream limit or the peer. `None` if the connection takes none now.
+    /// Opens a machine's stream without waiting for the stream limit or the peer. `None` if the connection takes none now.
     pub(crate) fn try_open_stream(&self, now: Instant, protocols: &[ProtocolId]) -> Option<Stream> {
-        let id = self.handle.shared().update_and_wake(|inner| inner.core().ok()?.open(now, protocols).ok())?;
+        let id = self.handle.shared().update_and_wake(|inner| {
+            let core = inner.core().ok()?;
+            let id = core.open(now, protocols).ok()?;
+            core.stream(id).set_tracking(Tracking::Reported);
+            Some(id)
+        })?;
         Some(Stream::new(self.handle.clone(), id))
     }
 

@@ -14,9 +14,9 @@ use septa_core::{
 
 use super::{
     bulk_writers::{BulkWriters, Progress},
+    guesses::User,
     schedule::{Demand, Schedule},
     services::Served,
-    work::User,
 };
 use crate::waiters::{Waiters, Woken, set_waker};
 
@@ -36,6 +36,8 @@ pub(crate) struct Inner {
     pub(super) ending: bool,
     /// The connection has ended.
     pub(super) over: bool,
+    /// The node has forgotten the connection, and waits to hear that no stream is open.
+    pub(crate) is_outlived: bool,
     killed: bool,
     pub(super) streams: BTreeMap<StreamId, StreamState>,
     /// Created by the first large write.
@@ -93,6 +95,8 @@ pub(crate) struct StreamState {
     negotiator: Option<Waker>,
     /// Waits for the start of a graceful close.
     pub(super) closer: Option<Waker>,
+    /// The futures that wait for a reset. Boxed, because few streams have any.
+    pub(super) watchers: Option<Box<Waiters>>,
     pub(super) refused: Option<RefuseReason>,
     /// Set if the stream is work of the application. Boxed, because a leaf of the tree has room for eleven.
     pub(super) user: Option<Box<User>>,
@@ -110,6 +114,7 @@ impl Inner {
             giving_way: false,
             ending: false,
             over: false,
+            is_outlived: false,
             killed: false,
             streams: BTreeMap::new(),
             bulk_writers: None,
@@ -210,8 +215,19 @@ impl Inner {
         self.streams.entry(id).or_default()
     }
 
-    pub(crate) fn forget_stream(&mut self, id: StreamId) {
-        self.streams.remove(&id);
+    /// Forgets a stream that is released, and ends the waits for its reset.
+    pub(crate) fn forget_stream(&mut self, id: StreamId, woken: &mut Woken) {
+        if let Some(mut watchers) = self.streams.remove(&id).and_then(|state| state.watchers) {
+            watchers.wake_into(woken);
+        }
+        self.leave_bulk_writers(id);
+    }
+
+    /// Forgets who has read and written a stream that stays open.
+    pub(crate) fn forget_wakers(&mut self, id: StreamId) {
+        if let Some(watchers) = self.streams.remove(&id).and_then(|state| state.watchers) {
+            self.stream_state(id).watchers = Some(watchers);
+        }
         self.leave_bulk_writers(id);
     }
 
@@ -268,10 +284,6 @@ impl StreamState {
         set_waker(&mut self.reader, waker);
     }
 
-    pub(crate) fn has_reader(&self) -> bool {
-        self.reader.is_some()
-    }
-
     pub(crate) fn wait_to_write(&mut self, waker: &Waker) {
         set_waker(&mut self.writer, waker);
     }
@@ -288,7 +300,17 @@ impl StreamState {
         self.refused.clone()
     }
 
+    /// Wakes the writer, and those who wait for a reset.
+    pub(super) fn wake_writers(&mut self, woken: &mut Woken) {
+        woken.extend(self.writer.take());
+        if let Some(watchers) = &mut self.watchers {
+            watchers.wake_into(woken);
+        }
+    }
+
     pub(super) fn wake_all(&mut self, woken: &mut Woken) {
-        woken.extend([self.reader.take(), self.writer.take(), self.negotiator.take()].into_iter().flatten());
+        woken.extend(self.reader.take());
+        self.wake_writers(woken);
+        woken.extend(self.negotiator.take());
     }
 }

@@ -4,7 +4,9 @@
 //! [`schedule::Schedule`] decides who moves the next bytes; the task and the output carry that out.
 
 mod bulk_writers;
+mod cancellation;
 mod dispatch;
+mod guesses;
 mod handle;
 mod handshake;
 mod inner;
@@ -21,14 +23,13 @@ mod task;
 mod try_lock;
 mod typed;
 mod wire;
-mod work;
 mod worker;
 mod writing;
 
 pub use self::{
     handle::Connection,
     stream::Stream,
-    typed::{TypedStream, TypedStreamError},
+    typed::{TypedReceiver, TypedSender, TypedStream, TypedStreamError},
 };
 pub(crate) use self::{
     handle::Handle,

@@ -48,6 +48,8 @@ pub(crate) struct Report {
     pub(crate) streams: Vec<(StreamId, ProtocolId)>,
     /// The node has messages to [fetch](super::Inner::fetch).
     pub(crate) has_messages: bool,
+    /// The connection has closed, and now its last open stream has ended too.
+    pub(crate) is_spent: bool,
     /// The event for input that was dropped unread.
     pub(crate) unread: Option<septa_core::node::Event>,
 }

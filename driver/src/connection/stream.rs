@@ -20,8 +20,8 @@ use septa_core::{
     connection::{self as core, Priority, ReadError, StreamId, Tracking, WriteError},
 };
 
-use super::{handle::Handle, inner::Inner, shared::Shared, work::User};
-use crate::{budget::Budget, error::OpenStreamError};
+use super::{cancellation::cancelled, handle::Handle, inner::Inner, shared::Shared};
+use crate::{budget::Budget, error::OpenStreamError, waiters::Woken};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
@@ -42,10 +42,15 @@ const MAX_CHUNK: usize = 64 * 1024;
 ///
 /// Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If the peer
 /// takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that pauses, and its
-/// loss is reported, too. A dropped download is reset after 64 KiB more, if its request had at most 4 KiB.
+/// loss is reported, too. Dropping a download cancels it, if its request had at most 4 KiB: the peer's writes fail after
+/// at most 64 KiB more, and a Septa peer sees [`cancelled`](Self::cancelled) at once.
 ///
-/// To cancel at once and without a report, call [`reset`](Self::reset). To be sure that the peer has read everything,
-/// finish, then read its response. A peer can finish its own half without reading.
+/// A Septa peer tells the sender if it drops the stream unfinished with unread data, or shuts down without reading it. The
+/// sender learns of that only while it is connected, and for about 8 s after the data of a dropped stream has arrived. Otherwise
+/// the receiver reports [`Unread`](septa_core::node::Event::Unread). It also does if it finishes its half without a response.
+///
+/// To cancel at once and without a report, call [`reset`](Self::reset). To learn whether the data has arrived, await
+/// [`confirmed`](Self::confirmed). To be sure that the peer has read it, finish, then read its response. A peer can finish its own half without reading.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
     pub(super) shared: Arc<Shared>,
@@ -58,7 +63,7 @@ pub struct Stream {
     lender: Weak<OnceLock<Stream>>,
     budget: Budget,
     /// Set if a shutdown waits for the stream: the address of the task that has last used it.
-    user: Option<AtomicUsize>,
+    pub(super) user: Option<AtomicUsize>,
 }
 
 impl Stream {
@@ -73,18 +78,6 @@ impl Stream {
             budget: Budget::default(),
             user: None,
         }
-    }
-
-    /// Makes a shutdown wait for the task that uses the stream.
-    pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
-        let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
-        self.shared.with_lock(|inner| {
-            if is_drained && let Ok(core) = inner.core() {
-                core.stream(self.id).set_draining();
-            }
-            inner.stream_state(self.id).user.replace(Box::new(user))
-        });
-        self.user = Some(AtomicUsize::new(0));
     }
 
     /// Keeps the stream open after this handle is dropped, as long as the result lives.
@@ -127,7 +120,8 @@ impl Stream {
                 match (state.refused(), reason) {
                     (Some(refused), _) => {
                         if let Ok(core) = inner.core() {
-                            core.stream(self.id).note_refusal_seen();
+                            // The error tells the application, so the stream's release need not.
+                            let _ = core.stream(self.id).lost();
                         }
                         Poll::Ready(Err(OpenStreamError::Refused(refused)))
                     }
@@ -225,6 +219,33 @@ impl Stream {
         })
     }
 
+    /// Waits until the peer's node has all that was written, and the end if the stream is finished.
+    ///
+    /// Only a response shows that the peer's application has read the data. Dropping the future loses nothing.
+    ///
+    /// # Errors
+    /// Some data may not have arrived, because the stream was reset or its connection has ended.
+    #[doc(alias = "stopped")]
+    pub async fn confirmed(&mut self) -> Result<(), WriteError> {
+        poll_fn(|cx| self.poll_confirmed(cx)).await
+    }
+
+    pub(super) fn poll_confirmed(&self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
+        self.poll_write_with(cx, |stream| stream.confirmed())
+    }
+
+    /// Waits until the peer has reset or dropped the stream, or its connection has ended.
+    ///
+    /// A handler that waits for something else, as a subscription does, learns from this that its caller is gone. The
+    /// future borrows nothing, so it can run beside reads and writes. It also ends once this end drops the stream.
+    ///
+    /// A peer that only finishes its half is not gone. One that drops a finished stream without ever reading from it, or
+    /// after sending more than 4 KiB, is noticed after some seconds.
+    #[doc(alias("closed", "stopped"))]
+    pub fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
+        cancelled(self.shared.clone(), self.id)
+    }
+
     /// Resets both halves and tells the peer `code`. Written data that was not yet sent is lost.
     ///
     /// The code is advisory; see [`septa_core::connection::codes::stream`].
@@ -250,28 +271,11 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| !core.is_open()))
     }
 
-    pub(crate) fn track_responses(&self) {
-        self.shared.with_lock(|inner| {
-            if let Ok(core) = inner.core() {
-                core.stream(self.id).track_responses();
-            }
-        });
-    }
-
     /// Returns a check for unread input whose sender has left. It locks the connection, so release other locks first.
     pub(crate) fn orphan_check(&self) -> impl FnOnce() -> bool + use<> {
         let shared = self.shared.clone();
         let id = self.id;
         move || shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(id).has_orphaned_input()))
-    }
-
-    /// Keeps the loss of further output from being reported.
-    pub(crate) fn excuse_output(&self) {
-        self.shared.with_lock(|inner| {
-            if let Ok(core) = inner.core() {
-                core.stream(self.id).excuse_output();
-            }
-        });
     }
 
     /// Makes an unused inbound QUIC stream wait, to be accepted again later. After true, only drop this handle.
@@ -302,6 +306,8 @@ impl Stream {
 
     pub(crate) fn cut_off(&self, code: u32) {
         self.update_and_wake(|mut stream| stream.reset(code));
+        // The core emits no more events, and the other half of a split stream may be waiting.
+        self.shared.wake_stream(self.id);
     }
 
     /// Discards all further input. Once this end has finished, too, the peer is told with a reset.
@@ -337,6 +343,11 @@ impl Stream {
         self.poll_write_with(cx, |stream| stream.write_chunk(chunk))
     }
 
+    /// Queues all of `data` or nothing.
+    pub(super) fn poll_write_whole(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<(), WriteError>> {
+        self.poll_write_with(cx, |stream| stream.write_whole(data))
+    }
+
     /// Ready when nothing more can be written. After the end of the input, reading does not report this.
     pub(crate) fn poll_lost(&self, cx: &mut Context<'_>) -> Poll<WriteError> {
         self.poll_write_with(cx, |stream| Err::<Infallible, _>(stream.lost())).map(|lost| match lost {
@@ -349,7 +360,7 @@ impl Stream {
     }
 
     pub(crate) fn confirm_arrival(&self) -> bool {
-        self.shared.update_and_wake(|inner| inner.core().is_ok_and(|core| core.stream(self.id).confirm_arrival()))
+        self.shared.update_and_wake(|inner| inner.core().is_ok_and(|core| core.stream(self.id).confirmed().is_ok()))
     }
 
     pub(crate) fn grow_window(&mut self, len: u32) {
@@ -367,7 +378,8 @@ impl Stream {
     }
 
     pub(crate) fn set_tracking(&self, tracking: Tracking) {
-        self.shared.with_lock(|inner| {
+        // A shutdown may have waited only for this stream.
+        self.shared.update(|inner| {
             if let Ok(core) = inner.core() {
                 core.stream(self.id).set_tracking(tracking);
             }
@@ -469,15 +481,16 @@ impl Drop for Stream {
             return;
         }
         if let Some(lender) = self.lender.upgrade() {
-            self.shared.update(|inner| inner.forget_stream(self.id));
+            self.shared.update(|inner| inner.forget_wakers(self.id));
             let mut returned = Self::new(self.keeps_open.clone(), self.id);
             returned.user = self.user.take();
             lender.get_or_init(|| returned);
             return;
         }
 
+        let mut woken = Woken::default();
         self.shared.update_and_wake(|inner| {
-            inner.forget_stream(self.id);
+            inner.forget_stream(self.id, &mut woken);
             if let Ok(core) = inner.core() {
                 let mut stream = core.stream(self.id);
                 if self.user.is_none() {
@@ -487,6 +500,7 @@ impl Drop for Stream {
                 stream.release();
             }
         });
+        woken.wake();
     }
 }
 
@@ -498,28 +512,24 @@ impl fmt::Debug for Stream {
 
 /// Lets the caller of a handler decide how a stream ends, although the handler owns it.
 pub(crate) struct Loan {
-    shared: Arc<Shared>,
-    id: StreamId,
-    returned: Arc<OnceLock<Stream>>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) id: StreamId,
+    pub(super) returned: Arc<OnceLock<Stream>>,
 }
 
 impl Loan {
-    /// Returns until when a shutdown waits for the borrower, unless more input comes.
-    pub(crate) fn busy_until(&self, now: septa_core::Instant) -> septa_core::Instant {
-        self.shared.with_lock(|inner| {
-            let awaits_input = inner.stream_state(self.id).has_reader();
-            inner.core().map_or(septa_core::Instant::NEVER, |core| core.stream(self.id).busy_until(now, awaits_input))
-        })
+    /// Waits until the stream is reset, or its connection has ended.
+    pub(crate) fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
+        cancelled(self.shared.clone(), self.id)
     }
 
-    /// Makes a shutdown wait for the stream if it outlives the borrower, which has ended.
-    pub(crate) fn count_rest_as_work(&self) {
-        if self.returned.get().is_none() {
-            let user = User { task: None, unused_since: Some(self.shared.runtime().now()), is_drained: false };
-            self.shared.with_lock(|inner| {
-                inner.stream_state(self.id).user.get_or_insert(Box::new(user));
-            });
-        }
+    /// Keeps a shutdown from waiting for the stream, because the borrower waits for that shutdown.
+    pub(crate) fn excuse(&self) {
+        self.shared.update(|inner| {
+            if let Ok(core) = inner.core() {
+                core.stream(self.id).set_tracking(Tracking::Reported);
+            }
+        });
     }
 
     /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.

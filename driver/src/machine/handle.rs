@@ -112,6 +112,11 @@ impl<M: Handled> Owner<M> {
             state.closing_hook = Some(hook);
         }
         drop(state);
+
+        // A handler can make its first call while a shutdown waits for it.
+        if node.is_graceful() {
+            handle.drain();
+        }
         Ok(Self { handle })
     }
 }
@@ -249,13 +254,12 @@ impl<M: Handled> Handle<M> {
         self.shared.lock().transport.as_mut()?.remove(id)
     }
 
-    /// Refuses new requests, and makes the shutdown wait for those that the application has taken.
+    /// Refuses new requests, and makes the shutdown wait for the application's work.
     fn drain(&self) {
         let mut state = self.shared.lock();
         state.carrier.drain();
-        if state.carrier.work() > Some(0) {
-            state.work = state.transport.as_ref().map(|transport| transport.node.begin_work());
-        }
+        state.are_calls_awaited = state.transport.as_ref().is_some_and(|transport| transport.node.is_graceful());
+        state.update_work();
         let deadline = state.carrier.poll_timeout();
         self.settle(state, deadline);
     }
@@ -271,8 +275,8 @@ impl<M: Handled> Handle<M> {
     fn settle(&self, mut state: MutexGuard<'_, State<M>>, deadline: Option<Instant>) {
         let mut woken = Woken::default();
         let has_ended = self.futures.dispatch(&mut state.carrier, &mut woken);
-        if state.work.is_some() && state.carrier.work() == Some(0) {
-            state.work = None;
+        if state.work.is_some() || state.are_calls_awaited {
+            state.update_work();
         }
         let is_due = has_ended || deadline.is_some_and(|deadline| deadline < state.wakes_at);
         if is_due {

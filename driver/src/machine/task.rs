@@ -50,10 +50,24 @@ pub(super) struct State<M: Protocol> {
     pub(super) wakes_at: Instant,
     /// Kept until the task ends, which can be after the last handle is dropped.
     pub(super) closing_hook: Option<Arc<ClosingHook>>,
-    /// Set while a shutdown waits for the requests that the application has taken.
+    /// Whether a graceful shutdown has begun, which also waits for the application's own calls.
+    pub(super) are_calls_awaited: bool,
+    /// Set while a shutdown waits for the machine's work.
     pub(super) work: Option<Work>,
     /// A value of the handles that must not be dropped before the task ends.
     pub(super) guard: Option<Arc<dyn Send + Sync>>,
+}
+
+impl<M: Protocol> State<M> {
+    /// Makes a shutdown that has begun wait as long as the machine has work of the application.
+    pub(super) fn update_work(&mut self) {
+        let calls = if self.are_calls_awaited { self.carrier.calls() } else { 0 };
+        if calls == 0 && self.carrier.work().unwrap_or(0) == 0 {
+            self.work = None;
+        } else if self.work.is_none() {
+            self.work = self.transport.as_ref().map(|transport| transport.node.begin_work());
+        }
+    }
 }
 
 impl<M: Protocol> Shared<M> {
@@ -121,6 +135,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             incoming,
             wakes_at: Instant::EPOCH,
             closing_hook: None,
+            are_calls_awaited: false,
             work: None,
             guard: None,
         });
@@ -216,6 +231,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         *wakes_at = if is_busy { Instant::EPOCH } else { deadline.unwrap_or(Instant::NEVER) };
 
         waiters.wake_into(&mut woken);
+        if state.are_calls_awaited {
+            state.update_work();
+        }
         drop(state);
         woken.wake();
 

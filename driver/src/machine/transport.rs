@@ -217,20 +217,8 @@ impl Transport for NodeTransport {
         self.stream(id).is_ok_and(|(stream, _)| stream.is_closing())
     }
 
-    fn track_responses(&mut self, id: StreamId) {
-        if let Ok((stream, _)) = self.stream(id) {
-            stream.track_responses();
-        }
-    }
-
     fn is_unhandled(&mut self, id: StreamId) -> bool {
         self.stream(id).is_ok_and(|(stream, _)| stream.is_unhandled())
-    }
-
-    fn excuse_output(&mut self, id: StreamId) {
-        if let Ok((stream, _)) = self.stream(id) {
-            stream.excuse_output();
-        }
     }
 
     fn memory(&mut self) -> MemoryPool {
@@ -243,6 +231,10 @@ impl Transport for NodeTransport {
 
     fn is_shutting_down(&mut self) -> bool {
         self.is_shutting_down
+    }
+
+    fn is_graceful(&mut self) -> bool {
+        self.node.is_graceful()
     }
 
     fn overtime(&mut self) -> Option<Duration> {

@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use septa_core::{
-    AddressError, InvalidProtocolId, Multiaddr, PeerId,
+    AddressError, InvalidProtocolId, Multiaddr, PeerId, ProtocolId,
     connection::CloseReason,
     multiaddr::Transport,
     node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
@@ -31,6 +31,8 @@ pub struct ShutdownError {
     pub storage: Option<StorageError>,
     /// The number of times that data of peers was dropped [unread](super::Event::Unread).
     pub unread: u64,
+    /// The protocols of all reports, also of the omitted ones, in the order of their names. At most 256.
+    pub protocols: Vec<ProtocolId>,
 }
 
 impl fmt::Display for ShutdownError {
@@ -40,10 +42,14 @@ impl fmt::Display for ShutdownError {
             parts.push(format!("further losses: {}", self.omitted));
         }
         if self.unread > 0 {
-            let advice = "go on accepting and reading during the shutdown, or give it more time \
+            let advice = "read it or reset its stream, go on accepting during the shutdown, or give it more time \
                           (it does not wait for the validator of a topic)";
             parts.push(format!("data of peers was dropped unread; {advice}"));
         }
+
+        let is_named = |protocol| self.undelivered.iter().any(|report| report.protocol.as_ref() == Some(protocol));
+        let others = self.protocols.iter().filter(|protocol| !is_named(*protocol));
+        parts.extend(others.map(|protocol| format!("this concerns {protocol}")));
         parts.extend(self.storage.iter().map(ToString::to_string));
         f.write_str(&parts.join("; "))
     }

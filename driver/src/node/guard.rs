@@ -2,7 +2,7 @@
 
 use std::{ops::Deref, sync::Arc, time::Duration};
 
-use super::Node;
+use super::{Node, shutdown::Wait};
 
 /// How long messages have to be delivered, and connections to close, after the last [`NodeGuard`] was dropped.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ impl Deref for NodeGuard {
 impl Drop for Ending {
     fn drop(&mut self) {
         let node = self.0.clone();
-        node.begin_shutdown(DEADLINE, None);
+        node.start_shutdown(DEADLINE, Wait::Guessing(None));
         let runtime = node.runtime().clone();
         runtime.spawn("shutdown", Box::pin(async move { node.shutdown(DEADLINE).await }));
     }

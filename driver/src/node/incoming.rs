@@ -50,7 +50,8 @@ impl IncomingStreams {
         Ok(streams)
     }
 
-    /// Makes a shutdown wait for each stream in use, and report it if the deadline comes first.
+    /// Makes [`shutdown`](super::Node::shutdown) and `shutdown_checked` wait for each stream in use, and report it if the
+    /// deadline comes first. [`shutdown_gracefully`](super::Node::shutdown_gracefully) needs no setting.
     ///
     /// Without this, a shutdown does so only for the streams of other tasks. It cannot see whether its own task still
     /// works on a stream, as in `join!`, or merely holds it. With this, finish or drop the streams that you are done with.

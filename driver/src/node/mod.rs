@@ -10,13 +10,13 @@ mod attempt;
 mod banning;
 mod binding;
 mod builder;
-mod busy_streams;
 mod circuits;
 mod component;
 mod connecting;
 mod error;
 mod flush;
 mod guard;
+mod guesses;
 mod health;
 mod incoming;
 mod interfaces;
@@ -88,14 +88,14 @@ const OPEN_TRIES: usize = 3;
 /// | open and serve streams | [`open`](Self::open), [`serve`](Self::serve) |
 /// | choose who can connect | [`set_allow_list`](Self::set_allow_list) |
 /// | learn of connections and failures | [`events`](Self::events) |
-/// | end, and learn whether all was delivered | [`shutdown_checked`](Self::shutdown_checked) |
+/// | end, and learn whether all was delivered | [`shutdown_gracefully`](Self::shutdown_gracefully) |
 ///
 /// Every method is cancel safe: dropping its future loses nothing and leaves no state behind. Where the documentation
 /// says so, a request continues after the drop.
 ///
 /// Dropping the last clone does not stop the node: it runs on, and no handle is left to stop it. To tie the node to its
-/// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop). [`shutdown`](Self::shutdown) stops everything and waits
-/// for it; afterwards every other method fails with a typed error.
+/// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop). [`shutdown_gracefully`](Self::shutdown_gracefully)
+/// stops everything and waits for it; afterwards every other method fails with a typed error.
 #[derive(Clone)]
 #[doc(alias = "Swarm")]
 pub struct Node {
@@ -283,11 +283,8 @@ impl Node {
     ///
     /// Peers that support identify push are notified.
     ///
-    /// A [shutdown](Self::shutdown) refuses new streams. It waits until other tasks have finished or dropped their streams,
-    /// except those on which they have awaited input for 2 s. A stream belongs to the task that has last accepted, read
-    /// or written it. If the task that shuts down has accepted it, another has 3 s from then to begin using it;
-    /// otherwise it is cut off and reported. To have the streams of every task awaited, call
-    /// [`with_draining`](IncomingStreams::with_draining).
+    /// A [shutdown](Self::shutdown_gracefully) refuses new streams, and waits for the open ones. Those include the streams
+    /// that are not accepted yet, so go on accepting or drop the result.
     ///
     /// # Errors
     /// The protocol is already served, or the node was shut down.

@@ -2,15 +2,15 @@
 
 use std::{
     collections::BTreeMap,
-    future::poll_fn,
+    future::{pending, poll_fn},
     iter,
-    pin::pin,
+    pin::{Pin, pin},
     sync::{Arc, Mutex, PoisonError},
     task::Poll,
 };
 
 use septa_core::{
-    AnyError, Instant, PeerId, ProtocolId,
+    AnyError, PeerId, ProtocolId,
     connection::codes,
     logging::Escaped,
     machine::AcceptError,
@@ -18,8 +18,11 @@ use septa_core::{
     shares::{Share, Shares},
 };
 
-use super::{InboundStream, Node, Participant, Stage, Work};
-use crate::connection::{Loan, Stream};
+use super::{InboundStream, Node, Participant, Stage, Work, guesses::IdleHandler};
+use crate::{
+    connection::{Loan, Stream},
+    tasks::until,
+};
 
 /// Maximum number of running handlers of one protocol. A handler can outlive its stream, so this stops peers that open
 /// and reset streams from filling memory with tasks.
@@ -66,9 +69,9 @@ impl Node {
     /// Up to 4,096 handlers run at once. Beyond that, each peer can have four, up to 8,192 in all, and further streams
     /// are reset, or wait if they use QUIC. For other limits, or to stop serving, use [`accept`](Self::accept).
     ///
-    /// A [shutdown](Self::shutdown) waits for the handlers until its deadline, except for those that read a stream
-    /// which has carried nothing for 2 s. A handler learns of it from [`shutting_down`](Self::shutting_down). For uploads
-    /// that can pause for longer, accept the streams [`with_draining`](super::IncomingStreams::with_draining).
+    /// A handler runs to its end even if its caller is gone. It can learn of that from [`Stream::cancelled`], or you can
+    /// [serve with cancellation](Self::serve_with_cancellation). A [shutdown](Self::shutdown_gracefully) waits for the
+    /// handlers until its deadline. They learn of it from [`shutting_down`](Self::shutting_down).
     ///
     /// # Errors
     /// The name is invalid, the protocol is already served, or the node was shut down.
@@ -78,9 +81,32 @@ impl Node {
         H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
         F: Future<Output = Result<(), AnyError>> + Send + 'static,
     {
-        let protocol = ProtocolId::new(protocol.as_ref()).map_err(AcceptError::InvalidProtocol)?;
+        self.run_server(protocol.as_ref(), handler, false)
+    }
+
+    /// Works like [`serve`](Self::serve), but drops a handler when its stream is [cancelled](Stream::cancelled).
+    ///
+    /// Use it for subscriptions and long polls. Otherwise, handlers that wait for ever use up the places of later ones, and
+    /// delay a shutdown. Do not use it for uploads whose sender leaves without waiting for a response.
+    ///
+    /// # Errors
+    /// The same as `serve`.
+    pub fn serve_with_cancellation<H, F>(&self, protocol: impl AsRef<str>, handler: H) -> Result<(), AcceptError>
+    where
+        H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), AnyError>> + Send + 'static,
+    {
+        self.run_server(protocol.as_ref(), handler, true)
+    }
+
+    fn run_server<H, F>(&self, protocol: &str, handler: H, cancels_handlers: bool) -> Result<(), AcceptError>
+    where
+        H: Fn(PeerId, Stream) -> F + Send + Sync + 'static,
+        F: Future<Output = Outcome> + Send + 'static,
+    {
+        let protocol = ProtocolId::new(protocol).map_err(AcceptError::InvalidProtocol)?;
         let mut incoming = self.accept_streams(protocol.clone(), true)?;
-        let server = Arc::new(Server { node: self.clone(), protocol, handler });
+        let server = Arc::new(Server { node: self.clone(), protocol, handler, cancels_handlers });
         let running = Arc::default();
 
         self.spawn("server", async move {
@@ -130,6 +156,17 @@ struct Server<H> {
     node: Node,
     protocol: ProtocolId,
     handler: H,
+    cancels_handlers: bool,
+}
+
+/// Why a shutdown no longer waits for a handler.
+enum End {
+    Returned(Outcome),
+    CallerGone,
+    /// The shutdown has cut it off.
+    Stopped,
+    /// It waits for the end of the shutdown itself.
+    AwaitsShutdown,
 }
 
 impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
@@ -141,58 +178,83 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
         };
 
         let loan = stream.lend(&waker);
-        let outcome = self.until_stopped((self.handler)(permit.peer, stream), &loan, &shutdown, work).await;
-        match &outcome {
-            Some(Ok(())) => {}
-            Some(Err(error)) => self.report_error(permit.peer, &with_causes(error)),
-            None => self.report_cancelled(permit.peer),
+        let end = {
+            let mut handler = pin!((self.handler)(permit.peer, stream));
+            match self.until_stopped(self.run(handler.as_mut(), &loan), &loan, &shutdown, work).await {
+                End::AwaitsShutdown => {
+                    loan.excuse();
+                    drop(shutdown);
+                    End::Returned(handler.await)
+                }
+                end => end,
+            }
+        };
+        match &end {
+            End::Returned(Err(error)) => self.report_error(permit.peer, &with_causes(error)),
+            End::Stopped => self.report_cancelled(permit.peer),
+            _ => {}
         }
 
         let Some(mut stream) = loan.end() else { return };
-        match outcome {
-            Some(Ok(())) => {
+        match end {
+            End::Returned(Ok(())) => {
                 // This fails only if the handler or the peer has already ended the stream.
                 let _ = stream.finish();
             }
-            Some(Err(_)) => stream.reset(codes::stream::HANDLER_FAILED),
+            End::Returned(Err(_)) => stream.reset(codes::stream::HANDLER_FAILED),
             // Not the code SHUTDOWN, which means "not handled" if it overtakes the agreement on the protocol.
-            None => stream.reset(codes::stream::NO_ERROR),
+            End::Stopped => stream.reset(codes::stream::NO_ERROR),
+            // The drop reports the input that the handler has left unread.
+            End::CallerGone | End::AwaitsShutdown => {}
         }
     }
 
-    /// Runs a handler. Returns `None` if a shutdown has cancelled it.
-    async fn until_stopped(&self, handler: F, loan: &Loan, shutdown: &Participant, work: Work) -> Option<Outcome> {
-        let runtime = self.node.runtime();
-        let mut handler = pin!(handler);
+    async fn run(&self, handler: Pin<&mut F>, loan: &Loan) -> End {
+        let caller_gone = async { if self.cancels_handlers { loan.cancelled().await } else { pending().await } };
+        match until(caller_gone, self.node.until_shutdown_is_awaited(handler)).await {
+            Some(Some(outcome)) => End::Returned(outcome),
+            Some(None) => End::AwaitsShutdown,
+            None => End::CallerGone,
+        }
+    }
+
+    /// Runs a handler, and makes a shutdown wait for it.
+    async fn until_stopped(
+        &self,
+        run: impl Future<Output = End>,
+        loan: &Loan,
+        shutdown: &Participant,
+        work: Work,
+    ) -> End {
+        let mut run = pin!(run);
         let mut work = Some(work);
-        let mut timer = None;
+        let mut idle = IdleHandler::default();
         poll_fn(|cx| {
             // Read first, so that the handler sees the end of its connection before it is cancelled.
             let stage = shutdown.stage();
-            if let Poll::Ready(outcome) = handler.as_mut().poll(cx) {
-                loan.count_rest_as_work();
-                // A handler that fails because the deadline has cut its connection was cancelled, too.
-                let is_cut = stage >= Stage::Closing && work.is_some() && outcome.is_err();
-                return Poll::Ready(Some(outcome).filter(|_| !is_cut));
+            if let Poll::Ready(end) = run.as_mut().poll(cx) {
+                if matches!(end, End::Returned(_)) {
+                    loan.count_rest_as_work();
+                }
+                // A handler that ends because the deadline has cut its connection was cut off, too.
+                let is_cut = stage >= Stage::Closing && work.is_some();
+                let has_failed = matches!(end, End::Returned(Err(_)) | End::CallerGone);
+                return Poll::Ready(if is_cut && has_failed { End::Stopped } else { end });
             }
 
             match stage {
                 Stage::Running | Stage::Closing => {}
                 Stage::Draining | Stage::Delivering => {
-                    let now = runtime.now();
-                    let busy_until = loan.busy_until(now);
-                    let timer = timer.get_or_insert_with(|| runtime.timer());
-                    timer.reset(Some(busy_until).filter(|until| *until != Instant::NEVER));
-                    if busy_until > now && timer.poll_expired(cx).is_pending() {
-                        work.get_or_insert_with(|| self.node.begin_work());
-                    } else {
+                    if !shutdown.is_graceful() && idle.poll(cx, &**self.node.runtime(), loan) {
                         work = None;
+                    } else {
+                        work.get_or_insert_with(|| self.node.begin_work());
                     }
                     if work.is_none() && stage == Stage::Delivering {
                         shutdown.set_delivered();
                     }
                 }
-                Stage::Stopping => return Poll::Ready(None),
+                Stage::Stopping => return Poll::Ready(End::Stopped),
             }
             Poll::Pending
         })
@@ -208,7 +270,8 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
     }
 
     fn report_cancelled(&self, peer: PeerId) {
-        let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, UndeliveredCause::Stopped);
+        let cause = if self.node.is_graceful() { UndeliveredCause::StillRunning } else { UndeliveredCause::Stopped };
+        let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, cause);
         self.node.announce(&Event::Undelivered(report));
     }
 }

@@ -285,6 +285,10 @@ impl NodeShared {
         self.with_lock(|state| state.connections.get(&id).map(|handle| handle.shared().clone()))
     }
 
+    pub(super) fn all_connections(&self) -> Vec<(ConnectionId, Arc<Shared>)> {
+        self.with_lock(|state| state.connections.iter().map(|(id, handle)| (*id, handle.shared().clone())).collect())
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(|poisoned| {
             // The core panicked, so its state cannot be trusted.

@@ -4,35 +4,52 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     future::poll_fn,
     mem,
-    sync::{Arc, MutexGuard, PoisonError},
+    pin::Pin,
+    sync::{Arc, MutexGuard, PoisonError, Weak},
     task::{Poll, Waker},
     time::Duration,
 };
 
 pub(crate) use septa_core::node::Stage;
 use septa_core::{
-    Instant,
+    ConnectionId, Instant, ProtocolId,
     node::{Event, Node as Core, Shutdown as Stages, Undelivered},
 };
 
 use super::{
     Closing, Node, ShutDown, ShutdownError,
-    busy_streams::{BusyStreams, Caller},
+    guesses::{BusyStreams, Caller},
     shared::{NodeShared, State},
 };
 use crate::{
+    connection::Shared,
     storage::StorageError,
     waiters::{Waiters, Woken},
 };
 
 /// Maximum number of reports in a [`ShutdownError`]. Stops a crowd of peers that do not read from filling memory.
 const MAX_REPORTS: usize = 64;
+/// Maximum number of protocols that it names.
+const MAX_PROTOCOLS: usize = 256;
+
+/// How a shutdown decides what to wait for.
+pub(super) enum Wait {
+    Graceful,
+    /// With the task that awaits the end, if there is one yet.
+    Guessing(Option<Caller>),
+}
 
 #[derive(Default)]
 pub(super) struct Shutdown {
     stages: Stages,
     /// The number of [`Work`] guards.
     work: usize,
+    /// The number of those that there have been. Each can have opened a stream.
+    work_begun: u64,
+    /// That number at the last look that has found no open stream.
+    no_streams_at: Option<u64>,
+    /// The closed connections that may have streams with unread data.
+    pub(super) outlived: BTreeMap<ConnectionId, Weak<Shared>>,
     /// Changed only while the stages are locked.
     pub(super) streams: Option<BusyStreams>,
     /// The futures of [`Node::shutting_down`].
@@ -45,6 +62,7 @@ pub(super) struct Shutdown {
     undelivered: Vec<Undelivered>,
     omitted: u64,
     unread: u64,
+    protocols: BTreeSet<ProtocolId>,
 }
 
 impl Shutdown {
@@ -62,12 +80,31 @@ impl Shutdown {
         if !self.has_begun() {
             return;
         }
-        match event {
-            Event::Undelivered(report) if report.is_queued => {}
-            Event::Undelivered(report) if self.undelivered.len() < MAX_REPORTS => self.undelivered.push(report.clone()),
-            Event::Undelivered(_) => self.omitted += 1,
-            Event::Unread { .. } => self.unread += 1,
-            _ => {}
+        let protocol = match event {
+            Event::Undelivered(report) if !report.is_queued => {
+                if self.undelivered.len() < MAX_REPORTS {
+                    self.undelivered.push(report.clone());
+                } else {
+                    self.omitted += 1;
+                }
+                report.protocol.as_ref()
+            }
+            Event::Unread { protocol, .. } => {
+                self.unread += 1;
+                Some(protocol)
+            }
+            _ => None,
+        };
+        if self.protocols.len() < MAX_PROTOCOLS {
+            self.protocols.extend(protocol.cloned());
+        }
+    }
+
+    fn has_streams(&self) -> bool {
+        if self.stages.is_graceful() {
+            self.no_streams_at != Some(self.work_begun)
+        } else {
+            self.streams.as_ref().is_some_and(|streams| streams.is_any_busy)
         }
     }
 }
@@ -76,10 +113,7 @@ impl State {
     fn is_stage_over(&mut self, now: Instant) -> bool {
         let left = match self.shutdown.stages.stage() {
             _ if self.is_cut => 0,
-            Stage::Draining => {
-                let has_streams = self.shutdown.streams.as_ref().is_some_and(|streams| streams.is_any_busy);
-                self.shutdown.work + usize::from(has_streams)
-            }
+            Stage::Draining => self.shutdown.work + usize::from(self.shutdown.has_streams()),
             Stage::Delivering => self.shutdown.delivering.len(),
             _ => usize::from(!self.core.is_idle()),
         };
@@ -101,15 +135,64 @@ impl State {
 }
 
 impl Node {
-    /// Lets running work finish, delivers what was sent, closes every connection, and stores the address book.
+    /// Waits for all work of the application, delivers what was sent, closes every connection, and stores the address book.
     ///
-    /// New requests and streams are refused, and their callers try again after the restart. Requests that the
-    /// application has taken, handlers of [`serve`](Self::serve) and streams of [`accept`](Self::accept) go on, and can
-    /// use the whole node. Then it delivers what channels, topics, responses, machines and finished streams have accepted.
+    /// Listening stops at once. New requests and streams of peers are refused, and their callers try again after the
+    /// restart. The whole node stays usable while any of these is left:
     ///
-    /// It returns as soon as all is done. At `deadline`, a duration from now, the rest is cut off and
-    /// [reported](super::Event::Undelivered); [`shutdown_checked`](Self::shutdown_checked) returns it as an error.
-    /// When this returns, no task of the node is alive.
+    /// * a running handler;
+    /// * a request that the application has taken;
+    /// * a request or an [`open`](Self::open) of this node;
+    /// * an open stream. It is open until you drop it, or until both halves have ended and you have read all its data.
+    ///
+    /// Nothing counts as idle, so end whatever would wait for ever at [`shutting_down`](Self::shutting_down). At `deadline`,
+    /// a duration from now, the rest is cut off. When this returns, no task of the node is alive.
+    ///
+    /// A handler that still wants to respond calls [`begin_shutdown`](Self::begin_shutdown). One that awaits this call is
+    /// not waited for: its request is refused, and its stream is cut off after the written data.
+    ///
+    /// It does not wait for a channel's `recv`, for the validator of a topic, or for the responses to a machine of your own.
+    /// Messages that have arrived on a channel can still be taken, but their sender gets them back in doubt. Topics and
+    /// machines get theirs for a quarter of a second past the deadline, and [`Unread`](super::Event::Unread) reports the rest.
+    ///
+    /// A UDP port stays in use until the end. If the next process binds `HOST:PORT` meanwhile, it starts with TCP and adds QUIC
+    /// within a second of that end, for up to 10 minutes. Binding `quic://HOST:PORT` fails instead.
+    ///
+    /// It can be called repeatedly and concurrently, and the earliest deadline counts. Dropping the future does not stop
+    /// the shutdown.
+    ///
+    /// # Errors
+    /// Work was cut off, or data was not delivered or stored; see [`ShutdownError`]. The node has shut down anyway. Losses
+    /// before the shutdown began are only [events](super::Event::Undelivered).
+    pub async fn shutdown_gracefully(&self, deadline: Duration) -> Result<(), ShutdownError> {
+        self.run_shutdown(deadline, Wait::Graceful).await;
+        self.result_of_shutdown()
+    }
+
+    /// Begins [`shutdown_gracefully`](Self::shutdown_gracefully) and returns at once, as a handler needs it.
+    ///
+    /// The program must not exit before the shutdown has ended. So its `main` awaits
+    /// [`shutting_down`](Self::shutting_down), and then `shutdown_gracefully` for the result.
+    pub fn begin_shutdown(&self, deadline: Duration) {
+        self.start_shutdown(deadline, Wait::Graceful);
+        let node = self.clone();
+        self.runtime().spawn("shutdown", Box::pin(async move { node.run_shutdown(deadline, Wait::Graceful).await }));
+    }
+
+    /// Works like [`shutdown_gracefully`](Self::shutdown_gracefully), which you should prefer, but guesses what is work.
+    ///
+    /// It returns nothing. What it cuts off is [reported](super::Event::Undelivered), unless it has counted as idle. It does
+    /// not wait for these:
+    ///
+    /// * This node's own calls, and the streams that it has opened and not finished. It reports the calls, and each such
+    ///   stream that has no response to its latest data.
+    /// * An inbound stream that has carried nothing for 2 s while a read is pending and no write is. It counts as idle, and so
+    ///   does its handler. Both ends get an error from their next call on it.
+    /// * A stream of [`accept`](Self::accept) that the calling task holds, unless a read or write is pending. A stream belongs
+    ///   to the task that has last accepted, read or written it, and another has 3 s to begin using one that was just
+    ///   accepted. A stream that a handler has passed on counts as one of `accept`.
+    ///
+    /// [`with_draining`](super::IncomingStreams::with_draining) narrows the last two.
     ///
     /// A channel gives up earlier on a peer that has shut down or refuses the channel. It also gives up on a peer that
     /// has received all messages and takes none for 2 s. Once the peer takes one, that wait is 10 s, or 45 s with
@@ -119,11 +202,11 @@ impl Node {
     /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
     /// shutdown. Listening stops at once, and every other method fails once the running work has ended.
     pub async fn shutdown(&self, deadline: Duration) {
-        self.shutdown_for(Caller { task: current_task().await, is_checked: false }, deadline).await;
+        self.run_shutdown(deadline, Wait::Guessing(Some(Caller::current(false).await))).await;
     }
 
-    async fn shutdown_for(&self, caller: Caller, deadline: Duration) {
-        self.begin_shutdown(deadline, Some(caller));
+    async fn run_shutdown(&self, deadline: Duration, wait: Wait) {
+        self.start_shutdown(deadline, wait);
         let cut = || {
             self.shared.update_and_wake(|state, _| state.is_cut = true);
             self.shared.advance_shutdown();
@@ -150,23 +233,35 @@ impl Node {
     ///
     /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. For one that the calling task still
     /// holds, this waits up to 30 s. It then fails, unless no data is left and the peer has said that it awaits none.
+    /// A peer that has cancelled a read counts as reading until it drops the stream.
     /// To work on such a stream beside the shutdown, accept it [`with_draining`](super::IncomingStreams::with_draining).
     ///
     /// # Errors
     /// See [`ShutdownError`]. The node has shut down anyway.
     pub async fn shutdown_checked(&self, deadline: Duration) -> Result<(), ShutdownError> {
-        self.shutdown_for(Caller { task: current_task().await, is_checked: true }, deadline).await;
+        self.run_shutdown(deadline, Wait::Guessing(Some(Caller::current(true).await))).await;
+        self.result_of_shutdown()
+    }
+
+    fn result_of_shutdown(&self) -> Result<(), ShutdownError> {
         self.shared.with_lock(|state| {
             let storage = state.storage.outcome(state.core.revision()).err();
-            let Shutdown { undelivered, omitted, unread, .. } = &state.shutdown;
+            let Shutdown { undelivered, omitted, unread, protocols, .. } = &state.shutdown;
             if undelivered.is_empty() && *unread == 0 && storage.is_none() {
                 return Ok(());
             }
-            Err(ShutdownError { undelivered: undelivered.clone(), omitted: *omitted, storage, unread: *unread })
+            let protocols = protocols.iter().cloned().collect();
+            Err(ShutdownError {
+                undelivered: undelivered.clone(),
+                omitted: *omitted,
+                storage,
+                unread: *unread,
+                protocols,
+            })
         })
     }
 
-    /// Waits until a [shutdown](Self::shutdown) has begun.
+    /// Waits until a [shutdown](Self::shutdown_gracefully) has begun.
     ///
     /// A handler that would otherwise run for ever, such as a long poll or a subscription, selects on this.
     pub async fn shutting_down(&self) {
@@ -183,25 +278,36 @@ impl Node {
         .await;
     }
 
-    /// Stops listening and taking work, and enters the further stages that are due. `caller` awaits the end.
-    pub(super) fn begin_shutdown(&self, deadline: Duration, caller: Option<Caller>) {
+    /// Stops listening and taking work, and enters the further stages that are due.
+    pub(super) fn start_shutdown(&self, deadline: Duration, wait: Wait) {
         let advancing = self.shared.lock_stages();
         let mut woken = Woken::default();
-        let (is_first, listeners) = self.shared.update(|state, now| {
-            let is_first = !state.shutdown.has_begun();
+        let (has_changed, listeners) = self.shared.update(|state, now| {
+            let Shutdown { stages, streams, .. } = &mut state.shutdown;
+            let is_first = stages.stage() == Stage::Running;
+            let was_graceful = stages.is_graceful();
             if !state.broken {
-                state.shutdown.stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
+                stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
-            if let (Stage::Draining, Some(caller)) = (state.shutdown.stages.stage(), caller) {
-                state.shutdown.streams = Some(BusyStreams::new(state.shutdown.streams.take(), caller, now, deadline));
+            match wait {
+                Wait::Graceful => stages.make_graceful(),
+                Wait::Guessing(Some(caller)) if stages.stage() == Stage::Draining => {
+                    *streams = Some(BusyStreams::new(streams.take(), caller, now, deadline));
+                }
+                Wait::Guessing(_) => {}
             }
+            if stages.is_graceful() {
+                *streams = None;
+            }
+
+            let has_changed = is_first || was_graceful != stages.is_graceful();
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());
-            (is_first, mem::take(&mut state.listeners))
+            (has_changed, mem::take(&mut state.listeners))
         });
         drop(listeners);
 
-        if is_first {
+        if has_changed {
             self.shared.refuse_work();
             self.shared.announce_closing(Closing::Work);
         }
@@ -212,8 +318,24 @@ impl Node {
 
     /// Makes a shutdown keep the node usable until the result is dropped, or until its deadline.
     pub(crate) fn begin_work(&self) -> Work {
-        self.shared.with_lock(|state| state.shutdown.work += 1);
+        self.shared.with_lock(|state| {
+            state.shutdown.work += 1;
+            state.shutdown.work_begun += 1;
+        });
         Work(self.shared.clone())
+    }
+
+    pub(crate) fn is_graceful(&self) -> bool {
+        self.shared.with_lock(|state| state.shutdown.stages.is_graceful())
+    }
+
+    /// Runs a handler in a task of the node. Returns `None` as soon as it awaits the end of the node's shutdown.
+    pub(crate) async fn until_shutdown_is_awaited<F: Future>(&self, mut handler: Pin<&mut F>) -> Option<F::Output> {
+        poll_fn(|cx| match handler.as_mut().poll(cx) {
+            Poll::Pending if self.shared.endpoint.tasks.are_awaited() => Poll::Ready(None),
+            polled => polled.map(Some),
+        })
+        .await
     }
 
     /// Makes a shutdown wait for a machine. `waker` is woken at each new stage.
@@ -249,9 +371,14 @@ impl NodeShared {
     fn enter_due_stages(&self, advancing: MutexGuard<'_, ()>) {
         let mut woken = Woken::default();
         self.check_busy_streams();
+        self.check_open_streams();
         while let Some(ended) =
             self.update(|state, now| state.is_stage_over(now).then(|| state.shutdown.stages.stage()))
         {
+            if ended < Stage::Closing {
+                // After the delivery too, because a handle of a connection can open streams until that closes.
+                self.cut_open_streams();
+            }
             if ended == Stage::Draining {
                 self.report_busy_streams();
                 self.announce_closing(Closing::Node);
@@ -270,13 +397,56 @@ impl NodeShared {
         woken.wake();
     }
 
+    /// Looks for an open stream, once a graceful shutdown has nothing else to wait for. Its connection then calls at its end.
+    fn check_open_streams(&self) {
+        let begun = self.with_lock(|State { shutdown, .. }| {
+            let is_due =
+                shutdown.stages.is_graceful() && shutdown.stages.stage() == Stage::Draining && shutdown.work == 0;
+            is_due.then_some(shutdown.work_begun)
+        });
+        if begun.is_none() {
+            return;
+        }
+
+        let has_stream = self
+            .connections_with_streams()
+            .iter()
+            .any(|connection| connection.with_lock(|inner| inner.core().is_ok_and(|core| core.watch_open_streams())));
+        self.with_lock(|state| state.shutdown.no_streams_at = begun.filter(|_| !has_stream));
+    }
+
+    /// Reports the open streams that a graceful shutdown waits for no longer.
+    fn cut_open_streams(&self) {
+        if !self.with_lock(|state| state.shutdown.stages.is_graceful()) {
+            return;
+        }
+        for connection in self.connections_with_streams() {
+            let reports = connection.update(|inner| inner.core().map(|core| core.cut_open_streams()));
+            reports.iter().flatten().for_each(|report| self.announce(report));
+        }
+    }
+
+    fn connections_with_streams(&self) -> Vec<Arc<Shared>> {
+        self.with_lock(|state| {
+            let live = state.connections.values().map(|handle| handle.shared().clone());
+            live.chain(state.shutdown.outlived.values().filter_map(Weak::upgrade)).collect()
+        })
+    }
+
+    /// Notes that a closed connection has no open stream.
+    pub(super) fn forget_outlived(&self, id: ConnectionId) {
+        let is_awaited = self.with_lock(|state| {
+            state.shutdown.outlived.remove(&id);
+            state.shutdown.has_begun()
+        });
+        if is_awaited {
+            self.call_task();
+        }
+    }
+
     fn lock_stages(&self) -> MutexGuard<'_, ()> {
         self.advancing.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-async fn current_task() -> Waker {
-    poll_fn(|cx| Poll::Ready(cx.waker().clone())).await
 }
 
 /// Work of the application that a shutdown waits for.
@@ -315,6 +485,10 @@ pub(crate) struct Participant {
 impl Participant {
     pub(crate) fn stage(&self) -> Stage {
         self.node.with_lock(|state| state.shutdown.stages.stage())
+    }
+
+    pub(crate) fn is_graceful(&self) -> bool {
+        self.node.with_lock(|state| state.shutdown.stages.is_graceful())
     }
 
     /// When the shutdown cuts off what is left. `None` before it has begun.

@@ -59,6 +59,9 @@ impl Supervisor for NodeShared {
             }
             self.called_by(id);
         }
+        if report.is_spent {
+            self.forget_outlived(id);
+        }
         if let Some(event) = &report.unread {
             self.announce(event);
         }

@@ -58,6 +58,11 @@ enum Todo {
     Identify(Arc<Shared>),
 }
 
+/// Drops the node's handle of a closed connection, which calls once more when none of its streams is open.
+fn forget(connection: Handle) {
+    connection.shared().update(|inner| inner.is_outlived = true);
+}
+
 impl NodeTask {
     pub(super) fn new(node: Arc<NodeShared>, persister: Persister) -> Self {
         let timer = node.endpoint.runtime.timer();
@@ -119,8 +124,8 @@ impl NodeTask {
 
         // Removed only after the events were published, because they need the connection's address.
         if is_last {
-            let forgotten = self.node.with_lock(|state| (state.take_handshake(id), state.take_connection(id)));
-            drop(forgotten);
+            let forgotten = self.node.with_lock(|state| [state.take_handshake(id), state.take_connection(id)]);
+            forgotten.into_iter().flatten().for_each(forget);
         }
     }
 
@@ -156,7 +161,7 @@ impl NodeTask {
                     // This message may be all that the connection's task waits for.
                     connection.wake_task();
                 }
-                Todo::Forget(connection) => drop(connection),
+                Todo::Forget(connection) => forget(connection),
                 Todo::Attempt(id, addr, step, abort) => attempt::start(&self.node, id, addr, step, abort),
                 Todo::Abort(attempt) => attempt.abort(),
                 Todo::PunchUdp(addr) => self.node.endpoint.punch_udp(addr),
@@ -234,6 +239,7 @@ impl State {
     fn take_connection(&mut self, id: ConnectionId) -> Option<Handle> {
         let handle = self.connections.remove(&id)?;
         handle.shared().set_forgotten();
+        self.shutdown.outlived.insert(id, Arc::downgrade(handle.shared()));
         Some(handle)
     }
 

@@ -75,6 +75,18 @@ use crate::{
 /// dial until the peer connects again. A request without a deadline waits for such a peer for 10 s.
 /// [`with_wait_for_ready`](Self::with_wait_for_ready) chooses otherwise.
 ///
+/// A request has also waited in vain if you cancel it after a failed dial. One to a peer without an address has no dial to
+/// fail with, so by default it waits until its deadline. If the peer is shutting down, a request that does not wait dials
+/// once for its successor.
+///
+/// A request that was sent ends in doubt at its timeout, even if it was still in the server's queue. Once one has timed out,
+/// those that wait at a limit with less than 5 % of their time left are no longer sent. Over QUIC a crash is silent, so a
+/// request that is sent before the node notices it fails in doubt, too.
+///
+/// A request above the server's limit of length is `refused`, or `lost` if it has a plain name. A response above the
+/// client's is a `protocol_violation`. With a plain name, an undecodable or rate-limited request does not count as
+/// unhandled, because a handler can give the same reason.
+///
 /// Late and duplicate responses are dropped and counted. An application that only sends requests need not call
 /// [`next`](Self::next): peers' requests then wait, within the limits, until the peers give up.
 ///

@@ -1,12 +1,16 @@
 //! Requests and responses that are serde types.
 
-use std::{fmt, future::poll_fn, marker::PhantomData, pin::pin, sync::Arc, task::Poll, time::Duration};
+use std::{fmt, marker::PhantomData, pin::pin, sync::Arc, time::Duration};
 
 use septa_core::{Format, PeerId, requests::Requests as Machine};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Request, RequestError, RequestOptions, Requests, RequestsError, request::Interest};
-use crate::{Node, decoding::decode, tasks::yield_now};
+use crate::{
+    Node,
+    decoding::decode,
+    tasks::{until, yield_now},
+};
 
 /// As in rust-libp2p.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -102,17 +106,6 @@ impl Requests {
     }
 }
 
-/// Runs `work` until it ends, or until `end` does.
-async fn until<T>(end: impl Future<Output = ()>, work: impl Future<Output = T>) -> Option<T> {
-    let mut work = pin!(work);
-    let mut end = pin!(end);
-    poll_fn(|cx| match work.as_mut().poll(cx) {
-        Poll::Ready(output) => Poll::Ready(Some(output)),
-        Poll::Pending => end.as_mut().poll(cx).map(|()| None),
-    })
-    .await
-}
-
 impl<Q, R> TypedRequests<Q, R> {
     /// Returns a clone whose requests have another timeout. Default: 10 s.
     ///
@@ -193,7 +186,7 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
     /// A handler runs to its end even if the peer cancels, unless you use [`with_cancellation`](Self::with_cancellation).
     /// If it panics, only its request is refused.
     ///
-    /// Serving goes on when this handle is dropped. A [shutdown](Node::shutdown) waits for the running handlers until
+    /// Serving goes on when this handle is dropped. A [shutdown](Node::shutdown_gracefully) waits for the running handlers until
     /// its deadline, whereas [`close`](Requests::close) drops them and refuses their requests. A program that only
     /// serves must keep its `main` from returning.
     pub fn serve<F>(&self, handler: impl Fn(PeerId, Q) -> F + Send + Sync + 'static)
@@ -246,9 +239,20 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
             let end = async {
                 if self.cancels_handlers { responder.request.cancelled().await } else { self.requests.closed().await }
             };
-            if let Some(response) = until(end, handler(responder.peer(), request)).await {
-                responder.respond(&response);
+            let mut handler = pin!(handler(responder.peer(), request));
+            let node = &self.requests.node;
+            match until(end, node.until_shutdown_is_awaited(handler.as_mut())).await {
+                Some(Some(response)) => {
+                    responder.respond(&response);
+                    return;
+                }
+                Some(None) => {}
+                None => return,
             }
+
+            // The shutdown would wait for this response, which waits for the shutdown.
+            let _ = responder.request.refuse("the handler has shut its node down");
+            handler.await;
         };
         #[cfg(feature = "tracing")]
         let work = septa_core::logging::tracing::Instrument::instrument(work, span);

@@ -49,6 +49,7 @@ impl Streams {
         let pause = self.allowed_pause();
         let awaits_reader = self.awaits_reader();
         let endangers_reader = self.endangers_reader();
+        let is_patient = self.is_patient;
         let drain = self.drain.as_mut()?;
 
         if mem::replace(&mut drain.progress, progress) != progress {
@@ -64,6 +65,7 @@ impl Streams {
         let limit = match pause {
             Some(pause) if drain.deadline.is_some() => drain.progressed_at.saturating_add(pause),
             Some(pause) => drain.progressed_at.saturating_add(pause.min(MAX_PAUSE)),
+            None if endangers_reader && is_patient => Instant::NEVER,
             // A peer need not end the streams that it has read, so this wait is short even in a shutdown.
             None if endangers_reader || (awaits_reader && drain.deadline.or(drain.waited_at).is_some()) => {
                 drain.progressed_at.saturating_add(MAX_DRAIN_TIMEOUT)
@@ -82,6 +84,7 @@ impl Streams {
             (Outstanding::Gossip, Mux::Quic(_)) => Some(CONFIRMATION_TIMEOUT),
             // Over TCP, the kernel goes on sending after the close. Over QUIC, nothing would.
             (Outstanding::Unsent, _) | (_, Mux::Quic(_)) => Some(Duration::MAX),
+            (Outstanding::Unconfirmed | Outstanding::Unanswered, _) if self.is_patient => Some(Duration::MAX),
             (_, Mux::Yamux(session)) => Some(CONFIRMATION_TIMEOUT.saturating_add(session.backlog_time())),
         }
     }

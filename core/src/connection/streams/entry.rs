@@ -13,13 +13,13 @@ use crate::{
     },
     grace::Grace,
     multistream::Progress,
-    yamux::{self, Delivery, Purpose, StreamId},
+    yamux::{self, Delivery, OutputState, Purpose, StreamId},
 };
 
 /// A stream as the application sees it.
 pub(in crate::connection) struct Entry {
     pub(in crate::connection) state: EntryState,
-    /// Deadline of the negotiation; once that is done, of our answer if it is held back.
+    /// Deadline of the negotiation; once that is done, of our answer if it is held back, or of a dropped download.
     pub(super) deadline: Instant,
     pub(super) grace: Grace,
     /// Whether its owner decides how long to wait for the peer, also during the negotiation.
@@ -53,8 +53,17 @@ pub(in crate::connection) struct Entry {
     pub(super) purpose: Purpose,
     /// The offset from which its owner recovers from lost output by itself.
     pub(in crate::connection) best_effort_from: Option<u64>,
-    /// Whether the owner has learned of the peer's reset, so that it needs no report.
-    pub(in crate::connection) knows_reset: bool,
+    pub(in crate::connection) output: OutputState,
+    /// Whether its owner handles resets and unread input by itself.
+    pub(in crate::connection) is_of_machine: bool,
+    /// Whether a graceful shutdown waits for its end.
+    pub(super) is_work: bool,
+    /// Whether its owner waits for a confirmation or a reset.
+    pub(in crate::connection) is_watched: bool,
+    /// Once its caller has dropped it, the bytes of output that the caller may lack.
+    pub(super) discarded: Option<u32>,
+    /// Whether further output is refused, and no longer discarded.
+    pub(super) is_slack_over: bool,
     /// Whether its owner has turned the rest of the input down, or reports its loss by itself.
     pub(in crate::connection) is_input_excused: bool,
     /// Whether a binding has read input into a buffer, from which the application has not taken it.
@@ -106,7 +115,12 @@ impl Entry {
             is_idle: false,
             purpose: Purpose::Untracked,
             best_effort_from: None,
-            knows_reset: false,
+            output: OutputState::default(),
+            is_of_machine: false,
+            is_work: true,
+            is_watched: false,
+            discarded: None,
+            is_slack_over: false,
             is_input_excused: false,
             has_buffered_input: false,
             has_response: false,
@@ -159,6 +173,19 @@ impl Entry {
         if self.is_held() && self.writable.wake() {
             events.push(Event::Writable { id });
         }
+    }
+
+    /// Emits `Writable` for an owner that waits for a confirmation or a reset. Its writes have not armed that.
+    pub(super) fn wake_watcher(&mut self, id: StreamId, events: &mut Events) {
+        if self.is_watched {
+            self.writable.arm();
+        }
+        self.is_watched = false;
+        self.wake_writable(id, events);
+    }
+
+    pub(super) fn is_negotiating(&self) -> bool {
+        matches!(self.state, EntryState::Negotiating(_))
     }
 
     pub(in crate::connection) fn is_agreed(&self) -> bool {

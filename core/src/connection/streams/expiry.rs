@@ -17,6 +17,7 @@ impl Streams {
             } else if let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.is_agreed()) {
                 entry.answer_held = false;
                 self.flush_answer(id);
+                self.end_slack(id);
             } else if let Some(deadline) = self.later_deadline(id, now, cx).or_else(|| self.extend_proposal(id, cx)) {
                 self.deadlines.insert(deadline, id);
             } else {

@@ -4,10 +4,7 @@ use alloc::vec::Vec;
 
 use super::{Context, Entry, EntryState, Streams};
 use crate::{
-    Role,
-    connection::{
-        RefuseReason, codes::stream::RESOURCE_LIMIT, mux::Mux, negotiation::Negotiation, peer_reads::MAX_RESPONSE_LEN,
-    },
+    connection::{RefuseReason, mux::Mux, negotiation::Negotiation},
     multistream::Progress,
     yamux::{self, StreamId},
 };
@@ -19,7 +16,7 @@ impl Streams {
         negotiation: Negotiation,
         cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
-        let id = self.open(negotiation, yamux::Purpose::Untracked, cx)?;
+        let id = self.open(negotiation, yamux::Purpose::Untracked, None, cx)?;
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.internal = true;
             self.deadlines.remove(entry.deadline, id);
@@ -55,20 +52,6 @@ impl Streams {
         if let Some(entry) = self.entries.remove(&id) {
             self.deadlines.remove(entry.deadline, id);
         }
-    }
-
-    /// Answers a [query](crate::connection::PeerReads) with the ids of the own streams on which a read waits.
-    #[cold]
-    pub(super) fn tell_reads(&mut self, query: StreamId, role: Role) {
-        let own = self.entries.iter().filter(|(id, _)| id.is_dialer_initiated() == (role == Role::Dialer));
-        let waiting = own.filter(|(_, entry)| entry.is_held() && entry.is_read_blocked);
-        let ids: Vec<u8> = waiting.flat_map(|(id, _)| id.get().to_be_bytes()).take(MAX_RESPONSE_LEN + 1).collect();
-
-        if ids.len() > MAX_RESPONSE_LEN || (!ids.is_empty() && self.session.write(query, &ids) != Ok(ids.len())) {
-            return self.reset_internal(query, RESOURCE_LIMIT);
-        }
-        let _ = self.session.finish(query);
-        self.release_internal(query);
     }
 
     /// Whether the peer has opened streams that must wait for the handshake.

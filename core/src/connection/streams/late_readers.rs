@@ -31,15 +31,21 @@ impl Streams {
 
     /// Whether a close can make the peer drop the application's finished output unread. Looks at every stream.
     pub(in crate::connection) fn endangers_reader(&self) -> bool {
+        !self.endangered().is_empty()
+    }
+
+    /// The streams with such output.
+    pub(super) fn endangered(&self) -> Vec<StreamId> {
         if self.takes_early_end {
-            return false;
+            return Vec::new();
         }
 
         // The owner of a stream that waits for a response or delays the close learns of the end by itself.
-        let mut unwatched =
+        let unwatched =
             self.entries.iter().filter(|(_, entry)| entry.finished && !entry.awaits_response && !entry.delays_close);
-        unwatched.any(|(id, entry)| self.is_endangered(*id, entry.current_purpose(*id, &self.session)))
-            || self.session.any_released(&|id| self.is_endangered(id, self.session.purpose(id)))
+        let held = unwatched.map(|(id, entry)| (*id, entry.current_purpose(*id, &self.session)));
+        let released = self.session.released().into_iter().map(|id| (id, self.session.purpose(id)));
+        held.chain(released).filter(|(id, purpose)| self.is_endangered(*id, *purpose)).map(|(id, _)| id).collect()
     }
 
     fn is_endangered(&self, id: StreamId, purpose: Purpose) -> bool {

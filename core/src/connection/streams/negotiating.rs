@@ -13,7 +13,7 @@ use crate::{
     logging::or_unknown,
     node::UndeliveredCause,
     trace::Span,
-    yamux::{Purpose, StreamId},
+    yamux::{Outcome, Purpose, StreamId},
 };
 
 impl Streams {
@@ -74,6 +74,9 @@ impl Streams {
             direction = direction,
             peer = or_unknown(cx.peer),
         );
+        if entry.output.protocol.as_ref() != Some(&protocol) {
+            entry.output.protocol = Some(protocol.clone());
+        }
         entry.state = EntryState::Agreed(protocol);
         entry.active_at = cx.now;
         self.deadlines.remove(entry.deadline, id);
@@ -95,6 +98,7 @@ impl Streams {
 
         if entry.unaccepted {
             entry.purpose = Purpose::Expected;
+            self.session.watch_reset(id);
             if has_something_to_read(&mut self.session, id) {
                 entry.deadline = cx.answer_deadline();
                 self.deadlines.insert(entry.deadline, id);
@@ -132,13 +136,15 @@ impl Streams {
 
     pub(super) fn refuse(&mut self, id: StreamId, reason: RefuseReason, cx: &mut Context<'_>) {
         cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(entry) = self.entries.get(&id) else { return };
         // Over QUIC, the reset of a peer that has read everything can replace its answer.
-        if entry.has_whole_receipt(id, &self.session) {
-            entry.knows_reset = true;
+        if self.session.reset_code(id).is_some_and(|code| entry.is_whole_receipt(code)) {
+            self.end_output(id, Outcome::Confirmed);
         } else if entry.released && entry.current_purpose(id, &self.session) != Purpose::Untracked {
-            *self.session.loss() = Some(UndeliveredCause::Broken);
+            self.end_output(id, Outcome::Lost(UndeliveredCause::Broken));
         }
+
+        let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.unaccepted && reason == RefuseReason::Unsupported {
             // Our `na` is the better answer, and a reset would overtake it.
             let _ = self.session.finish(id);
@@ -163,7 +169,7 @@ impl Streams {
             entry.state = EntryState::Refused(reason.clone());
             cx.events.push(Event::Refused { id, reason });
             entry.wake_readable(id, cx.events);
-            entry.wake_writable(id, cx.events);
+            entry.wake_watcher(id, cx.events);
         } else {
             self.forget(id, cx.events);
         }

@@ -1,25 +1,52 @@
 //! Decides which streams carry data of the application, and whether the peer has it.
 
+use alloc::vec::Vec;
+
 use super::{Entry, EntryState, Streams};
 use crate::{
     connection::{Tracking, mux::Mux},
     node::UndeliveredCause,
-    yamux::{MAX_DISCARDED, Outstanding, Purpose, StreamId},
+    yamux::{MAX_DISCARDED, Outcome, Outstanding, Purpose, StreamId},
 };
 
 /// Up to this many bytes of output, any response shows that they have arrived. More can still be on a slow line.
 const MAX_ANSWERED_LEN: u64 = 4 * 1024;
 /// Replaces [`MAX_DISCARDED`] for a download that the application has given up. A response that is nearly complete still
 /// ends without a reset.
-const MAX_DISCARDED_DOWNLOAD: u64 = 64 * 1024;
+pub(super) const MAX_DISCARDED_DOWNLOAD: u64 = 64 * 1024;
 
 impl Entry {
-    pub(in crate::connection) fn set_tracking(&mut self, tracking: Tracking) {
-        self.best_effort_from = (tracking != Tracking::Reported).then(|| self.tracked_len());
+    pub(in crate::connection) fn set_tracking(&mut self, tracking: Tracking, id: StreamId, session: &mut Mux) {
+        self.is_of_machine = tracking != Tracking::Application;
+        self.is_work = tracking == Tracking::Application;
+        self.carries_responses |= tracking == Tracking::Responses;
+        self.best_effort_from = match tracking {
+            Tracking::Application | Tracking::Reported | Tracking::Responses => None,
+            Tracking::BestEffort | Tracking::Gossip | Tracking::Untracked => Some(self.tracked_len()),
+            Tracking::Refusals => return self.excuse_further_output(id, session),
+        };
         match tracking {
-            Tracking::Reported | Tracking::BestEffort => {}
             Tracking::Gossip => self.purpose = Purpose::Gossip,
             Tracking::Untracked => self.purpose = Purpose::Untracked,
+            _ => {}
+        }
+    }
+
+    /// Stops tracking the further output, unless earlier output is still queued.
+    fn excuse_further_output(&mut self, id: StreamId, session: &mut Mux) {
+        if let Mux::Quic(session) = session
+            && !self.finished
+        {
+            session.check_acknowledged(id);
+        }
+
+        match session.outstanding(id, self.current_purpose(id, session)) {
+            Outstanding::Nothing => self.best_effort_from = Some(0),
+            Outstanding::Unconfirmed => {
+                self.best_effort_from = Some(self.tracked_len());
+                self.purpose = Purpose::Answered;
+            }
+            Outstanding::Gossip | Outstanding::Unanswered | Outstanding::Unsent => {}
         }
     }
 
@@ -37,6 +64,9 @@ impl Entry {
 
     /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
     pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
+        if self.output.is_given_up() {
+            return Purpose::Untracked;
+        }
         // Gossip also carries messages outside its backlog that a close should wait for.
         if self.traffic.sent == 0 || (self.tracked_len() == 0 && self.purpose != Purpose::Gossip) {
             return Purpose::Untracked;
@@ -56,24 +86,28 @@ impl Entry {
         }
     }
 
-    /// The bytes of input that the stream can discard after its release.
+    /// Whether a release cancels the response: the request was short, and its response was wanted.
     ///
-    /// After a short request whose response was wanted, a release is a cancellation. In any other case, the peer may
-    /// write while it still works through an upload.
-    pub(super) fn max_discarded(&self) -> u64 {
+    /// In any other case, the peer may write while it still works through an upload.
+    fn is_download(&self) -> bool {
         let is_request = self.purpose == Purpose::Unsolicited && self.traffic.sent <= MAX_ANSWERED_LEN;
-        if is_request && (self.has_response || self.awaits_response) { MAX_DISCARDED_DOWNLOAD } else { MAX_DISCARDED }
+        is_request && (self.has_response || self.awaits_response)
+    }
+
+    /// The bytes of input that the stream can discard after its release.
+    pub(super) fn max_discarded(&self) -> u64 {
+        if self.is_download() { MAX_DISCARDED_DOWNLOAD } else { MAX_DISCARDED }
     }
 
     /// Whether the peer has rejected the output, and no call has returned that.
     fn has_unseen_rejection(&self, id: StreamId, session: &Mux) -> bool {
         let purpose = self.current_purpose(id, session);
-        if self.knows_reset || purpose != Purpose::Unsolicited {
+        if self.is_of_machine || purpose != Purpose::Unsolicited {
             return false;
         }
         match session.reset_code(id) {
             Some(code) => purpose.is_rejected_by(code, self.written_len()),
-            None => matches!(self.state, EntryState::Refused(_)),
+            None => matches!(self.state, EntryState::Refused(_)) && self.output.outcome().is_none(),
         }
     }
 
@@ -88,27 +122,45 @@ impl Entry {
 impl Streams {
     /// The state of the output that a close waits for. Looks at every stream.
     pub(in crate::connection) fn outstanding(&self) -> Outstanding {
-        self.outstanding_of(|_| true)
+        let live = self.entries.iter().map(|(id, entry)| self.awaited_by_close(*id, entry));
+        live.fold(self.session.outstanding_of_released(), Ord::max)
     }
 
-    /// The state of the output whose loss is reported. Looks at every stream.
-    pub(in crate::connection) fn outstanding_of_application(&self) -> Outstanding {
-        self.outstanding_of(|entry| !entry.is_foreign_gossip()).max(self.outstanding_responses())
-    }
-
-    /// The state of the output of finished streams, and during a close of all. Excludes streams that delay the close,
-    /// whose owners report for themselves.
-    fn outstanding_of(&self, is_included: fn(&Entry) -> bool) -> Outstanding {
-        let of_entry = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
+    /// The state of a stream's output if it is finished, or during a close. Excludes a stream that delays the close, whose
+    /// owner reports for itself.
+    fn awaited_by_close(&self, id: StreamId, entry: &Entry) -> Outstanding {
+        match entry.current_purpose(id, &self.session) {
             Purpose::Untracked => Outstanding::Nothing,
             _ if entry.delays_close && !entry.released => Outstanding::Nothing,
             _ if entry.finish_when_agreed => Outstanding::Unsent,
             purpose if entry.finished || self.draining.is_some() => self.session.outstanding(id, purpose),
             _ => Outstanding::Nothing,
-        };
-        let included = self.entries.iter().filter(|(_, entry)| is_included(entry));
-        let live = included.map(|(id, entry)| of_entry(*id, entry));
+        }
+    }
+
+    /// The state of a stream's output, if its loss is reported.
+    fn reported_if_lost(&self, id: StreamId, entry: &Entry) -> Outstanding {
+        if entry.is_foreign_gossip() {
+            Outstanding::Nothing
+        } else if entry.carries_responses {
+            self.session.outstanding(id, entry.current_purpose(id, &self.session))
+        } else {
+            self.awaited_by_close(id, entry)
+        }
+    }
+
+    /// The state of all output whose loss is reported. Looks at every stream.
+    pub(in crate::connection) fn outstanding_of_application(&self) -> Outstanding {
+        let live = self.entries.iter().map(|(id, entry)| self.reported_if_lost(*id, entry));
         live.fold(self.session.outstanding_of_released(), Ord::max)
+    }
+
+    /// The streams with such output that is at least as doubtful as `least`.
+    pub(super) fn in_doubt(&self, least: Outstanding) -> Vec<StreamId> {
+        let held = self.entries.iter().filter(|(id, entry)| self.reported_if_lost(**id, entry) >= least);
+        let mut released = self.session.released();
+        released.retain(|id| self.session.outstanding(*id, self.session.purpose(*id)) >= least);
+        held.map(|(id, _)| *id).chain(released).collect()
     }
 
     /// Whether an end without a close can lose output. True without a look if there are more than `max_streams`.
@@ -123,20 +175,12 @@ impl Streams {
             || self.session.outstanding_of_released() != Outstanding::Nothing
     }
 
-    /// The state of the responses on streams that stay open. Looks at every stream.
-    fn outstanding_responses(&self) -> Outstanding {
-        let streams = self.entries.iter().filter(|(_, entry)| entry.carries_responses);
-        let states =
-            streams.map(|(id, entry)| self.session.outstanding(*id, entry.current_purpose(*id, &self.session)));
-        states.max().unwrap_or_default()
-    }
-
     /// Notes the losses of a stream that the application releases, or tells the peer of its own.
     pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
         if self.entries.get(&id).is_some_and(|entry| entry.has_unseen_rejection(id, &self.session)) {
-            *self.session.loss() = Some(UndeliveredCause::Broken);
+            self.end_output(id, Outcome::Lost(UndeliveredCause::Broken));
         } else if !is_finished && self.would_reset_lose_data(id) {
-            *self.session.loss() = Some(UndeliveredCause::Unfinished);
+            self.end_output(id, Outcome::Lost(UndeliveredCause::Unfinished));
         }
 
         if !is_finished && let Some(code) = self.code_of_drop(id) {
@@ -144,10 +188,28 @@ impl Streams {
         }
     }
 
-    /// Whether the peer has rejected a stream that the application holds and is not reading. Looks at every stream.
-    pub(in crate::connection) fn has_unseen_rejection(&self) -> bool {
-        let mut unwatched = self.entries.iter().filter(|(_, entry)| !entry.awaits_response && !entry.delays_close);
-        unwatched.any(|(id, entry)| entry.has_unseen_rejection(*id, &self.session))
+    /// Leaves the output of a released stream to the session, and cancels a download that the application gives up.
+    pub(super) fn hand_over(&mut self, id: StreamId, entry: &mut Entry) {
+        entry.track(id, &mut self.session);
+        if let Some(state) = self.session.output_state(id) {
+            *state = entry.output.take();
+        }
+
+        // Only Septa is known to keep the request after a reset.
+        let can_cancel = self.takes_receipts && !self.lost && self.session.is_receiving(id);
+        if can_cancel && entry.finished && entry.is_download() && !entry.is_of_machine {
+            // The peer's reset in return is no rejection.
+            if self.session.purpose(id) == Purpose::Unsolicited {
+                self.session.track(id, Purpose::Expected);
+            }
+            self.session.stop(id, self.receipt_code(id));
+        }
+    }
+
+    /// The streams that the peer has rejected, and that the application holds and is not reading.
+    pub(super) fn unseen_rejections(&self) -> Vec<StreamId> {
+        let unwatched = self.entries.iter().filter(|(_, entry)| !entry.awaits_response && !entry.delays_close);
+        unwatched.filter(|(id, entry)| entry.has_unseen_rejection(**id, &self.session)).map(|(id, _)| *id).collect()
     }
 
     /// Whether a reset of an unfinished stream can keep written data from the peer's application.

@@ -10,9 +10,10 @@ use alloc::vec::Vec;
 
 use super::{Entry, Streams};
 use crate::{
+    collections::RareList,
     connection::{codes, event::Wake, mux::Mux},
     node::UndeliveredCause,
-    yamux::{MAX_RECEIPTS, Outstanding, Purpose, ReadError, Receipt, StreamId},
+    yamux::{MAX_RECEIPTS, Outcome, OutputState, Outstanding, Purpose, ReadError, Receipt, StreamId},
 };
 
 /// The length in the receipt of an upload that a shutdown leaves unread. A true length includes the negotiation.
@@ -20,14 +21,25 @@ const UNREAD_LEN: u32 = 0;
 /// Maximum number of such receipts. One is enough for a report, so they leave room for the others.
 const MAX_UNREAD: usize = 8;
 
-/// The receipts that would confirm the latest released streams. If a close overtakes any data, it overtakes the latest.
+/// The number of released streams whose receipts are kept. If a close overtakes any data, it overtakes the latest.
+const MAX_LAST_RELEASED: usize = 4;
+
+/// The latest released streams, each with the receipt that would confirm it.
 #[derive(Default)]
-pub(super) struct LastReleased([Receipt; 4]);
+pub(super) struct LastReleased(RareList<(Receipt, OutputState)>);
 
 impl LastReleased {
-    pub(super) fn push(&mut self, whole: Receipt) {
-        let [_, second, third, fourth] = self.0;
-        self.0 = [second, third, fourth, whole];
+    pub(super) fn push(&mut self, whole: Receipt, state: OutputState) {
+        self.0.push_latest((whole, state), MAX_LAST_RELEASED, |_, _| false);
+    }
+
+    fn find(&self, id: StreamId) -> Option<&(Receipt, OutputState)> {
+        self.0.as_slice().iter().find(|(whole, _)| whole.stream == id.get())
+    }
+
+    /// For an earlier stream, the state names no protocol.
+    pub(super) fn state_of(&self, id: StreamId) -> OutputState {
+        self.find(id).map(|(_, state)| state.clone()).unwrap_or_default()
     }
 }
 
@@ -60,23 +72,21 @@ impl Entry {
         is_tracked && self.traffic.sent.saturating_sub(missing.into()) < self.tracked_len()
     }
 
-    /// Whether the peer has reset the stream after it had received all output.
-    pub(super) fn has_whole_receipt(&self, id: StreamId, session: &Mux) -> bool {
-        session.reset_code(id).and_then(|code| codes::stream::missing(code, self.written_len())) == Some(0)
+    /// Whether the code of the peer's reset says that all output has arrived.
+    pub(super) fn is_whole_receipt(&self, code: u32) -> bool {
+        codes::stream::missing(code, self.written_len()) == Some(0)
     }
 
-    /// Notes a loss if the first input of a one-way stream is a reset whose receipt falls short.
+    /// Decides on a one-way stream whose first input is a reset with a receipt.
     #[inline]
-    pub(super) fn check_receipt(&mut self, id: StreamId, session: &mut Mux) {
-        if self.traffic.received == 0
-            && self.tracked_len() > 0
-            && let Err(ReadError::Reset(code)) = session.peek(id)
-            && let Some(missing) = codes::stream::missing(code, self.written_len())
-        {
-            self.knows_reset = true;
-            if self.is_loss(missing) {
-                *session.loss() = Some(UndeliveredCause::Broken);
-            }
+    pub(super) fn outcome_of_receipt(&self, id: StreamId, session: &mut Mux) -> Option<Outcome> {
+        if self.traffic.received > 0 || self.tracked_len() == 0 {
+            return None;
+        }
+        let Err(ReadError::Reset(code)) = session.peek(id) else { return None };
+        match codes::stream::missing(code, self.written_len())? {
+            0 => Some(Outcome::Confirmed),
+            missing => self.is_loss(missing).then_some(Outcome::Lost(UndeliveredCause::Broken)),
         }
     }
 }
@@ -148,7 +158,7 @@ impl Streams {
     }
 
     /// Stops tracking the uploads that the peer's close has confirmed as read.
-    pub(in crate::connection) fn confirm_read_uploads(&mut self) {
+    pub(super) fn confirm_read_uploads(&mut self) {
         let is_read = |receipt: &Receipt| {
             let id = StreamId::new(receipt.stream)?;
             (with_end(self.session.stream_stats(id)?.bytes_sent) == receipt.len).then_some(id)
@@ -159,14 +169,16 @@ impl Streams {
             self.session.untrack(id);
             if let Some(entry) = self.entries.get_mut(&id) {
                 entry.purpose = Purpose::Untracked;
+                entry.output.end(Outcome::Confirmed);
             }
         }
     }
 
-    /// Whether the peer's receipts show that it lacks data of the application.
-    pub(in crate::connection) fn has_overtaken_data(&self) -> bool {
+    /// The streams of which the peer's receipts show that it lacks data of the application.
+    pub(super) fn overtaken(&self) -> Vec<StreamId> {
         let receipts = self.receipts_of_peer();
-        receipts.iter().any(|receipt| self.is_short(*receipt, receipts.len() < MAX_RECEIPTS))
+        let short = receipts.iter().filter(|receipt| self.is_short(**receipt, receipts.len() < MAX_RECEIPTS));
+        short.filter_map(|receipt| StreamId::new(receipt.stream)).collect()
     }
 
     /// `has_all` tells whether the peer had room for all its receipts.
@@ -178,7 +190,7 @@ impl Streams {
         if receipt.len == UNREAD_LEN && self.session.purpose(id) == Purpose::Unsolicited {
             return true;
         }
-        if let Some(whole) = self.last_released.0.iter().find(|whole| whole.stream == receipt.stream) {
+        if let Some((whole, _)) = self.last_released.find(id) {
             return (1..u32::MAX / 2).contains(&whole.len.wrapping_sub(receipt.len));
         }
         // The receipts of the latest streams may be among those that are left out.

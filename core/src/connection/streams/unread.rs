@@ -14,7 +14,7 @@ impl Streams {
     /// Notes the unread input of an inbound stream that the application releases.
     pub(super) fn check_unread(&mut self, id: StreamId) {
         let Some(entry) = self.entries.get(&id) else { return };
-        if entry.purpose != Purpose::Expected || entry.is_input_excused || self.drops_input {
+        if entry.purpose != Purpose::Expected || entry.is_input_excused || entry.is_of_machine || self.drops_input {
             return;
         }
 
@@ -30,7 +30,7 @@ impl Streams {
         if entry.has_buffered_input || matches!(input, Ok([_, ..])) {
             *self.session.unread() = Some(Box::new(protocol.clone()));
         } else if matches!(input, Err(ReadError::Blocked)) {
-            self.session.watch_input(id, protocol);
+            self.session.watch_input(id);
         }
     }
 }

@@ -1,78 +1,100 @@
-//! Decides which streams a shutdown waits for, and which ones the peer has certainly not handled.
+//! The application's streams that a shutdown waits for or cuts off, and those that the peer has certainly not handled.
 
-use core::time::Duration;
+use alloc::vec::Vec;
 
 use super::{Entry, EntryState, Streams};
 use crate::{
-    Instant, ProtocolId, Role,
+    ProtocolId,
     connection::{
-        RefuseReason,
+        Connection, RefuseReason,
         codes::stream::{NOT_HANDLED, RESOURCE_LIMIT, SHUTDOWN},
-        event::Wake,
         mux::Mux,
     },
-    yamux::{Outstanding, Purpose, StreamId, WriteError},
+    node::{self, UndeliveredCause},
+    yamux::{Loss, Outcome, Purpose, StreamId},
 };
 
-/// How long a stream can carry nothing before it counts as idle. Stops idle peers from delaying a shutdown.
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+impl Connection {
+    /// Whether the application has an open stream. If so, the node gets a message once it has none.
+    ///
+    /// A stream is open until it is released, or until both halves have ended and all its input is read. So it can outlive
+    /// its connection, whose owner then has to ask again after each call.
+    #[doc(hidden)]
+    pub fn watch_open_streams(&mut self) -> bool {
+        let Some(streams) = self.any_streams() else { return false };
+        let has_open_stream = streams.open_of_application().next().is_some();
+        streams.are_watched = has_open_stream;
+        has_open_stream
+    }
 
-impl Entry {
-    /// Counts a write as work, although a read is pending. Writes are not told the time, so it is filled in later.
-    #[inline]
-    pub(in crate::connection) fn note_write(&mut self) {
-        if is_blocked(self.readable) {
-            self.active_at = Instant::NEVER;
+    /// Prepares the close for a graceful shutdown: reports each open stream, and lets only the deadline end the close.
+    ///
+    /// Returns the reports if the connection has ended, because the node may no longer hear from it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cut_open_streams(&mut self) -> Vec<node::Event> {
+        let (Some(peer), Some(streams)) = (self.peer(), self.any_streams()) else { return Vec::new() };
+        streams.is_patient = true;
+        let open = Vec::from_iter(streams.open_of_application());
+        if streams.lost {
+            let protocols = open.into_iter().filter_map(|id| streams.give_up_input(id));
+            return protocols.map(|protocol| node::Event::Unread { peer, protocol }).collect();
         }
-    }
 
-    fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
-        // A quiet one-way feed looks like an upload that has paused, so only the application can tell them apart.
-        let is_paused_call = self.is_drained && self.has_response;
-        // The peer's time runs only while the application waits for it.
-        self.active_at = if awaits_input && !is_paused_call { self.active_at.min(now) } else { Instant::NEVER };
-        self.active_at.saturating_add(MAX_PAUSE)
+        for id in open {
+            streams.cut(id);
+        }
+        Vec::new()
     }
-}
-
-fn is_blocked(wake: Wake) -> bool {
-    matches!(wake, Wake::Armed | Wake::Overtaken)
 }
 
 impl Streams {
-    /// Gives the [writes](Entry::note_write) since the last call their time. Looks at every stream.
-    pub(in crate::connection) fn date_writes(&mut self, now: Instant) {
-        for entry in self.entries.values_mut() {
-            entry.active_at = entry.active_at.min(now);
+    fn open_of_application(&self) -> impl Iterator<Item = StreamId> {
+        let is_open = |id: StreamId, entry: &Entry| {
+            let can_write = self.session.is_sending(id) && !entry.finish_when_agreed;
+            let is_live = !self.lost && (can_write || self.session.is_receiving(id));
+            let has_unread_data = !self.drops_input && self.session.has_unread_data(id);
+            entry.is_held() && entry.is_work && (is_live || has_unread_data)
+        };
+        self.entries.iter().filter(move |(id, entry)| is_open(**id, entry)).map(|(id, _)| *id)
+    }
+
+    /// Keeps the unread input of a stream from being reported again. Returns its protocol.
+    fn give_up_input(&mut self, id: StreamId) -> Option<ProtocolId> {
+        let entry = self.entries.get_mut(&id)?;
+        entry.is_work = false;
+        entry.is_input_excused = true;
+        entry.output.protocol.clone()
+    }
+
+    /// Whether the node waits for the news that no stream is open any more, and can have it now.
+    #[inline]
+    pub(in crate::connection) fn have_watched_ended(&self) -> bool {
+        self.are_watched && self.open_of_application().next().is_none()
+    }
+
+    /// Reports the streams that this end has opened, written last, and not finished.
+    pub(in crate::connection) fn cut_uploads(&mut self) {
+        let is_upload = |id: &StreamId| {
+            let Some(entry) = self.entries.get(id).filter(|entry| !entry.output.is_given_up()) else { return false };
+            let is_unfinished = self.session.is_sending(*id) && !entry.finish_when_agreed;
+            entry.purpose == Purpose::Unsolicited && is_unfinished && entry.traffic.sent > 0 && !entry.has_response
+        };
+        for id in Vec::from_iter(self.open_of_application().filter(is_upload)) {
+            self.cut(id);
         }
     }
 
-    /// Returns until when a stream counts as work, unless more input comes.
-    pub(in crate::connection) fn busy_until(&mut self, id: StreamId, now: Instant, awaits_input: bool) -> Instant {
-        self.entries.get_mut(&id).map_or(Instant::NEVER, |entry| entry.busy_until(now, awaits_input))
-    }
-
-    /// Returns the latest such time of the unfinished inbound streams that `is_work` selects.
-    pub(in crate::connection) fn inbound_busy_until(
-        &mut self,
-        now: Instant,
-        role: Role,
-        is_work: &dyn Fn(StreamId, &ProtocolId) -> bool,
-    ) -> Instant {
-        let mut latest = Instant::EPOCH;
-        for (id, entry) in &mut self.entries {
-            let EntryState::Agreed(protocol) = &entry.state else { continue };
-            let is_inbound = id.is_dialer_initiated() != (role == Role::Dialer);
-            let is_taken = is_inbound && entry.is_held() && is_work(*id, protocol);
-            if !is_taken || entry.finished || self.session.lost(*id) != WriteError::Blocked {
-                continue;
-            }
-
-            let awaits_input =
-                is_blocked(entry.readable) && !is_blocked(entry.writable) && self.session.is_receiving(*id);
-            latest = latest.max(entry.busy_until(now, awaits_input));
+    /// Reports a stream that a shutdown ends. Its input is cut off even if its output has another outcome.
+    fn cut(&mut self, id: StreamId) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        entry.is_work = false;
+        let cause = UndeliveredCause::StillOpen;
+        if entry.output.outcome().is_none() {
+            entry.output.end(Outcome::Lost(cause));
         }
-        latest
+        let protocol = entry.output.protocol.clone();
+        self.report(Some(Loss { protocol, cause }));
     }
 
     /// Whether an outbound stream has failed before the peer's application could see it.
@@ -87,25 +109,6 @@ impl Streams {
             }
             (_, Mux::Yamux(_)) => false,
             (_, Mux::Quic(session)) => session.quic.last_stream_of_close().is_some_and(|last| id.get() > last),
-        }
-    }
-
-    /// Stops tracking the further output of a stream, unless earlier output is still queued.
-    pub(in crate::connection) fn excuse_output(&mut self, id: StreamId) {
-        let Some((session, entry)) = self.held(id) else { return };
-        if let Mux::Quic(session) = session
-            && !entry.finished
-        {
-            session.check_acknowledged(id);
-        }
-
-        match session.outstanding(id, entry.current_purpose(id, session)) {
-            Outstanding::Nothing => entry.best_effort_from = Some(0),
-            Outstanding::Unconfirmed => {
-                entry.best_effort_from = Some(entry.tracked_len());
-                entry.purpose = Purpose::Answered;
-            }
-            Outstanding::Gossip | Outstanding::Unanswered | Outstanding::Unsent => {}
         }
     }
 }

@@ -89,7 +89,7 @@ impl Upload {
     }
 
     fn loss(&mut self) -> Option<UndeliveredCause> {
-        *self.pair.dialer.connection.any_streams().unwrap().session.loss()
+        self.pair.dialer.connection.any_streams().unwrap().last_loss()
     }
 
     #[track_caller]
@@ -198,12 +198,12 @@ fn a_peer_without_progress_is_cut_after_a_minute_and_a_banned_one_at_once() {
 
 #[test]
 fn a_dead_peer_does_not_delay_a_shutdown_to_its_deadline() {
-    for (alive_for, seconds, loss) in [(20, 2, None), (0, 6, Some(UndeliveredCause::NotTaken))] {
+    for (alive_for, seconds, loss) in [(20, 2, UndeliveredCause::StillOpen), (0, 6, UndeliveredCause::NotTaken)] {
         let mut upload = Upload::new(100, FAST, FAST);
         upload.run(alive_for);
         upload.line_rate = 0;
         upload.shut_down(60);
-        assert_eq!((upload.run(100), upload.loss()), (seconds, loss));
+        assert_eq!((upload.run(100), upload.loss()), (seconds, Some(loss)));
     }
 }
 
@@ -261,7 +261,7 @@ fn a_close_that_is_cut_off_reports_gossip_only_if_the_application_has_published(
         assert_eq!(connection.stream(id).write(b"rpc"), Ok(3));
         connection.close(pair.now, 0);
         connection.cut_off(pair.now);
-        assert_eq!(*connection.any_streams().unwrap().session.loss(), loss);
+        assert_eq!(connection.any_streams().unwrap().last_loss(), loss);
     }
 }
 

@@ -103,7 +103,7 @@ impl Upload {
     }
 
     fn loss(&mut self) -> Option<UndeliveredCause> {
-        *self.peer.connection.any_streams().unwrap().session.loss()
+        self.peer.connection.any_streams().unwrap().last_loss()
     }
 }
 

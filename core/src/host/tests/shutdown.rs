@@ -220,13 +220,13 @@ fn queued_refusals_after_an_unconfirmed_response_are_no_loss() {
         net.hosts[0].write(near, "response").unwrap();
         net.wait(SECOND);
         if is_excused {
-            net.hosts[0].stream(near).unwrap().excuse_output();
+            net.hosts[0].stream(near).unwrap().set_tracking(crate::connection::Tracking::Refusals);
         }
         // More than the window, so that a part stays queued.
         net.hosts[0].write(near, vec![0; 300_000]).unwrap();
         net.hosts[0].stream(near).unwrap().finish().unwrap();
 
-        net.hosts[1].stream(far).unwrap().reset(0);
+        net.hosts[1].stream(far).unwrap().reset(7);
         net.wait(SECOND);
         let is_reported = net.events[0].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
         assert_eq!(is_reported, !is_excused);

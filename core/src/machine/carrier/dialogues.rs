@@ -276,7 +276,9 @@ impl Dialogues {
                 self.end(cx, machine, id, turn.map(drop));
             }
             Ok(Turn::HandedOver) => {
-                cx.transport.set_tracking(stream, Tracking::Reported);
+                // Septa's own machines hand their streams to the node, as circuits.
+                let is_own = machine.tracking() == Tracking::Untracked;
+                cx.transport.set_tracking(stream, if is_own { Tracking::Reported } else { Tracking::Application });
                 cx.shared.handovers.push_back(Handover { dialogue: id, peer, stream });
                 self.end(cx, machine, id, Ok(()));
             }
@@ -314,7 +316,8 @@ impl Dialogues {
     ) {
         let Some(ended) = self.running.remove(&id) else { return };
         cx.has_worked = true;
-        if ended.hold.is_set() {
+        // A caller that resets its stream has given up the response.
+        if ended.hold.is_set() && outcome != Err(Failure::Reset) {
             let is_late = outcome == Err(Failure::TimedOut);
             let cause = if is_late { UndeliveredCause::NotTaken } else { cx.shared.cause_of_loss() };
             report_loss(cx.transport, Some(ended.peer), machine.protocols().first(), 1, cause);

@@ -15,6 +15,7 @@ mod peers;
 mod redial;
 mod route;
 mod schedule;
+mod served;
 mod unmanaged;
 mod waiting;
 
@@ -24,6 +25,7 @@ use core::{fmt, mem};
 use crate::{
     ConnectionId, Instant, PeerId,
     collections::{OrdMap, OrdSet},
+    connection::Tracking,
     heap::{self, Scale},
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     metrics::Metrics,
@@ -39,6 +41,7 @@ pub(crate) use redial::Redial;
 pub use redial::Unreached;
 pub(crate) use route::{Obstacle, Route};
 pub(crate) use schedule::{Deadlines, UniqueQueue};
+pub(crate) use served::Served;
 pub use unmanaged::AsUnmanaged;
 pub(crate) use unmanaged::{Io, LONG_STREAM_WAIT, Unmanaged};
 pub(crate) use waiting::{Decision, Defaults, Setback, Waiter};
@@ -213,6 +216,7 @@ impl<M: Protocol> Carrier<M> {
         }
 
         while let Some((stream, peer)) = accepted.pop_first() {
+            cx.transport.set_tracking(stream, Tracking::Reported);
             form.handle(cx, machine, Input::Accepted(peer, stream));
         }
         while let Some(connection) = connections.pop_first() {
@@ -296,6 +300,12 @@ impl<M: Protocol> Carrier<M> {
     #[doc(hidden)]
     pub fn work(&self) -> Option<usize> {
         self.form.work(&self.machine)
+    }
+
+    /// Counts the application's own calls that have no result yet.
+    #[doc(hidden)]
+    pub fn calls(&self) -> usize {
+        self.form.calls(&self.machine)
     }
 
     /// Prepares for a stop, as a shutdown of the node does. It takes effect in the next round, which is due.

@@ -120,11 +120,11 @@ impl Node {
     /// Keeps the latest report of a connection, and tells the application of a new loss in it.
     fn store_report(&mut self, id: ConnectionId, report: Box<Report>) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
-        let loss = report.loss;
-        let known = entry.report.replace(report).and_then(|before| before.loss);
-        if let Some((_, cause)) = loss.filter(|_| loss != known) {
-            let undelivered = Undelivered::new(entry.peer, None, 0, cause);
-            self.tell(Event::Undelivered(undelivered));
+        let losses = report.losses.since(entry.report.as_ref().map(|before| &before.losses));
+        let peer = entry.peer;
+        entry.report = Some(report);
+        for loss in losses {
+            self.tell(Event::Undelivered(Undelivered::new(peer, loss.protocol, 0, loss.cause)));
         }
     }
 
@@ -238,8 +238,7 @@ impl Node {
 
     /// Makes the connections of a [shutdown](Self::shutdown) wait for outstanding data until `deadline`, even if their
     /// peers pause. It also applies to connections that are closing already.
-    #[doc(hidden)]
-    pub fn set_drain_deadline(&mut self, deadline: Instant) {
+    pub(crate) fn set_drain_deadline(&mut self, deadline: Instant) {
         self.drain_deadline = Some(deadline);
         self.schedule_confirmation(deadline);
 

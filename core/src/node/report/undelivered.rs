@@ -83,6 +83,18 @@ pub enum UndeliveredCause {
     /// A channel has waited 10 s for a stream, and waits on. So does its `flush`.
     #[error("the connection has its maximum of streams; {}", self.advice())]
     StreamLimit,
+    /// A shutdown has ended a stream of the application that was still open.
+    #[error("the shutdown has cut off a stream that was still open; {}", self.advice())]
+    StillOpen,
+    /// A shutdown has ended calls of this node that had no result yet.
+    #[error("the shutdown has cut off calls of this node; {}", self.advice())]
+    StillCalling,
+    /// The peer's node has confirmed the data, but its application may not have read it.
+    #[error("the peer's node had it, but the stream has ended before it was known to be read")]
+    Unread,
+    /// A graceful shutdown has dropped a handler at its deadline.
+    #[error("the shutdown has cut off a handler that was still running; {}", self.advice())]
+    StillRunning,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -95,6 +107,9 @@ crate::error_hints!(UndeliveredCause {
     Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
     Self::InUse => "finish or drop it first, or give its handler a task of its own and the shutdown more time",
     Self::StreamLimit => "run fewer streams and requests at once, or raise `max_streams` and `memory_budget` at both ends",
+    Self::StillOpen => "finish or drop it first, or shut down gracefully with enough time",
+    Self::StillCalling => "await them first, or shut down gracefully with enough time",
+    Self::StillRunning => "end it at `shutting_down`, or allow more time",
 });
 
 impl Undelivered {
@@ -125,6 +140,8 @@ impl fmt::Display for Undelivered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.messages {
             0 if self.cause == UndeliveredCause::InUse => f.write_str("the end of a stream")?,
+            0 if self.cause == UndeliveredCause::StillOpen => f.write_str("written data or the end of a stream")?,
+            0 if self.cause == UndeliveredCause::StillRunning => f.write_str("a response")?,
             0 => f.write_str("written data")?,
             1 => f.write_str("1 message")?,
             count => write!(f, "{count} messages")?,

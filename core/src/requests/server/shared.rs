@@ -72,7 +72,7 @@ impl Server {
         let Inbound { shared: Some(shared), requests, has_response, .. } = &mut **inbound else { return };
         if *has_response && !shared.is_tracked {
             shared.is_tracked = true;
-            io.transport.track_responses(stream);
+            io.transport.set_tracking(stream, Tracking::Responses);
         }
 
         let queued = requests.stats().queued_bytes;

@@ -10,7 +10,10 @@ use crate::{
         rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
         transmit::Source,
     },
-    connection::codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    connection::{
+        Tracking,
+        codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    },
     grace::Grace,
     machine::{Failure, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
@@ -176,7 +179,7 @@ impl Server {
         let is_leaving = self.scheduler.is_closed() || inbound.requests.is_going_away();
         if is_leaving && inbound.awaited.is_empty() && !inbound.has_response {
             // Only refusals follow. A dead peer that misses them must neither delay a shutdown nor count as a loss.
-            io.transport.excuse_output(stream);
+            io.transport.set_tracking(stream, Tracking::Refusals);
         }
         if let Some(ending) = inbound.requests.ending() {
             return Some(ending);
@@ -249,6 +252,10 @@ impl Server {
     fn end(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, ending: Ending) {
         if ending == Ending::Lost && io.transport.poll_lost(stream) == Poll::Ready(Failure::Reset) {
             self.settle(stream, |requests, _| requests.handle_reset());
+            // A caller that resets its exchange has given up the response.
+            if let Some(inbound) = self.streams.get_mut(&stream).filter(|inbound| inbound.shared.is_none()) {
+                inbound.has_response &= self.mode != Mode::Exchange;
+            }
         }
         if self.streams.get(&stream).is_some_and(|inbound| inbound.flush_until.is_none()) {
             self.settle(stream, |requests, wake| requests.end(ending, wake));

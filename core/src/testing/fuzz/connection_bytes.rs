@@ -217,11 +217,13 @@ impl World {
     }
 
     fn check(&mut self) {
+        // A held stream that was reset needs no place, and has one block of input at most.
+        let held = self.held.len();
         let connection = self.connection();
         let each = SEND_QUOTA + 2 * 17 * 1024;
-        let bound = MAX_GRANTED + (MAX_STREAMS + 1) * each + 3 * MAX_RECV;
+        let bound = MAX_GRANTED + (MAX_STREAMS + 1) * each + held * 17 * 1024 + 3 * MAX_RECV;
         assert!(connection.memory_used() <= bound, "{} bytes", connection.memory_used());
-        assert!(connection.stats().streams <= MAX_STREAMS);
+        assert!(connection.stats().streams <= MAX_STREAMS + held);
     }
 
     /// Runs the clock with a silent peer, then closes.

@@ -399,7 +399,8 @@ impl World {
             let each = SEND_QUOTA + 2 * 17 * 1024;
             let bound = MAX_GRANTED + (connection.stats().streams.max(held) + 1) * each + 3 * MAX_RECV + handshake;
             assert!(connection.memory_used() <= bound, "{} bytes with {held} streams", connection.memory_used());
-            assert!(connection.stats().streams <= MAX_STREAMS);
+            // A held stream that was reset needs no place.
+            assert!(connection.stats().streams <= MAX_STREAMS + held);
             if connection.is_closed() {
                 assert_eq!((connection.poll_timeout(), connection.wants_transmit()), (None, false));
                 assert!(connection.close_reason().is_some());

@@ -5,7 +5,8 @@ use std::{vec, vec::Vec};
 
 use super::support::*;
 use crate::yamux::{
-    Config, ConfigError, Event, FLOOD_INTERVAL, KeepAlive, MemoryLimits, MemoryPool, OpenError, Violation, WriteError,
+    Config, ConfigError, Event, FLOOD_INTERVAL, KeepAlive, MAX_UNREAD_WITHOUT_PLACE, MAX_WITHOUT_PLACE, MemoryLimits,
+    MemoryPool, OpenError, Session, Violation, WriteError,
     header::Kind::{Ping, WindowUpdate},
 };
 
@@ -22,6 +23,25 @@ fn the_stream_limit_refuses_inbound_and_blocks_outbound_streams() {
     session.release(own);
     assert_eq!(events(&mut session), [Event::OpenUnblocked]);
     assert!(session.open().is_ok());
+}
+
+#[test]
+fn a_stream_that_was_reset_frees_its_place_once_little_is_unread_and_up_to_a_bound() {
+    let mut session = listener(Config { max_streams: 1, ..quiet() });
+    let open_and_reset = |session: &mut Session, number: u32, len: usize| {
+        recv(session, &[data(SYN, number, &vec![0; len])]).unwrap();
+        let accepted = session.accept().inspect(|id| session.hand_out(*id));
+        recv(session, &[update(RST, number, 0)]).unwrap();
+        accepted
+    };
+
+    let unread = open_and_reset(&mut session, 1, MAX_UNREAD_WITHOUT_PLACE + 1).unwrap();
+    assert_eq!(open_and_reset(&mut session, 3, 1), None);
+    session.consume(unread, usize::MAX);
+    for count in 1..=u32::from(MAX_WITHOUT_PLACE) {
+        assert!(open_and_reset(&mut session, 3 + 2 * count, 1).is_some());
+    }
+    assert_eq!(open_and_reset(&mut session, 100_001, 1), None);
 }
 
 #[test]
@@ -105,8 +125,8 @@ fn resets_of_streams_that_break_rules_or_that_the_application_resets_are_bounded
 fn an_empty_session_has_nothing_on_the_heap_and_is_small() {
     let session = dialer(Config::default());
     assert_eq!(session.memory_used(), 0);
-    assert!(size_of::<crate::yamux::Session>() <= 592, "{}", size_of::<crate::yamux::Session>());
-    assert!(size_of::<crate::yamux::stream::Stream>() <= 264, "{}", size_of::<crate::yamux::stream::Stream>());
+    assert!(size_of::<crate::yamux::Session>() <= 608, "{}", size_of::<crate::yamux::Session>());
+    assert!(size_of::<crate::yamux::stream::Stream>() <= 296, "{}", size_of::<crate::yamux::stream::Stream>());
     assert!(size_of::<Event>() <= 64);
 }
 

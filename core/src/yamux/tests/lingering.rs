@@ -172,8 +172,8 @@ fn a_response_that_is_not_read_gives_its_place_to_a_new_stream() {
     assert_eq!(session.accept(), None, "the reader may only pause");
 
     session.handle_timeout(at(10)).unwrap();
-    assert_eq!(session.loss, None, "no place is needed");
+    assert!(session.dropped.is_empty(), "no place is needed");
     session.handle_recv(at(10), &update(SYN, 5, 0)).unwrap();
     assert_eq!(session.accept(), Some(id(5)));
-    assert_eq!(session.loss, Some(UndeliveredCause::NotTaken));
+    assert_eq!(session.dropped.take()[0].outcome, crate::yamux::Outcome::Lost(UndeliveredCause::NotTaken));
 }

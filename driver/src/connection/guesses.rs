@@ -1,13 +1,18 @@
-//! Tells the accepted streams that can end during a shutdown from those that its caller merely holds.
+//! The connection's part of the guesses of `shutdown` and `shutdown_checked`. It is frozen, as they are.
+//!
+//! It tells the accepted streams that can end during a shutdown from those that its caller merely holds.
 
-use std::{collections::BTreeSet, task::Waker, time::Duration};
+use std::{collections::BTreeSet, sync::atomic::AtomicUsize, task::Waker, time::Duration};
 
 use septa_core::{
     Instant,
     connection::{PeerReads, StreamId},
 };
 
-use super::inner::{Inner, StreamState};
+use super::{
+    inner::{Inner, StreamState},
+    stream::{Loan, Stream},
+};
 
 /// How long a stream can be on its way from the task that has accepted it to the one that handles it.
 const HANDOVER_TIME: Duration = Duration::from_secs(3);
@@ -20,6 +25,41 @@ pub(super) struct User {
     pub(super) unused_since: Option<Instant>,
     /// Whether the application has said that it holds the stream only while it works on it.
     pub(super) is_drained: bool,
+}
+
+impl Stream {
+    /// Makes a shutdown wait for the task that uses the stream.
+    pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
+        let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
+        self.shared.with_lock(|inner| {
+            if is_drained && let Ok(core) = inner.core() {
+                core.stream(self.id).set_draining();
+            }
+            inner.stream_state(self.id).user.replace(Box::new(user))
+        });
+        self.user = Some(AtomicUsize::new(0));
+    }
+}
+
+impl Loan {
+    /// Returns until when a shutdown waits for the borrower, unless more input comes.
+    pub(crate) fn busy_until(&self, now: Instant) -> Instant {
+        self.shared.with_lock(|inner| {
+            let state = inner.stream_state(self.id);
+            let awaits_input = state.reader.is_some() && state.writer.is_none();
+            inner.core().map_or(Instant::NEVER, |core| core.stream(self.id).busy_until(now, awaits_input))
+        })
+    }
+
+    /// Makes a shutdown wait for the stream if it outlives the borrower, which has ended.
+    pub(crate) fn count_rest_as_work(&self) {
+        if self.returned.get().is_none() {
+            let user = User { task: None, unused_since: Some(self.shared.runtime().now()), is_drained: false };
+            self.shared.with_lock(|inner| {
+                inner.stream_state(self.id).user.get_or_insert(Box::new(user));
+            });
+        }
+    }
 }
 
 impl StreamState {
@@ -76,6 +116,6 @@ impl Inner {
 
     fn has_busy_stream(&mut self, now: Instant, counts: impl Fn(StreamId, &StreamState) -> bool) -> bool {
         let is_work = |id| self.streams.get(&id).is_some_and(|stream| counts(id, stream));
-        !self.broken && self.core.busy_until(now, &|id, _| is_work(id)) > now
+        !self.broken && self.core.busy_until(now, &is_work) > now
     }
 }

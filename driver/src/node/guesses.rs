@@ -1,8 +1,14 @@
-//! Finds the streams of [`accept`](super::Node::accept) that a shutdown waits for.
+//! How `shutdown` and `shutdown_checked` guess which handlers and accepted streams are working.
 //!
-//! Unlike those of `serve`, they have no handler whose end the node could see. So it asks the connections.
+//! Releases have documented these guesses, so they stay as they are. Add none: `shutdown_gracefully` is the answer to a
+//! wrong one.
 
-use std::{collections::BTreeMap, sync::Arc, task::Waker, time::Duration};
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
 
 use septa_core::{
     ConnectionId, Instant,
@@ -11,7 +17,11 @@ use septa_core::{
 };
 
 use super::shared::NodeShared;
-use crate::{connection::Shared, waiters::Woken};
+use crate::{
+    connection::Loan,
+    runtime::{Runtime, Timer},
+    waiters::Woken,
+};
 
 /// Time between two checks. A stream can become idle by time alone, without an event.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
@@ -31,6 +41,29 @@ pub(super) struct Caller {
     pub(super) is_checked: bool,
 }
 
+impl Caller {
+    pub(super) async fn current(is_checked: bool) -> Self {
+        Self { task: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await, is_checked }
+    }
+}
+
+/// Finds out when a handler of `serve` has only read a silent stream for long.
+#[derive(Default)]
+pub(super) struct IdleHandler(Option<Box<dyn Timer>>);
+
+impl IdleHandler {
+    /// Returns whether the handler is idle. If not, its task is woken when it may be.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, runtime: &dyn Runtime, loan: &Loan) -> bool {
+        let now = runtime.now();
+        let busy_until = loan.busy_until(now);
+        let timer = self.0.get_or_insert_with(|| runtime.timer());
+        timer.reset(Some(busy_until).filter(|until| *until != Instant::NEVER));
+        busy_until <= now || timer.poll_expired(cx).is_ready()
+    }
+}
+
+/// Finds the streams of `accept` that are busy. They have no handler whose end the node could see.
+///
 /// Exists from a call of `shutdown` until the running work has ended.
 #[derive(Clone)]
 pub(super) struct BusyStreams {
@@ -108,9 +141,5 @@ impl NodeShared {
                 woken.wake();
             }
         }
-    }
-
-    fn all_connections(&self) -> Vec<(ConnectionId, Arc<Shared>)> {
-        self.with_lock(|state| state.connections.iter().map(|(id, handle)| (*id, handle.shared().clone())).collect())
     }
 }
