@@ -41,7 +41,7 @@ static void handle(const septa_event *event) {
         printf("2 + 3 = %lu\n", strtoul(data, NULL, 10));
         check(septa_close(host, own_request));
         own_request = 0;
-        check(septa_shutdown(host, now()));
+        check(septa_shutdown_gracefully(host, now(), 5000));
     }
 }
 

@@ -26,7 +26,7 @@ static void publish_lines(void) {
     }
 
     if (filled == sizeof input) errx(1, "a line is too long");
-    if (ended) check(septa_shutdown(host, now()));
+    if (ended) check(septa_shutdown_gracefully(host, now(), 5000));
     else wants_input = true;
 }
 

@@ -101,7 +101,7 @@ static void handle(const septa_event *event) {
     case SEPTA_CLOSED: printf("closed: %s\n", event->text); break;
     default: break;
     }
-    if (echoed && identified) septa_shutdown(host, now());
+    if (echoed && identified) septa_shutdown_gracefully(host, now(), 5000);
 }
 
 static size_t number(const char *text, size_t min, size_t max) {
@@ -156,7 +156,7 @@ int main(int argc, char **argv) {
     while (pump(handle)) {
         if (poll(watched, 2, septa_timeout_ms(host, now())) > 0 && watched[1].revents) {
             watched[1].fd = -1;
-            check(septa_shutdown(host, now()));
+            check(septa_shutdown_gracefully(host, now(), 5000));
         }
     }
     septa_free(host);

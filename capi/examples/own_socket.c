@@ -61,7 +61,7 @@ static void handle(const septa_event *event) {
             fwrite(buffer, 1, (size_t)len, stdout);
         if (len == SEPTA_BLOCKED) break;
         check(septa_close(host, event->stream));
-        check(septa_shutdown(host, now()));
+        check(septa_shutdown_gracefully(host, now(), 5000));
         break;
     default: break;
     }

@@ -28,14 +28,14 @@ static void handle(const septa_event *event) {
     if (event->kind == SEPTA_PONG) {
         printf("pong %d after %.2f ms\n", ++pongs, (double)event->value / 1e6);
         if (pongs < PINGS) uv_timer_start(&next_ping, ping, PAUSE_MS, 0);
-        else check(septa_shutdown(host, now()));
+        else check(septa_shutdown_gracefully(host, now(), 5000));
     }
 }
 
 static void on_terminated(uv_signal_t *signal, int number) {
     (void)signal;
     (void)number;
-    check(septa_shutdown(host, now()));
+    check(septa_shutdown_gracefully(host, now(), 5000));
 }
 
 /* These three callbacks are all that joins the host to libuv. */

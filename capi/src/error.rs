@@ -3,6 +3,7 @@
 use std::{ffi::CStr, fmt};
 
 use septa_core::{
+    ProtocolId,
     channel::{SendError, TrySendError},
     connection::{OpenError, ReadError, RefuseReason, WriteError, codes},
     host::PingError,
@@ -111,6 +112,7 @@ pub struct Error {
     reset_code: Option<u32>,
     messages: Option<u64>,
     cause: Option<Box<str>>,
+    protocol: Option<Box<ProtocolId>>,
     call: FailedCall,
 }
 
@@ -162,7 +164,16 @@ impl Error {
             }
             _ => kind.because(report),
         };
-        error.with_messages(*messages)
+        error.with_messages(*messages).with_protocol(protocol.clone())
+    }
+
+    /// Returns the protocol whose data is lost, if this reports such a loss.
+    pub fn protocol(&self) -> Option<&str> {
+        self.protocol.as_deref().map(ProtocolId::as_str)
+    }
+
+    pub(crate) fn with_protocol(self, protocol: Option<ProtocolId>) -> Self {
+        Self { protocol: protocol.map(Box::new), ..self }
     }
 
     #[doc(hidden)]
@@ -198,7 +209,7 @@ impl std::error::Error for Error {}
 impl From<ErrorKind> for Error {
     #[inline]
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, reset_code: None, messages: None, cause: None, call: FailedCall::default() }
+        Self { kind, reset_code: None, messages: None, protocol: None, cause: None, call: FailedCall::default() }
     }
 }
 

@@ -159,6 +159,13 @@ pub unsafe extern "C" fn septa_shutdown_within(host: *mut septa_host, now: u64, 
     status(unsafe { enter(host, |host| host.shutdown_within(now, Duration::from_millis(ms))) })
 }
 
+/// See [`Host::shutdown_gracefully`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_shutdown_gracefully(host: *mut septa_host, now: u64, ms: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.shutdown_gracefully(now, Duration::from_millis(ms))) })
+}
+
 /// See [`Host::metrics`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_metrics(host: *mut septa_host, now: u64, out: *mut c_char, len: usize) -> c_int {

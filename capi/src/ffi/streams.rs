@@ -82,6 +82,23 @@ pub unsafe extern "C" fn septa_finish(host: *mut septa_host, stream: u64) -> c_i
     status(unsafe { enter(host, |host| host.finish(stream)) })
 }
 
+/// See [`Host::confirmed`](crate::Host::confirmed).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_confirmed(host: *mut septa_host, stream: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.confirmed(stream)) })
+}
+
+/// See [`Host::is_cancelled`](crate::Host::is_cancelled).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_is_cancelled(host: *mut septa_host, stream: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    match unsafe { enter(host, |host| host.is_cancelled(stream)) } {
+        Ok(is_cancelled) => is_cancelled.into(),
+        Err(error) => status(Err(error)),
+    }
+}
+
 /// See [`Host::reset`](crate::Host::reset).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_reset(host: *mut septa_host, stream: u64, code: u32) -> c_int {

@@ -311,6 +311,25 @@ impl Host {
         Ok(())
     }
 
+    /// Waits for every taken request, own call and open stream, delivers the accepted data, and closes all connections.
+    ///
+    /// [`Output::Dropped`] reports what is left at `timeout`, and [`Stopped`](crate::Event::Stopped) follows.
+    pub fn shutdown_gracefully(&mut self, now: u64, timeout: Duration) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        if let machines::Phase::Running | machines::Phase::Closing = running.phase {
+            running.phase = machines::Phase::Closing;
+            running.core.shutdown_gracefully(now, timeout);
+        }
+        Ok(())
+    }
+
+    /// Calls [`set_has_handlers`](septa_core::Host::set_has_handlers).
+    #[doc(hidden)]
+    pub fn set_has_handlers(&mut self, has_handlers: bool) -> Result<()> {
+        self.running()?.core.set_has_handlers(has_handlers);
+        Ok(())
+    }
+
     /// Calls [`drain`](septa_core::Host::drain), and returns whether requests or streams of peers are still running.
     #[doc(hidden)]
     pub fn drain(&mut self, now: u64) -> Result<bool> {

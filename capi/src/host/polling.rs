@@ -150,7 +150,7 @@ impl Running {
             node::Event::Undelivered(report) => self.translate_report(&report),
             node::Event::Unread { peer, protocol } => {
                 let error = ErrorKind::Lost.because(format_args!("data from {peer} on {protocol} was dropped unread"));
-                Output::Dropped { handle: 0, user: 0, peer: Some(peer), error }
+                Output::Dropped { handle: 0, user: 0, peer: Some(peer), error: error.with_protocol(Some(protocol)) }
             }
             node::Event::Failing { component, cause } => Output::Failing { part: name(component)?, cause },
             node::Event::Recovered { component } => Output::Recovered { part: name(component)? },

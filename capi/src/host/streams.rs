@@ -1,7 +1,7 @@
 //! Streams by handle. A handle is valid until the program closes it, even after its connection has gone.
 
 use septa_core::{
-    connection::{Stream, codes},
+    connection::{Stream, Tracking, codes},
     host::StreamId,
     opener::OpenId,
 };
@@ -61,6 +61,23 @@ impl Host {
         self.with_stream(stream, |mut stream| Ok(stream.finish()?))
     }
 
+    /// Succeeds once the peer's node has all written data, and the end if the stream is finished.
+    ///
+    /// If it is [`Blocked`](ErrorKind::Blocked), try again at [`Writable`](crate::Event::Writable).
+    pub fn confirmed(&mut self, stream: u64) -> Result<()> {
+        self.with_stream(stream, |mut stream| Ok(stream.confirmed()?))
+    }
+
+    /// Returns whether the peer has reset or dropped the stream, or its connection has ended.
+    ///
+    /// After false, [`Writable`](crate::Event::Writable) follows when that changes, or earlier.
+    pub fn is_cancelled(&mut self, stream: u64) -> Result<bool> {
+        match self.with_stream(stream, |mut stream| Ok(stream.is_cancelled())) {
+            Err(error) if matches!(error.kind(), ErrorKind::Lost | ErrorKind::Ended) => Ok(true),
+            result => result,
+        }
+    }
+
     /// Aborts both halves of a stream. The handle must still be [closed](Self::close).
     pub fn reset(&mut self, stream: u64, code: u32) -> Result<()> {
         self.running()?.cancel_opening(stream);
@@ -98,6 +115,15 @@ impl Host {
             self.running()?.streams.remove(&stream);
         }
         Ok(is_deferred)
+    }
+
+    /// Keeps a graceful shutdown from waiting for a stream, because its handler waits for that shutdown.
+    #[doc(hidden)]
+    pub fn excuse(&mut self, stream: u64) -> Result<()> {
+        self.with_stream(stream, |mut stream| {
+            stream.set_tracking(Tracking::Reported);
+            Ok(())
+        })
     }
 
     /// Whether a shutdown should still wait for the running handler of this stream.

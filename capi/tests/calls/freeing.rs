@@ -182,11 +182,14 @@ fn a_response_is_a_loss() {
     warns(&[], |hosts| unsafe {
         let mut client = 0;
         let mut server = 0;
+        let mut call = 0;
         assert_eq!(septa_requests(hosts.near, 0, c"jobs".as_ptr(), &mut client), SEPTA_OK);
         assert_eq!(septa_requests(hosts.far, 0, c"jobs".as_ptr(), &mut server), SEPTA_OK);
         let peer = hosts.far_id.as_ptr();
-        assert_eq!(septa_request(hosts.near, 0, client, peer, b"hi".as_ptr(), 2, 10_000, &mut 0), SEPTA_OK);
+        assert_eq!(septa_request(hosts.near, 0, client, peer, b"hi".as_ptr(), 2, 10_000, &mut call), SEPTA_OK);
         hosts.pump_until(hosts.far, SEPTA_RECEIVABLE);
+        // Otherwise the caller would report its call, too.
+        assert_eq!(septa_close(hosts.near, call), SEPTA_OK);
 
         let mut message: septa_message = mem::zeroed();
         assert_eq!(septa_receive(hosts.far, server, [0; 2].as_mut_ptr(), 2, &mut message), SEPTA_OK);

@@ -40,6 +40,40 @@ fn only_an_offered_tail_can_be_handed_back() {
 }
 
 #[test]
+fn a_confirmation_and_a_cancellation_follow_their_events() {
+    let mut pair = Pair::joined(&[]);
+    let (a, b) = pair.stream();
+    pair.a.host.write(a, b"data").unwrap();
+    assert_fails(pair.a.host.confirmed(a), Blocked, "");
+    assert_eq!(pair.b.host.is_cancelled(b), Ok(false));
+    pair.settle();
+    take!(pair.a, Event::Writable { .. } => ());
+    assert_eq!(pair.a.host.confirmed(a), Ok(()));
+
+    pair.a.host.reset(a, 1).unwrap();
+    pair.settle();
+    take!(pair.b, Event::Writable { .. } => ());
+    assert_eq!(pair.b.host.is_cancelled(b), Ok(true));
+}
+
+#[test]
+fn a_graceful_shutdown_waits_for_a_silent_stream_and_names_it_at_the_deadline() {
+    const SECOND: u64 = 1_000_000_000;
+    let mut pair = Pair::joined(&[]);
+    let (a, b) = pair.stream();
+    pair.b.host.shutdown_gracefully(0, Duration::from_secs(10)).unwrap();
+    pair.settle_at(9 * SECOND);
+    pair.b.host.write(b, b"late").unwrap();
+    pair.settle_at(9 * SECOND);
+    assert_eq!(pair.a.read(a), Ok(b"late".to_vec()));
+
+    pair.settle_at(10 * SECOND);
+    take!(pair.b, Event::Stopped => ());
+    let [septa_capi::Output::Dropped { error, .. }] = &pair.b.others[..] else { panic!("{:?}", pair.b.others) };
+    assert_eq!(error.protocol(), Some(ECHO));
+}
+
+#[test]
 fn a_reset_code_reaches_the_peer() {
     let mut pair = Pair::joined(&[]);
     let (a, b) = pair.stream();

@@ -49,9 +49,10 @@ fn a_stream_runs_over_datagrams_and_needs_no_other_socket() {
     let (near, data) =
         (pair.a.host.open(*now, &pair.b.id, ECHO, 0).unwrap(), Vec::from_iter((0..=250).cycle().take(30_000)));
     assert_eq!(pair.a.host.write(near, &data), Ok(data.len()));
+    pair.a.host.finish(near).unwrap();
     settle(&mut pair, sockets, now);
     let far = take!(pair.b, Event::Accepted { stream, .. } => stream);
-    assert!(std::iter::from_fn(|| pair.b.read(far).ok()).flatten().eq(data));
+    assert!(std::iter::from_fn(|| pair.b.read(far).ok().filter(|chunk| !chunk.is_empty())).flatten().eq(data));
 
     pair.a.host.shutdown(*now).unwrap();
     settle(&mut pair, sockets, now);

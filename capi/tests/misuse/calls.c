@@ -66,6 +66,9 @@ enum function {
     METRICS,
     /* These accompany other calls, so that the inputs in fuzz/corpus keep their meaning. */
     SHUTDOWN_WITHIN,
+    SHUTDOWN_GRACEFULLY,
+    CONFIRMED,
+    IS_CANCELLED,
     UNSENT_LIMIT,
     FLUSH,
     TAKE_RETURNED,
@@ -89,6 +92,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [TIMEOUT_MS] = {.name = "septa_timeout_ms"},
     [SHUTDOWN] = {.name = "septa_shutdown"},
     [SHUTDOWN_WITHIN] = {.name = "septa_shutdown_within"},
+    [SHUTDOWN_GRACEFULLY] = {.name = "septa_shutdown_gracefully"},
     [ACCEPTED] = {.name = "septa_accepted", .texts = {IPS}, .out_size = sizeof(uint64_t)},
     [CONNECTED] = {.name = "septa_connected", .handle = SOCKET},
     [FAILED] = {.name = "septa_failed", .handle = SOCKET},
@@ -115,6 +119,8 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [READ] = {.name = "septa_read", .handle = STREAM, .buffer = BYTES_OUT, .min_len = 1},
     [WRITE] = {.name = "septa_write", .handle = STREAM, .buffer = PATTERN_IN},
     [FINISH] = {.name = "septa_finish", .handle = STREAM},
+    [CONFIRMED] = {.name = "septa_confirmed", .handle = STREAM},
+    [IS_CANCELLED] = {.name = "septa_is_cancelled", .handle = STREAM},
     [RESET] = {.name = "septa_reset", .handle = STREAM},
     [RESET_CODE] = {.name = "septa_reset_code", .handle = STREAM, .out_size = sizeof(uint32_t)},
     [CLOSE] = {.name = "septa_close", .handle = STREAM, .other_handle = MAILBOX},
@@ -168,6 +174,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case TIMEOUT_MS: return septa_timeout_ms(a->host, a->now);
     case SHUTDOWN: return septa_shutdown(a->host, a->now);
     case SHUTDOWN_WITHIN: return septa_shutdown_within(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
+    case SHUTDOWN_GRACEFULLY: return septa_shutdown_gracefully(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
     case METRICS: return septa_metrics(a->host, a->now, a->buffer, a->len);
     case ACCEPTED: return septa_accepted(a->host, a->now, a->texts[0], (uint16_t)a->value, a->out);
     case CONNECTED: return septa_connected(a->host, a->now, a->number);
@@ -193,6 +200,8 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case READ: return septa_read(a->host, a->number, a->buffer, a->len);
     case WRITE: return septa_write(a->host, a->number, a->buffer, a->len);
     case FINISH: return septa_finish(a->host, a->number);
+    case CONFIRMED: return septa_confirmed(a->host, a->number);
+    case IS_CANCELLED: return septa_is_cancelled(a->host, a->number);
     case RESET: return septa_reset(a->host, a->number, (uint32_t)a->value);
     case RESET_CODE: return septa_reset_code(a->host, a->number, a->out);
     case CLOSE_MAILBOX:
@@ -467,6 +476,9 @@ static void step(struct world *world) {
         enum function function = (enum function)choose(world, METRICS + 1);
         if (function == SHUTDOWN && choose(world, 16) != 0) return;
         call(world, side, function);
+        if (function == FINISH) call_in_passing(world, side, CONFIRMED);
+        if (function == RESET) call_in_passing(world, side->other, IS_CANCELLED);
+        if (function == SHUTDOWN && world->input_len % 3 == 0) call_in_passing(world, side, SHUTDOWN_GRACEFULLY);
         if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
         if (function == OPEN) call_in_passing(world, side, CONNECT_AND_OPEN);
         if (function == SET_USER) call_in_passing(world, side, SET_WAIT_FOR_READY);

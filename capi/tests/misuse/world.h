@@ -47,7 +47,7 @@ struct side {
 
 /* How often each situation occurred. */
 struct coverage {
-    size_t succeeded[64], failed[64]; /* by function */
+    size_t succeeded[128], failed[128]; /* by function */
     size_t errors[1 - SEPTA_SYSTEM];
     size_t events[SEPTA_RECOVERED + 1];
     size_t bytes_read, ends_read, messages;

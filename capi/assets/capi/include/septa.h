@@ -218,7 +218,7 @@ const char *septa_strerror(int error);
 int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_host **host);
 
 /* Frees a host without telling its peers. Close its sockets yourself. No other call on the host may run at the same
- * time or later. Does nothing for NULL. Queued data is lost, so finish septa_shutdown first. If data may be lost
+ * time or later. Does nothing for NULL. Queued data is lost, so finish a shutdown first. If data may be lost
  * that no event has reported, this prints one line to stderr. So does an exit without this call. */
 void septa_free(septa_host *host);
 
@@ -311,7 +311,16 @@ int septa_poll(septa_host *host, uint64_t now, uint8_t *buffer, size_t len, sept
  * error it returns 0, so that septa_poll reports the error. */
 int septa_timeout_ms(septa_host *host, uint64_t now);
 
-/* Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
+/* Ends the node once its work is done, or after `ms` milliseconds. Run the loop until SEPTA_STOPPED.
+ * It refuses new requests and streams of peers. The host stays usable while you have a request to answer, a call
+ * without a result, or an open stream. A stream is open until you close it, or until both halves have ended and you
+ * have read all its data. So end whatever would last for ever, such as a long poll or a subscription.
+ * Then it delivers what was sent, and closes all connections. SEPTA_DROPPED and SEPTA_UNDELIVERED report what is left,
+ * and name its protocol. Of several calls, the earliest deadline counts. */
+int septa_shutdown_gracefully(septa_host *host, uint64_t now, uint64_t ms);
+
+/* An older way to end. Unlike septa_shutdown_gracefully, it cuts off open streams and your own calls.
+ * Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
  * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
  * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
  * First it refuses new requests and streams, and waits for your answers to the requests that you have received.
@@ -507,6 +516,14 @@ ptrdiff_t septa_write(septa_host *host, uint64_t stream, const uint8_t *data, si
 
 /* Ends your half of a stream after the written data. You can continue to read. */
 int septa_finish(septa_host *host, uint64_t stream);
+
+/* Returns 0 once the peer's node has all written data, and the end if the stream is finished. After SEPTA_BLOCKED, call
+ * it again at SEPTA_WRITABLE. Any other error means that some data may not have arrived. */
+int septa_confirmed(septa_host *host, uint64_t stream);
+
+/* Returns 1 if the peer has reset or dropped the stream, or its connection has ended. After 0, SEPTA_WRITABLE follows
+ * when that changes, or earlier. */
+int septa_is_cancelled(septa_host *host, uint64_t stream);
 
 /* Aborts both halves of a stream and sends the peer `code`. Unsent data is lost. You must still call septa_close. */
 int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
