@@ -29,7 +29,8 @@ pub(crate) fn convert<'py>(
         Output::Sendable { handle, peer, .. } => return new!(Sendable, handle, peer.map(|peer| peer.to_string())),
         Output::Dropped { handle, peer, error, .. } => {
             let peer = peer.map(|peer| peer.to_string());
-            return new!(Dropped, handle, peer, error.to_string(), error.messages().unwrap_or(0), error.is_queued());
+            let messages = error.messages().unwrap_or(0);
+            return new!(Dropped, handle, peer, error.to_string(), messages, error.is_queued(), error.protocol());
         }
         Output::Cancelled { request, .. } => return new!(Cancelled, request),
         Output::SendUdp { socket, to, .. } => return new!(SendUdp, socket, to.ip().to_string(), to.port(), data),

@@ -173,7 +173,25 @@ impl Host {
         Ok(self.timed(septa_capi::Host::timeout)?.map(|timeout| timeout.as_secs_f64()))
     }
 
-    /// Deliver the accepted data, and close all connections. Run the loop until `Stopped`.
+    /// Wait for every taken request, own call and open stream, deliver the accepted data, and close all connections.
+    ///
+    /// Run the loop until `Stopped`. `Dropped` reports what is left after `seconds`.
+    fn shutdown_gracefully(&self, seconds: f64) -> PyResult<()> {
+        let timeout = duration(seconds)?;
+        self.timed(|host, now| host.shutdown_gracefully(now, timeout))
+    }
+
+    /// Tell a graceful shutdown whether handlers of streams are running.
+    fn _set_has_handlers(&self, has_handlers: bool) -> PyResult<()> {
+        self.with(|host, _| host.set_has_handlers(has_handlers))
+    }
+
+    /// Keep a graceful shutdown from waiting for a stream.
+    fn _excuse(&self, stream: u64) -> PyResult<()> {
+        self.with(|host, _| host.excuse(stream))
+    }
+
+    /// Work like `shutdown_gracefully`, but cut off open streams and this node's own calls.
     ///
     /// This lasts for up to `seconds`, or without them while data makes progress. `Dropped` reports the rest.
     #[pyo3(signature = (seconds = None))]
@@ -407,6 +425,16 @@ impl Host {
     /// End this side of a stream after the queued data. Reading can continue.
     fn finish(&self, stream: u64) -> PyResult<()> {
         self.with(|host, _| host.finish(stream))
+    }
+
+    /// Return whether the peer's node has all written data. After False, ask again at `Writable`.
+    fn confirmed(&self, stream: u64) -> PyResult<bool> {
+        Ok(self.with(|host, _| unless_blocked(host.confirmed(stream)))?.is_some())
+    }
+
+    /// Return whether the peer has reset or dropped a stream, or is gone. After False, ask again at `Writable`.
+    fn is_cancelled(&self, stream: u64) -> PyResult<bool> {
+        self.with(|host, _| host.is_cancelled(stream))
     }
 
     /// Abort both directions of a stream and send the peer `code`. You must still call `close`.

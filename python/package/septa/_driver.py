@@ -45,6 +45,7 @@ class Driver:
         self.new_wakeup = partial(Wakeup, loop=self.loop)
         self.readers: dict[int, Wakeup] = {}
         self.writers: dict[int, Wakeup] = {}
+        self._watchers: dict[int, list[Callable[[], None]]] = {}
         self.polls = 0
         self._refusals: dict[int, Error | None] = {}
         self._on_event = on_event
@@ -84,8 +85,18 @@ class Driver:
             refusal = self._refusals.pop(stream)
         return refusal
 
+    def watch(self, stream: int, callback: Callable[[], None]) -> None:
+        """Call `callback` once, when a stream may have been confirmed or cancelled."""
+        self._watchers.setdefault(stream, []).append(callback)
+
+    def unwatch(self, stream: int, callback: Callable[[], None]) -> None:
+        """Undo `watch`."""
+        if callback in self._watchers.get(stream, ()):
+            self._watchers[stream].remove(callback)
+
     def wake_stream(self, stream: int) -> None:
         """Make the tasks that wait for a stream try again."""
+        self._call_watchers(stream)
         for wakeup in self.readers.get(stream), self.writers.get(stream):
             if wakeup:
                 wakeup.wake_soon()
@@ -100,6 +111,10 @@ class Driver:
         with suppress(RuntimeError):
             for loss in self.host._abandon():
                 self._on_event(loss)
+
+    def _call_watchers(self, stream: int) -> None:
+        for callback in self._watchers.pop(stream, ()):
+            self.loop.call_soon(callback)
 
     def _catch_up(self, turns: int) -> None:
         if turns:
@@ -150,7 +165,7 @@ class Driver:
             self.host.timeout()
         except RuntimeError:
             # The host is disabled, so no event would ever end a wait.
-            for stream in [*self.readers, *self.writers]:
+            for stream in [*self.readers, *self.writers, *self._watchers]:
                 self.wake_stream(stream)
             self._on_event(Stopped())
         else:
@@ -168,6 +183,7 @@ class Driver:
                 if wakeup := self.readers.get(event.stream):
                     ready.append(wakeup)
             elif type(event) is Writable:
+                self._call_watchers(event.stream)
                 if wakeup := self.writers.get(event.stream):
                     ready.append(wakeup)
             elif isinstance(event, Negotiated | Refused):

@@ -5,6 +5,7 @@ import inspect
 import logging
 from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
+from functools import partial
 
 from ._stream import Stream
 from .errors import ConnectionLostError, StreamResetError
@@ -29,6 +30,7 @@ class Handlers:
         if limit < 1:
             raise ValueError("max_handlers must be at least 1")
         self.by_protocol: dict[str, Handler] = {}
+        self.with_cancellation: set[str] = set()
         self.tasks: dict[asyncio.Task[None], Stream] = {}
         self._limit = limit
         self._refused = 0
@@ -49,6 +51,8 @@ class Handlers:
         task = asyncio.Task(self._run(stream), name=f"septa {stream.protocol}", context=context.copy())
         self.tasks[task] = stream
         task.add_done_callback(self._end)
+        if stream.protocol in self.with_cancellation:
+            _cancel_with_caller(task, stream)
 
     def cancel_unstarted(self, peer: str) -> None:
         """Cancel the handlers for the streams of `peer` that have not had their first turn."""
@@ -78,6 +82,16 @@ class Handlers:
         if self._refused and len(self.tasks) <= self._limit // 2:
             log.warning("new streams are served again; %d were reset", self._refused)
             self._refused = 0
+
+
+def _cancel_with_caller(task: asyncio.Task[None], stream: Stream) -> None:
+    # A handler can close its stream and go on.
+    if stream._closed:
+        return
+    if stream._is_cancelled():
+        task.cancel()
+    else:
+        stream._driver.watch(stream._handle, partial(_cancel_with_caller, task, stream))
 
 
 def is_unstarted(task: asyncio.Task[None]) -> bool:

@@ -15,6 +15,8 @@ from ._channel import Channel
 from ._congestion import Congestion
 from ._dht import Dht
 from ._driver import Driver
+from ._graceful import GracefulShutdown
+from ._guesses import DRAIN_INTERVAL, Writers
 from ._handlers import MAX_HANDLERS, Handler, Handlers, log, served_stream
 from ._interfaces import InterfaceWatch
 from ._listener import Listener
@@ -36,8 +38,6 @@ IDENTIFY_TIMEOUT = 30
 CANCEL_TIMEOUT_MS, DEFAULT_DRAIN_TIMEOUT_MS = 2000, 1000
 # The part of that time that is left for reporting the losses and closing the sockets.
 CLEANUP_MS = 200
-# Seconds between two checks whether the handlers have ended, during the grace of a close.
-DRAIN_INTERVAL = 0.02
 
 
 class Node:
@@ -132,6 +132,8 @@ class Node:
         # The tasks that are waiting in `shutting_down`.
         self._tasks_awaiting_shutdown: set[asyncio.Task[object] | None] = set()
         self._tasks_told_of_losses: WeakSet[asyncio.Task[object]] = WeakSet()
+        self._graceful: GracefulShutdown | None = None
+        self._graceful_end: asyncio.Task[None] | None = None
         self._closing = False
         self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -158,17 +160,23 @@ class Node:
         """The ids of the connected peers."""
         return frozenset(self._peers.connections)
 
-    def serve(self, protocol: str, handler: Handler) -> None:
+    def serve(self, protocol: str, handler: Handler, *, with_cancellation: bool = False) -> None:
         """Run `await handler(stream)` in a new task for each stream that a peer opens for `protocol`.
 
         The stream is closed when the handler returns. An exception resets it and goes to the loop's exception handler,
         which prints it. Those that any peer can cause are only logged: StreamResetError, ConnectionLostError, and
         asyncio's IncompleteReadError and LimitOverrunError.
+
+        With `with_cancellation`, the task is cancelled when its caller is gone; see `Stream.cancelled`. Use it for
+        subscriptions and long polls, but not for uploads whose sender leaves without waiting for a response.
         """
         if not callable(handler):
             raise TypeError(f"the handler of {protocol!r} must be an async function that takes a stream")
         self._host.serve(protocol)
         self._handlers.by_protocol[protocol] = handler
+        self._handlers.with_cancellation.discard(protocol)
+        if with_cancellation:
+            self._handlers.with_cancellation.add(protocol)
         if self._driver:
             self._driver.poll_soon()
 
@@ -241,7 +249,7 @@ class Node:
         except BaseException:
             stream.reset()
             raise
-        stream._note_writer()
+        stream._writers = Writers()
         return stream
 
     async def ping(self, peer: str) -> float:
@@ -308,7 +316,7 @@ class Node:
         await self._stopped.wait()
 
     async def shutting_down(self) -> None:
-        """Wait until `aclose` has begun. A handler that would run for ever, such as a long poll, should end then."""
+        """Wait until a shutdown has begun. A handler that would run for ever, such as a long poll, should end then."""
         task = asyncio.current_task()
         self._tasks_awaiting_shutdown.add(task)
         try:
@@ -356,13 +364,44 @@ class Node:
             await self.aclose()
             raise
 
+    async def shutdown_gracefully(self, timeout: float) -> None:  # noqa: ASYNC109 - a cancellation does not stop it
+        """Wait for all work, deliver what was sent, and stop the node. After `timeout` seconds, cut off the rest.
+
+        New requests and streams of peers are refused, and their callers try again after the restart. The whole node
+        stays usable while a handler, a call of this node or an open stream is left. A stream is open until it is
+        closed, or until both sides have ended and all its data is read. Nothing counts as idle, so end whatever would
+        wait for ever at `shutting_down`.
+
+        A handler that still wants to respond calls `begin_shutdown`. One that awaits this call is not waited for: its
+        request is refused, and its stream is closed. Of several calls, the earliest deadline counts.
+
+        Raise ShutdownError if work was cut off or data may not have arrived. The node is closed even then.
+        """
+        self.begin_shutdown(timeout)
+        await self._await_graceful_end()
+        if self._graceful:
+            self._graceful.raise_losses()
+        self._raise_losses()
+
+    def begin_shutdown(self, timeout: float) -> None:
+        """Begin `shutdown_gracefully` and return at once. Await that call elsewhere for the outcome."""
+        if not timeout >= 0:
+            raise ValueError("the timeout must be at least 0 seconds")
+        if not self._driver or self._driver.sockets.aborted:
+            return
+        if not self._graceful:
+            self._stop_listening()
+            self._graceful = GracefulShutdown(self._driver, self._handlers.tasks)
+            self._graceful_end = self._driver.loop.create_task(self._end_gracefully(self._graceful))
+        self._mailboxes.command_even_if_closed().shutdown_gracefully(min(timeout, NO_TIMEOUT))
+
     async def aclose(
         self,
         timeout: float | None = None,  # noqa: ASYNC109 - it also prolongs the wait for a peer that pauses
         *,
         grace: float = 0,
     ) -> None:
-        """Stop the node, as the end of `async with` does.
+        """Stop the node, as the end of `async with` does. Unlike `shutdown_gracefully`, this cuts off running work.
 
         New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
         the running handlers go on and can use the whole node, also those whose stream has ended. This does not wait for
@@ -373,7 +412,8 @@ class Node:
         cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`. So are
         cancelled handlers, except those of streams that only wait for new input or for `shutting_down`.
 
-        A stream of `open` that another running task is writing is not finished. The peer gets an error after its data.
+        A stream of `open` that another running task is writing is not finished. The peer gets an error after its data,
+        and this node reports `events.Dropped`, as it does for its own requests that have no response yet.
 
         If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
         2 seconds and `drain_timeout_ms`.
@@ -392,6 +432,8 @@ class Node:
             raise ValueError("the grace must be at least 0 seconds")
 
         exception = sys.exception()
+        if self._graceful and timeout is None and not self._is_cancelled():
+            await self._await_graceful_end()
         await self._close(timeout, grace)
         if exception is None or exception is self._exception_at_start:
             self._raise_losses()
@@ -415,6 +457,28 @@ class Node:
     def __repr__(self) -> str:
         return f"<septa.Node {self.peer_id}>"
 
+    async def _await_graceful_end(self) -> None:
+        if not (self._graceful and self._graceful_end):
+            return
+        if task := asyncio.current_task():
+            self._named.refuse_request_of(task)
+            self._graceful.add_caller(task)
+        await asyncio.shield(self._graceful_end)
+
+    async def _end_gracefully(self, graceful: GracefulShutdown) -> None:
+        await self._stopped.wait()
+        for report in graceful.cut_handlers():
+            self._handle(report)
+        await self._close(0, 0)
+
+    def _stop_listening(self) -> None:
+        if os.getpid() != self._pid:
+            # Closing would take the sockets out of a selector that the parent shares.
+            raise RuntimeError("the node was created before fork(); create a new one in the child")
+        while self._servers:
+            self._servers.pop().close()
+        self._shutting_down.set()
+
     async def _close(self, timeout: float | None, grace: float) -> None:  # noqa: ASYNC109 - that of `aclose`
         if self._driver and not self._closing:
             await self._drain(grace)
@@ -433,9 +497,11 @@ class Node:
         driver = self._running()
         self._closing = True
         began = driver.loop.time()
-        handlers = [task for task in self._handler_tasks() if task is not asyncio.current_task()]
+        callers = {asyncio.current_task(), *(self._graceful.callers if self._graceful else ())}
+        handlers = [task for task in self._handler_tasks() if task not in callers]
         try:
-            self._report_cut_off(had_grace=grace > 0)
+            if asyncio.current_task() is not self._graceful_end:
+                self._report_cut_off(had_grace=grace > 0)
             for task in handlers:
                 task.cancel()
             self._named.refuse_request_of(asyncio.current_task())
@@ -485,12 +551,7 @@ class Node:
     async def _drain(self, grace: float) -> None:
         """Refuse new work, and wait for up to `grace` seconds while peers' requests and streams are running."""
         loop = self._running().loop
-        if os.getpid() != self._pid:
-            # Closing would take the sockets out of a selector that the parent shares.
-            raise RuntimeError("the node was created before fork(); create a new one in the child")
-        while self._servers:
-            self._servers.pop().close()
-        self._shutting_down.set()
+        self._stop_listening()
 
         deadline = loop.time() + grace
         caller = asyncio.current_task()
@@ -630,6 +691,8 @@ class Node:
         elif isinstance(event, events.Multicast) and self._multicast:
             self._multicast.send(event.interface, event.data)
         self._named.handle(event)
+        if self._graceful:
+            self._graceful.handle(event)
         if isinstance(event, events.PeerEvent):
             _log_event(event)
             if self._on_event:

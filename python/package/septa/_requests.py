@@ -27,8 +27,8 @@ class Requests:
         # By request. The host limits those that are not answered.
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._senders: dict[int, str] = {}
-        # The request whose handler has closed the node.
-        self._refused_early: int | None = None
+        # The requests whose handlers wait for the end of the node.
+        self._refused_early: set[int] = set()
 
     @property
     def name(self) -> str:
@@ -127,15 +127,15 @@ class Requests:
                 answer = partial(self._host.refuse, request, str(refusal))
             # The peer may have stopped waiting.
             with suppress(ConnectionLostError):
-                if request != self._refused_early:
+                if request not in self._refused_early:
                     answer()
         except Exception as error:
             report(self, error)
 
     def _refuse_request_of(self, task: asyncio.Task[object] | None) -> None:
         for request, handler in self._tasks.items():
-            if handler is task:
-                self._refused_early = request
+            if handler is task and request not in self._refused_early:
+                self._refused_early.add(request)
                 # The peer may have stopped waiting.
                 with suppress(ConnectionLostError):
                     self._host.refuse(request, "the handler has closed its node")

@@ -1,13 +1,13 @@
 """One stream of a node, for asyncio."""
 
 import asyncio
-import weakref
+from collections.abc import Callable
 from contextlib import suppress
-from contextvars import ContextVar
 from io import BytesIO
 from typing import Self
 
 from ._driver import Driver
+from ._guesses import Writers
 from ._pacer import Pacer
 from .errors import ClosedError, Error
 
@@ -19,9 +19,6 @@ MAX_PREFIX = 9
 MAX_READ_ALL = 16 * 1024 * 1024
 # The most reads and writes of a stream in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 100
-
-# The task that has last written in this context. A task that it starts, as `gather` or `wait_for` do, inherits this.
-_writing_task: ContextVar[object] = ContextVar("septa.writing_task", default=None)
 
 
 class Stream:
@@ -47,8 +44,8 @@ class Stream:
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
         self._has_read_failed = False
-        # Only on a stream of `Node.open`: the tasks that have opened, entered or written it, the latest last.
-        self._writers: list[weakref.ref[asyncio.Task[object]]] = []
+        # Only on a stream of `Node.open`.
+        self._writers: Writers | None = None
         self._has_written_during_read = False
 
     @property
@@ -171,7 +168,7 @@ class Stream:
         """
         self._check_open()
         if self._writers:
-            self._note_writer()
+            self._writers.note_current()
         elif self._handle in self._driver.readers:
             self._has_written_during_read = True
         if not isinstance(data, bytes):
@@ -196,6 +193,28 @@ class Stream:
             self._finished = True
             self._driver.poll_soon()
 
+    async def confirmed(self) -> None:
+        """Wait until the peer's node has the data of all writes that have returned, and the end after `finish`.
+
+        Raise StreamResetError or ConnectionLostError if some may not have arrived. Only a response shows that the
+        peer's program has read the data.
+        """
+
+        def is_confirmed() -> bool:
+            self._check_open()
+            self._driver.poll_soon()
+            return self._host.confirmed(self._handle)
+
+        await self._wait_until(is_confirmed)
+
+    async def cancelled(self) -> None:
+        """Wait until the peer has reset or closed the stream, its connection has ended, or this program has closed it.
+
+        A handler learns from this that its caller is gone. It can run beside reads and writes. A peer that only
+        finishes its side is not gone.
+        """
+        await self._wait_until(self._is_cancelled)
+
     def close(self) -> None:
         """Finish the stream and stop reading. A waiting write causes a reset.
 
@@ -215,7 +234,7 @@ class Stream:
 
     async def __aenter__(self) -> Self:
         if self._writers:
-            self._note_writer()
+            self._writers.note_current()
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -320,7 +339,7 @@ class Stream:
                 chunks.append(chunk)
             self._is_rest_complete = chunk is not None
         self._rest = BytesIO(b"".join(chunks))
-        if not self._is_written_elsewhere():
+        if self._finished or not self._writers or not self._writers.is_latest_another():
             self.close()
             return
 
@@ -328,24 +347,17 @@ class Stream:
         self._closed = True
         self._driver.wake_stream(self._handle)
 
-    def _note_writer(self) -> None:
-        task = asyncio.current_task()
-        if not task or (self._writers and self._writers[-1]() is task):
-            return
-        writer = weakref.ref(task)
-        self._writers = [*(other for other in self._running_writers() if other is not writer), writer]
-        _writing_task.set(writer)
+    def _is_cancelled(self) -> bool:
+        return self._closed or self._host.is_cancelled(self._handle)
 
-    def _running_writers(self) -> list[weakref.ref[asyncio.Task[object]]]:
-        """Leave out the tasks that have ended, such as the one in which `gather` has run a single write."""
-        return [writer for writer in self._writers if (task := writer()) and not task.done()]
-
-    def _is_written_elsewhere(self) -> bool:
-        """Return whether the stream is unfinished, and in the hands of a running task other than the caller's."""
-        writers = self._running_writers()
-        if self._finished or not writers:
-            return False
-        return writers[-1]() is not asyncio.current_task() and writers[-1] is not _writing_task.get()
+    async def _wait_until(self, is_over: Callable[[], bool]) -> None:
+        while not is_over():
+            changed = asyncio.Event()
+            self._driver.watch(self._handle, changed.set)
+            try:
+                await changed.wait()
+            finally:
+                self._driver.unwatch(self._handle, changed.set)
 
     def _is_handler_busy(self) -> bool:
         """Return whether the grace of a close should wait for the running handler of this stream."""

@@ -8,6 +8,7 @@ __all__ = [
     "Error",
     "RequestRefusedError",
     "RequestTimeoutError",
+    "ShutdownError",
     "StreamRefusedError",
     "StreamResetError",
     "UndeliveredError",
@@ -69,3 +70,11 @@ class UndeliveredError(Error):
         super().__init__(message)
         self.messages = messages
         self.is_queued = is_queued
+
+
+class ShutdownError(Error):
+    """The node has shut down, but work was cut off or data may not have arrived. `protocols` names their protocols."""
+
+    def __init__(self, message: str, protocols: frozenset[str] = frozenset()) -> None:
+        super().__init__(message)
+        self.protocols = protocols

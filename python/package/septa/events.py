@@ -1,6 +1,6 @@
 """The results of `Host.poll`. A `Node` passes those of `PeerEvent` to its `on_event`."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .errors import Error
 
@@ -205,7 +205,7 @@ class Dropped(Event):
 
     If `is_queued`, nothing is lost yet: the messages wait until the cause has ended, such as a channel that the peer
     has not opened. `messages` is their number, or 0 if they were not counted. `handle` is 0 for the bytes of streams,
-    and for published messages that have not left.
+    and for published messages that have not left. `protocol` is None unless the report is about a single one.
     """
 
     handle: int
@@ -213,6 +213,7 @@ class Dropped(Event):
     reason: str
     messages: int = 0
     is_queued: bool = False
+    protocol: str | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(slots=True)
