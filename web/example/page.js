@@ -43,7 +43,7 @@ async function join(address, nick) {
     await node.dial(address)
     await chat(node, nick, query.get('topic') ?? 'septa-chat')
   } finally {
-    await node.close()
+    await node.shutdownGracefully(1000)
   }
 }
 

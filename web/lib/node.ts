@@ -19,6 +19,9 @@ import { BLOCKED, type Wasm } from './wasm.js'
 /** Milliseconds between two checks whether a handler awaits the close. It can begin to do so at any time. */
 const AWAIT_CHECK_MS = 20
 
+/** The most protocols that the error of a shutdown names. */
+const MAX_LOSSES = 256
+
 /** Takes over a stream that a peer has opened. An exception resets the stream. */
 export type StreamHandler = (stream: Stream) => unknown
 
@@ -68,15 +71,17 @@ export class Node {
   readonly #peers: Peers
   readonly #handlers = new Map<string, StreamHandler>()
   /** The streams whose handlers are running, by the id of the run. Weak, so that a forgotten stream is still freed. */
-  readonly #handled = new Map<number, WeakRef<Stream>>()
-  readonly #forgotten = new FinalizationRegistry<number>((id) => this.#handled.delete(id))
+  readonly #handled = new Map<number, { stream: WeakRef<Stream>; protocol: string }>()
+  readonly #forgotten = new FinalizationRegistry<number>((id) => this.#forgetHandler(id))
   readonly #channels = new Map<string, Channel>()
   readonly #requests = new Map<string, Requests>()
   readonly #topics = new Map<string, Topic>()
   #closed: Promise<void> | undefined
   #closeDeadline: number | undefined
-  /** The reason of the first loss during the close. */
-  #loss: string | undefined
+  #isGraceful = false
+  readonly #shuttingDown = new AbortController()
+  /** The reason of each protocol's first loss during the close. */
+  readonly #losses = new Map<string, string>()
 
   /** @internal */
   constructor(instance: WebAssembly.Instance, options: NodeOptions) {
@@ -88,7 +93,9 @@ export class Node {
     this.#driver = new Driver(instance)
     this.#peers = new Peers(this.#driver)
     this.#driver.on('accepted', (handle, peer, protocol) => this.#runHandler(BigInt(handle), peer, protocol))
-    this.#driver.on('dropped', (_peer, reason, _count, isQueued) => this.#handleDropped(reason, isQueued === 'true'))
+    this.#driver.on('dropped', (_peer, reason, _count, isQueued, protocol) => {
+      this.#handleDropped(reason, isQueued === 'true', protocol)
+    })
 
     // Not through the driver, which would poll a host that has failed to start.
     const { wasm } = this.#driver
@@ -119,6 +126,11 @@ export class Node {
   /** The ids of the connected peers. */
   get peers(): string[] {
     return [...this.#peers.connections.keys()]
+  }
+
+  /** Aborts when a shutdown or a close has begun. A handler that would wait for ever should end then. */
+  get shuttingDown(): AbortSignal {
+    return this.#shuttingDown.signal
   }
 
   /** Calls `listener` for each event of this type. Returns a function that ends this. */
@@ -196,7 +208,34 @@ export class Node {
   }
 
   /**
+   * Waits for all work, delivers what was sent, and closes all connections. After `timeout` ms, it cuts off the rest.
+   *
+   * New requests and streams of peers are refused. The whole node stays usable while a handler, a call of this node or
+   * an open stream is left. A stream is open until both halves have ended and its data is read or cancelled. Nothing
+   * counts as idle, so end whatever would wait for ever at `shuttingDown`.
+   *
+   * A handler that still wants to respond calls `beginShutdown`. One that awaits this call is not waited for, as with
+   * `close`. Of several calls, the earliest deadline counts.
+   *
+   * Fails with the code `Lost` if work was cut off or data may not have arrived, and names each protocol. The node is
+   * closed even then.
+   */
+  shutdownGracefully(timeout: number): Promise<void> {
+    if (!(timeout >= 0)) return Promise.reject(new SeptaError('Invalid', 'the timeout must be at least 0 ms'))
+    const closed = this.#beginGraceful(timeout)
+    return this.#hasRunningHandlers() ? this.#awaitClose(closed) : closed
+  }
+
+  /** Begins `shutdownGracefully` and returns at once. Await that call elsewhere for the outcome. */
+  beginShutdown(timeout: number): void {
+    if (!(timeout >= 0)) throw new SeptaError('Invalid', 'the timeout must be at least 0 ms')
+    this.#beginGraceful(timeout).catch(() => {})
+  }
+
+  /**
    * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
+   *
+   * Unlike `shutdownGracefully`, it cuts off this node's own calls and open streams.
    *
    * First it refuses new requests and streams, aborts the signals of the running handlers of requests, and waits for
    * their responses. If such a handler awaits this call, its own request is refused instead.
@@ -211,11 +250,32 @@ export class Node {
     const timeout = options?.timeout
     if (timeout !== undefined) {
       if (!(timeout >= 0)) return Promise.reject(new SeptaError('Invalid', 'the timeout must be at least 0 ms'))
-      this.#closeDeadline = Math.min(this.#closeDeadline ?? Infinity, performance.now() + timeout)
-      this.#driver.tell('shutdown_within', BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
+      this.#setDeadline('shutdown_within', timeout)
     }
     this.#closed ??= this.#shutDown()
     return this.#hasRunningHandlers() ? this.#awaitClose(this.#closed) : this.#closed
+  }
+
+  #beginGraceful(timeout: number): Promise<void> {
+    this.#isGraceful = true
+    this.#tellHandlers()
+    this.#setDeadline('shutdown_gracefully', timeout)
+    this.#closed ??= this.#shutDown()
+    return this.#closed
+  }
+
+  #setDeadline(call: string, timeout: number): void {
+    this.#closeDeadline = Math.min(this.#closeDeadline ?? Infinity, performance.now() + timeout)
+    this.#driver.tell(call, BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
+  }
+
+  /** Tells a graceful shutdown whether handlers are running. They can outlive their streams. */
+  #tellHandlers(): void {
+    if (this.#isGraceful) this.#driver.tell('set_has_handlers', this.#handled.size > 0 ? 1n : 0n)
+  }
+
+  #forgetHandler(id: number): void {
+    if (this.#handled.delete(id)) this.#tellHandlers()
   }
 
   /** Returns the outcome of `closed`. Each caller needs a promise of its own, or a stack trace would show none. */
@@ -226,7 +286,11 @@ export class Node {
     while (this.#hasRunningHandlers() && !this.#driver.end) {
       for (const id of awaitingHandlers()) {
         for (const requests of this.#requests.values()) requests.refuseRequestOf(id)
-        if (this.#closeDeadline !== undefined) void this.#handled.get(id)?.deref()?.cut()
+        if (this.#closeDeadline === undefined) continue
+        const stream = this.#handled.get(id)?.stream.deref()
+        if (this.#isGraceful) stream?.excuse()
+        else void stream?.cut()
+        this.#forgetHandler(id)
       }
       await sleep(AWAIT_CHECK_MS)
     }
@@ -242,12 +306,26 @@ export class Node {
     this.#driver.call('shutdown')
     // Not at once, because a listener of a signal can call `close` again.
     queueMicrotask(() => {
+      this.#shuttingDown.abort(new SeptaError('Ended', 'the node is shutting down'))
+      if (this.#isGraceful) return
       for (const requests of this.#requests.values()) requests.signalClose()
     })
     await this.#driver.wait('stopped')
+    if (this.#isGraceful) this.#reportCutHandlers()
     const unsent = await this.#driver.sockets.drain(this.#closeDeadline)
-    const loss = this.#loss ?? this.#lossesToAbsentPeers()
+    const reasons = [...this.#losses.values()]
+    const loss = (this.#isGraceful ? reasons.join('; ') : reasons[0]) || this.#lossesToAbsentPeers()
     if (loss || unsent > 0) throw new SeptaError('Lost', loss ?? `the node has closed with ${unsent} bytes unsent`)
+  }
+
+  #reportCutHandlers(): void {
+    for (const { protocol } of this.#handled.values()) {
+      this.#noteLoss(protocol, `a handler of ${protocol} is still running; end it at shuttingDown, or allow more time`)
+    }
+  }
+
+  #noteLoss(protocol: string, reason: string): void {
+    if (!this.#losses.has(protocol) && this.#losses.size < MAX_LOSSES) this.#losses.set(protocol, reason)
   }
 
   /** Describes the messages that `send` has queued for an absent peer, and that were given up before the close. */
@@ -258,8 +336,8 @@ export class Node {
     return this.#driver.wasm.fields()[0]
   }
 
-  #handleDropped(reason: string, isQueued: boolean): void {
-    if (this.#closed && !isQueued) this.#loss ??= reason
+  #handleDropped(reason: string, isQueued: boolean, protocol: string): void {
+    if (this.#closed && !isQueued) this.#noteLoss(protocol, reason)
     // The only listener is the one that has called this.
     if (this.#driver.listenerCount('dropped') === 1) console.warn(`septa: ${reason}`)
   }
@@ -273,7 +351,7 @@ export class Node {
     const stream = new Stream(this.#driver, handle, peer, protocol)
     const handler = this.#handlers.get(protocol)
     const id = newHandlerId()
-    this.#handled.set(id, new WeakRef(stream))
+    this.#handled.set(id, { stream: new WeakRef(stream), protocol })
     this.#forgotten.register(stream, id)
     void Promise.resolve()
       .then(() => runHandler(id, () => handler?.(stream)))
@@ -281,7 +359,7 @@ export class Node {
         stream.reset()
         report(protocol, error)
       })
-      .finally(() => this.#handled.delete(id))
+      .finally(() => this.#forgetHandler(id))
   }
 }
 

@@ -25,6 +25,9 @@ export class Stream {
   #isReading = true
   #isWriting = true
   #end: { error: unknown } | undefined
+  #signal: AbortSignal | undefined
+  /** The number of calls that wait for a confirmation. They keep the stream. */
+  #confirming = 0
 
   /** @internal */
   constructor(driver: Driver, handle: bigint, peer: string, protocol: string) {
@@ -46,6 +49,38 @@ export class Stream {
     forgotten.register(this, [driver, handle])
   }
 
+  /**
+   * Aborts when the peer has reset or dropped the stream, its connection has ended, or the stream is freed.
+   *
+   * A handler learns from this that its caller is gone. A peer that only ends its half is not gone.
+   */
+  get signal(): AbortSignal {
+    if (!this.#signal) {
+      const controller = new AbortController()
+      this.#signal = controller.signal
+      this.#untilCancelled().then(
+        () => controller.abort(new SeptaError('Reset', 'the peer has given the stream up, or is gone')),
+        (error) => controller.abort(error),
+      )
+    }
+    return this.#signal
+  }
+
+  /**
+   * Waits until the peer's node has the data of each `write` that was awaited, and the end after `close`.
+   *
+   * Fails if some may not have arrived. Call it before `readable` has ended, too, because the stream is freed then.
+   */
+  async confirmed(): Promise<void> {
+    this.#confirming += 1
+    try {
+      while (this.#call('confirmed') === BLOCKED) await this.#driver.wait('writable', this.#handle)
+    } finally {
+      this.#confirming -= 1
+      this.#releaseIfDone()
+    }
+  }
+
   /** Aborts both halves. Unsent data is lost, and the peer gets `code`. */
   reset(code = 0): void {
     this.#abort(code, new SeptaError('Ended', 'this program has reset the stream'))
@@ -62,6 +97,18 @@ export class Stream {
     } catch {
       // The stream has ended anyway.
     }
+  }
+
+  /**
+   * Keeps a graceful shutdown from waiting for the stream.
+   * @internal
+   */
+  excuse(): void {
+    this.#driver.tell('excuse', this.#handle)
+  }
+
+  async #untilCancelled(): Promise<void> {
+    while (this.#call('is_cancelled') === 0) await this.#driver.wait('writable', this.#handle)
   }
 
   #abort(code: number, error: unknown): void {
@@ -138,7 +185,8 @@ export class Stream {
   }
 
   #releaseIfDone(): void {
-    if (!this.#isReading && !this.#isWriting) this.#release(new SeptaError('Ended', 'the stream is closed'))
+    if (this.#isReading || this.#isWriting || this.#confirming > 0) return
+    this.#release(new SeptaError('Ended', 'the stream is closed'))
   }
 
   #release(error: unknown): void {

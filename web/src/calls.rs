@@ -42,6 +42,8 @@ exports! { |host, now, io|
     start() => host.start(now)?,
     shutdown() => host.shutdown(now)?,
     shutdown_within(millis) => host.shutdown_within(now, Duration::from_millis(millis))?,
+    shutdown_gracefully(millis) => host.shutdown_gracefully(now, Duration::from_millis(millis))?,
+    set_has_handlers(has_handlers) => host.set_has_handlers(has_handlers != 0)?,
     abandon_with_losses() => host.abandon_with_losses()?.iter().for_each(|loss| fields(&[loss])),
     poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
     timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
@@ -66,6 +68,9 @@ exports! { |host, now, io|
     write(stream) => host.write(stream, &io.arguments[0])?,
     flushed(stream) => host.with_stream(stream, |mut stream| Ok(stream.flushed()?))?,
     finish(stream) => host.finish(stream)?,
+    confirmed(stream) => host.confirmed(stream)?,
+    is_cancelled(stream) => usize::from(host.is_cancelled(stream)?),
+    excuse(stream) => host.excuse(stream)?,
     reset(stream, code) => host.reset(stream, code.try_into().map_err(|_| ErrorKind::Invalid)?)?,
     close(handle) => host.close(handle)?,
 }

@@ -1,6 +1,7 @@
 // These share a process, and so one start of Chromium.
 import './closing.js'
 import './dialing.js'
+import './graceful.js'
 import './loading.js'
 import './messages.js'
 import './delivery.js'
