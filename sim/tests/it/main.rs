@@ -21,6 +21,7 @@ mod quic_streams;
 mod recording;
 mod resuming;
 mod simulation;
+mod stream_ledger;
 mod suite;
 mod udp;
 mod websocket;
