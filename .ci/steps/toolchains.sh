@@ -1,8 +1,12 @@
 # shellcheck shell=bash
-# The group `toolchains`: other compilers, interpreters and targets.
+# The group `toolchains`: other compilers, interpreters and targets, and the oldest dependencies.
 
 msrv() {
     .ci/msrv
+}
+
+lowest() {
+    .ci/lowest
 }
 
 no_std() {
