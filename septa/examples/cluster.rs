@@ -27,11 +27,11 @@ async fn main() -> septa::Result<()> {
 
     println!("The old instance leaves, and the price is still cached.");
     old.leave().await?;
-    old_node.shutdown(Duration::from_secs(5)).await;
+    old_node.shutdown_gracefully(Duration::from_secs(5)).await?;
     print_price(&new, "teapot").await?;
 
     new.leave().await?;
-    new_node.shutdown(Duration::from_secs(5)).await;
+    new_node.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }
 

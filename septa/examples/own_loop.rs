@@ -48,7 +48,7 @@ fn handle(host: &mut Host, now: Instant, event: Event, reply: &mut Vec<u8>) -> s
         Event::Readable { stream, .. } => {
             let has_ended = host.read_available(stream, reply)?;
             if has_ended {
-                host.shutdown(now);
+                host.shutdown_gracefully(now, Duration::from_secs(5));
             }
         }
         Event::Node(Closed { was_open: false, reason, .. }) => return Err(reason.into()),

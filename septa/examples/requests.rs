@@ -76,12 +76,12 @@ async fn main() -> septa::Result<()> {
         let client = septa::start().await?;
         server.set_allow_list([client.peer_id()])?;
         call(&client, client.keep(&address)?).await?;
-        client.shutdown_checked(DEADLINE).await?;
+        client.shutdown_gracefully(DEADLINE).await?;
     } else {
         tokio::signal::ctrl_c().await?;
     }
 
     // New jobs are refused, and the running ones finish.
-    server.shutdown_checked(DEADLINE).await?;
+    server.shutdown_gracefully(DEADLINE).await?;
     Ok(())
 }

@@ -35,5 +35,5 @@ async fn main() -> septa::Result<()> {
     });
 
     tokio::task::spawn_blocking(|| io::read_to_string(io::stdin())).await??;
-    Ok(node.shutdown_checked(Duration::from_secs(30)).await?)
+    Ok(node.shutdown_gracefully(Duration::from_secs(30)).await?)
 }

@@ -59,7 +59,8 @@ async fn run() -> septa::Result<()> {
 async fn get(node: &Node, channel: &Channel, address: &str, cid: &str) -> septa::Result<()> {
     let cid = cid.parse().map_err(|error| format!("{cid} is not a CID: {error}"))?;
     let fetched = fetch(node, channel, address, &cid).await;
-    node.shutdown(Duration::from_secs(1)).await;
+    // Bitswap has no acknowledgements, so a shutdown can never confirm its messages.
+    let _ = node.shutdown_gracefully(Duration::from_secs(1)).await;
 
     io::stdout().write_all(&fetched?)?;
     io::stdout().flush()?;

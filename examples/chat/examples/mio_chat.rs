@@ -9,7 +9,7 @@ use std::{
     },
     task::Waker,
     thread,
-    time::UNIX_EPOCH,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use septa::{
@@ -54,7 +54,7 @@ fn main() -> septa::Result<()> {
 
         while let Some(event) = host.next_event(mesh) {
             if event == HostEvent::Closed {
-                host.shutdown(sockets.now());
+                host.shutdown_gracefully(sockets.now(), Duration::from_secs(5));
             } else if let Ok(Some(message)) = host[mesh].try_next(TOPIC) {
                 // The peer chooses this text, so it must not control the terminal.
                 let text = String::from_utf8_lossy(&message.data).replace(char::is_control, "?");

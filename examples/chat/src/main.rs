@@ -32,6 +32,6 @@ async fn main() -> septa::Result<()> {
         println!("({heard} heard it)");
     }
 
-    node.shutdown(Duration::from_secs(5)).await;
+    node.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }

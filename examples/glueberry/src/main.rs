@@ -44,7 +44,7 @@ async fn main() -> septa::Result<()> {
         messages.send(peer, frame(&sealed)).await?;
     }
 
-    node.shutdown(Duration::from_secs(5)).await;
+    node.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }
 

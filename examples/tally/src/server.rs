@@ -91,7 +91,9 @@ impl Server {
         }
 
         self.forwarders.shutdown().await;
-        self.node.shutdown(GRACE_PERIOD).await;
+        if let Err(left) = self.node.shutdown_gracefully(GRACE_PERIOD).await {
+            eprintln!("stopping with unconfirmed votes: {left}");
+        }
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Handles the events of one host.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use septa_core::{
     ConnectionId, Host, Instant, PeerId, Role,
@@ -12,6 +12,8 @@ use super::{
     ECHO, HANG_UP, MESSAGE_LEN, VISITORS, VISITS,
     streams::{Asking, Echo, PIECE, Progress, Task},
 };
+
+const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The application of one host: it handles the host's events, and shuts the host down when its part is done.
 pub(crate) struct Application {
@@ -92,7 +94,7 @@ impl Application {
             (Part::Listener { gone }, node::Event::Closed { was_open: true, .. }) => {
                 *gone += 1;
                 if *gone == VISITORS * VISITS {
-                    host.shutdown(now);
+                    host.shutdown_gracefully(now, DEADLINE);
                 }
             }
             (Part::Visitor { arrivals, .. }, node::Event::Opened { connection, role: Role::Dialer, .. }) => {
@@ -104,7 +106,9 @@ impl Application {
                 let asking = Asking::new(*len, *count);
                 self.ask(host, now, *connection, asking);
             }
-            (Part::Client { .. }, node::Event::State { state: PeerState::Backoff, .. }) => host.shutdown(now),
+            (Part::Client { .. }, node::Event::State { state: PeerState::Backoff, .. }) => {
+                host.shutdown_gracefully(now, DEADLINE)
+            }
             (Part::Visitor { listener, states, .. }, node::Event::State { peer, state }) if peer == listener => {
                 states.push((now, *state));
             }
@@ -133,7 +137,7 @@ impl Application {
         match (&mut self.part, progress) {
             (Part::Visitor { arrivals: VISITS, .. }, Progress::Ended) => {
                 println!("{}: leaving", self.name);
-                host.shutdown(now);
+                host.shutdown_gracefully(now, DEADLINE);
             }
             (Part::Visitor { .. }, Progress::Ended) => {
                 host.open_on(now, id.connection, &[HANG_UP]).expect("it was open a moment ago");
@@ -142,9 +146,9 @@ impl Application {
                 let seconds = now.saturating_duration_since(*opened).as_secs_f64();
                 println!("echoed {} bytes in {seconds:.6} s", *len * *count);
                 *is_done = true;
-                host.shutdown(now);
+                host.shutdown_gracefully(now, DEADLINE);
             }
-            (Part::Client { .. }, _) => host.shutdown(now),
+            (Part::Client { .. }, _) => host.shutdown_gracefully(now, DEADLINE),
             _ => {}
         }
     }

@@ -17,8 +17,8 @@ async fn count(alice: Node, bob: Node) -> septa::Result<()> {
         assert!(has_agreed);
     }
 
-    alice.shutdown(Duration::from_secs(5)).await;
-    bob.shutdown(Duration::from_secs(5)).await;
+    alice.shutdown_gracefully(Duration::from_secs(5)).await?;
+    bob.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }
 
