@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 329
+EXPECTED = 332
 
 COMMENT_OR_LITERAL = re.compile(
     r"""

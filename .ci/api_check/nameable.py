@@ -1,4 +1,4 @@
-"""Finds the types that the crate `septa` uses in its functions and does not export."""
+"""Finds the types and traits that the crate `septa` uses in its functions and does not export."""
 
 import json
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ from .rust_types import Crate, Json, is_hidden, tagged
 
 
 def missing_types(files: dict[str, Path], root: str) -> list[str]:
-    """Describe each type of the workspace that a visible function takes or returns, and that has no path in `root`."""
+    """Describe each type or trait of the workspace that a visible function uses, and that has no path in `root`."""
     crates = [Crate(json.loads(file.read_bytes())) for file in files.values()]
     definitions = {key: (crate, item) for crate in crates for key, item in crate.definitions()}
     exported, _ = name_items([root], definitions, set())
@@ -41,10 +41,12 @@ def _functions(crate: Crate, item: Json) -> list[Json]:
 
 
 def _types(value: Json) -> Iterator[int]:
-    """Yield the id of each named type in a signature."""
+    """Yield the id of each named type in a signature, and of each trait after `dyn`."""
     if isinstance(value, dict):
         if "resolved_path" in value:
             yield value["resolved_path"]["id"]
+        if "dyn_trait" in value:
+            yield from (each["trait"]["id"] for each in value["dyn_trait"]["traits"])
         value = list(value.values())
     if isinstance(value, list):
         for part in value:

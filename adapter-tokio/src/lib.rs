@@ -6,12 +6,14 @@
 //! creates an [`Endpoint`], the layer below, which makes connections but does not redial, store or ban peers.
 #![forbid(unsafe_code)]
 
+mod pipe;
 mod runtime;
 #[cfg(feature = "s3")]
 mod s3;
 mod stream;
 mod udp;
 
+pub use pipe::pipe;
 pub use runtime::TokioRuntime;
 #[cfg(feature = "s3")]
 pub use s3::SnapshotBucket;

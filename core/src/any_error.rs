@@ -11,6 +11,9 @@ pub struct AnyError(Box<dyn Error + Send + Sync>);
 
 impl AnyError {
     /// Returns the original error.
+    ///
+    /// In a function that returns this type, write `.map_err(septa::Error::into_inner)?`. Rust allows no conversion for
+    /// `?` in both directions.
     pub fn into_inner(self) -> Box<dyn Error + Send + Sync> {
         self.0
     }

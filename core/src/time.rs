@@ -1,6 +1,6 @@
 //! Time as an input: [`Instant`] and the fixed [`TimerTable`] of a state machine.
 
-use core::{fmt, num::NonZeroU64, time::Duration};
+use core::{fmt, num::NonZeroU64, ops, time::Duration};
 
 /// A point in time, in nanoseconds since an epoch that the driver chooses.
 ///
@@ -35,6 +35,30 @@ impl Instant {
     /// `self - earlier`, or zero if `earlier` is later.
     pub fn saturating_duration_since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.get().saturating_sub(earlier.0.get()))
+    }
+}
+
+/// The same as [`Instant::saturating_add`].
+impl ops::Add<Duration> for Instant {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        self.saturating_add(duration)
+    }
+}
+
+impl ops::AddAssign<Duration> for Instant {
+    fn add_assign(&mut self, duration: Duration) {
+        *self = self.saturating_add(duration);
+    }
+}
+
+/// The same as [`Instant::saturating_duration_since`].
+impl ops::Sub for Instant {
+    type Output = Duration;
+
+    fn sub(self, earlier: Self) -> Duration {
+        self.saturating_duration_since(earlier)
     }
 }
 

@@ -8,13 +8,17 @@ use septa_core::{
     node::{Component, Event},
 };
 
-use crate::runtime::Socket;
+use crate::runtime::SocketWriter;
 
 /// Sets the algorithm of a connected socket. Logs the first refusal, and returns its event. The socket stays usable.
 ///
 /// Before the socket has connected, Linux would replace the algorithm with that of the route.
-pub(crate) fn apply(congestion: Option<Congestion>, socket: &mut Socket, was_refused: &AtomicBool) -> Option<Event> {
-    let cause = socket.writer.set_congestion(congestion?).err()?;
+pub(crate) fn apply(
+    congestion: Option<Congestion>,
+    writer: &mut dyn SocketWriter,
+    was_refused: &AtomicBool,
+) -> Option<Event> {
+    let cause = writer.set_congestion(congestion?).err()?;
     if was_refused.swap(true, Ordering::Relaxed) {
         return None;
     }

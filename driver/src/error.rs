@@ -65,11 +65,17 @@ pub enum ConfigError {
         /// Its length in bytes.
         len: usize,
     },
+    /// A setting would send packets around the closure of [`dial_with`](crate::NodeBuilder::dial_with).
+    #[error("{name} would go around the closure of dial_with; {}", self.advice())]
+    BypassesDialer {
+        /// The name of the setting.
+        name: &'static str,
+    },
 }
 
 septa_core::error_hints!(ConfigError {
     Self::Relays(error) => error.hint()?,
-    Self::TlsIsOff => "remove one of the two",
+    Self::TlsIsOff | Self::BypassesDialer { .. } => "remove one of the two",
 });
 
 /// Completes the advice for an address that is not supported.
@@ -77,7 +83,7 @@ pub(crate) fn transport_advice(addr: &Multiaddr) -> &'static str {
     match (addr.location().map(|at| at.transport), cfg!(feature = "quic")) {
         (Some(Transport::Quic), false) => "; QUIC needs the feature `quic`",
         (Some(Transport::Quic), true) if addr.socket().is_some() => {
-            "; QUIC is off with `quic(false)`, `tls(false)`, a swarm key, another name for Noise or a key log"
+            "; QUIC is off with `quic(false)`, `tls(false)`, `dial_with`, a swarm key, another name for Noise or a key log"
         }
         (Some(Transport::SecureWebSocket), _) if !cfg!(feature = "wss") => "; /tls/ws needs the feature `wss`",
         (_, true) => ", also with /ws after it, or with /udp/<port>/quic-v1",

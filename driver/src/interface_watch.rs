@@ -19,6 +19,11 @@ impl InterfaceWatch {
         Self::Listing(runtime.interfaces())
     }
 
+    /// Whether it wakes its task regularly.
+    pub(crate) fn is_running(&self) -> bool {
+        !matches!(self, Self::Unsupported)
+    }
+
     /// Returns the next list. Call it until it is pending.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, runtime: &dyn Runtime) -> Poll<Vec<IpAddr>> {
         loop {

@@ -77,6 +77,7 @@ pub mod node;
 #[cfg(all(feature = "content", feature = "discovery"))]
 pub mod offer;
 mod open;
+mod pipe;
 pub mod prelude;
 #[cfg(feature = "packages")]
 pub mod registry;
@@ -84,6 +85,7 @@ pub mod requests;
 pub mod runtime;
 mod services;
 mod simulated;
+mod sleep_watch;
 pub mod storage;
 mod system_error;
 mod tasks;
@@ -104,6 +106,7 @@ pub use error::{
 pub use event_loop::EventLoop;
 pub use files::Disk;
 pub use node::{Node, NodeBuilder};
+pub use pipe::Pipe;
 pub use requests::Requests;
 pub use runtime::Runtime;
 pub use septa_core::connection::{CloseReason, Priority, ReadError, RefuseReason, StreamId, WriteError};

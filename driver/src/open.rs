@@ -23,7 +23,11 @@ impl Node {
     /// Opens a stream for `protocol` to the peer at `address`, and dials it first if it is not connected.
     ///
     /// The address ends in the peer's ID, like the one that [`bind`](Self::bind) returns. For a peer that is connected
-    /// or in the address book, its [`PeerId`] is enough.
+    /// or in the address book, its [`PeerId`] is enough. So it is for a peer at one of the node's
+    /// [relays](crate::NodeBuilder::relays), or in a DHT that the node has joined.
+    ///
+    /// A stream stays on its path. So if the peer is relayed, the call waits 2 to 5 s for a hole punch, unless the last
+    /// one has failed.
     ///
     /// Returns once the peer has accepted the protocol. [`open_stream`](Self::open_stream) saves that round trip, but
     /// reports a refusal only to a later read.
@@ -70,8 +74,9 @@ impl Node {
         let peer = match parsed.peer_id() {
             Some(peer) if parsed.protocols().count() == 1 => peer,
             _ => {
-                let (_, address) = address.to_peer().map_err(OpenError::InvalidAddress)?;
-                self.remember(&address).map_err(unreachable)?
+                let (peer, address) = self.peer_at(&address).map_err(OpenError::InvalidAddress)?;
+                self.remember(peer, &address).map_err(unreachable)?;
+                peer
             }
         };
 

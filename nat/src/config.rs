@@ -3,10 +3,15 @@
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
-use septa_core::{Multiaddr, PeerId, node::CircuitLimit};
+use septa_core::{
+    Multiaddr, PeerId,
+    node::{CircuitLimit, Node},
+};
 
 /// Maximum number of addresses in [`Config::relays`].
 pub const MAX_RELAYS: usize = 32;
+/// The circuits of a relay for one's own peers: as many as a node has connections by default.
+const OWN_CIRCUITS: usize = 1024;
 
 /// The settings of a [`Nat`](crate::Nat).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,7 +53,8 @@ pub struct RelayConfig {
     ///
     /// Each holds at most 1.125 MiB plus its share of `window_loans`. Default: 128.
     pub max_circuits: usize,
-    /// Maximum number of circuits from or to one peer. Stops one peer from taking all. Default: 16.
+    /// Maximum number of circuits from or to one peer. Stops one peer from taking all. A peer that is missing from
+    /// `allow` can open at most 16 in any case. Default: 16.
     pub max_circuits_per_peer: usize,
     /// How long a circuit lasts; `None` is unlimited. Stops strangers from keeping their places. Default: 2 min.
     pub circuit_duration: Option<Duration>,
@@ -74,9 +80,21 @@ impl Default for RelayConfig {
 
 impl RelayConfig {
     /// Returns the settings of a relay for one's own peers: only they get a reservation, and circuits have no limit.
+    ///
+    /// It carries 1,024 circuits, and all can lead to one of these peers. Their data is bounded by the `hard_cap` of the
+    /// node's memory pool.
     pub fn allowing(peers: impl IntoIterator<Item = PeerId>) -> Self {
-        let allow = Some(peers.into_iter().collect());
-        Self { allow, circuit_duration: None, circuit_bytes: None, ..Self::default() }
+        let allowed: BTreeSet<PeerId> = peers.into_iter().collect();
+        let defaults = Self::default();
+        Self {
+            max_reservations: defaults.max_reservations.max(allowed.len()),
+            allow: Some(allowed),
+            max_circuits: OWN_CIRCUITS,
+            max_circuits_per_peer: OWN_CIRCUITS,
+            circuit_duration: None,
+            circuit_bytes: None,
+            ..defaults
+        }
     }
 
     pub(crate) fn limit(&self) -> Option<CircuitLimit> {
@@ -112,6 +130,18 @@ impl Config {
             Some(addr) => Err(InvalidRelay::Addr(addr.clone())),
             None if relays.len() > MAX_RELAYS => Err(InvalidRelay::TooMany),
             None => Ok(()),
+        }
+    }
+
+    /// Tells a node its relays, and the peers that it relays for. Only a scheduler of your own needs to call this.
+    pub fn introduce_to(&self, node: &mut Node) {
+        if let Some(relays) = &self.relays {
+            node.set_relays(relays);
+        }
+        if let Some(relay) = &self.serve_relay {
+            for member in relay.allow.iter().flatten() {
+                node.allow_circuits(*member, relay.max_circuits_per_peer.min(relay.max_circuits));
+            }
         }
     }
 }

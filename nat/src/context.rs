@@ -86,6 +86,8 @@ pub(crate) struct Claims {
     pub(crate) is_observation_stale: bool,
     /// Some of its public addresses, if it is relayed.
     pub(crate) public: Vec<Socket>,
+    /// Whether it announces any public address.
+    pub(crate) is_public: bool,
     pub(crate) is_relay: bool,
     pub(crate) is_autonat_server: bool,
     pub(crate) punches: bool,
@@ -126,6 +128,7 @@ impl PeerLink {
         self.claims = Some(Claims {
             observed: info.observed_addr.as_ref().and_then(Socket::of_end).filter(|_| is_direct),
             is_observation_stale: remote.is_observation_stale(),
+            is_public: addrs.iter().any(|addr| allows(Scope::Global, addr.addr)),
             // Half of the addresses that a peer can name are left for the punch.
             public: addrs
                 .into_iter()
@@ -146,6 +149,11 @@ impl PeerLink {
     /// The remote end, with the transport that a dial of it needs.
     pub(crate) fn dialable_remote(&self) -> Option<Socket> {
         Some(Socket { transport: self.transport?, addr: self.remote?.addr })
+    }
+
+    /// Whether the peer is in a private network with this node, and seems to be in no other.
+    pub(crate) fn is_private(&self) -> bool {
+        self.scope == Scope::Network && self.claims.as_ref().is_some_and(|claims| !claims.is_public)
     }
 
     pub(crate) fn observed(&self) -> Option<Socket> {

@@ -339,6 +339,13 @@ impl Host {
         })
     }
 
+    /// Report that the machine has slept: `time.time()` has gained more than 10 seconds on the host's clock.
+    ///
+    /// Backoffs end, and dead connections are replaced before they take a request.
+    fn wake(&self) -> PyResult<()> {
+        self.timed(|host, now| host.wake(now))
+    }
+
     /// Set the interfaces for mDNS, each as IP%INDEX/PREFIX, such as "192.0.2.1%2/24". `Multicast` events follow.
     fn mdns(&self, interfaces: Vec<String>) -> PyResult<()> {
         self.with(|host, _| host.mdns(interfaces))
@@ -512,6 +519,12 @@ impl Host {
     fn subscribers(&self, topic: u64, at_least: usize) -> PyResult<Option<Vec<String>>> {
         let peers = self.with(|host, _| unless_blocked(host.subscribers(topic, at_least)))?;
         Ok(peers.map(|peers| peers.iter().map(ToString::to_string).collect()))
+    }
+
+    /// Return the next peer that has joined or left a topic and whether it has joined, or None: `Sendable` follows.
+    fn next_peer_change(&self, topic: u64) -> PyResult<Option<(String, bool)>> {
+        let change = self.with(|host, _| unless_blocked(host.next_peer_change(topic)))?;
+        Ok(change.map(|(peer, has_joined)| (peer.to_string(), has_joined)))
     }
 
     /// Return the number for sending and receiving the requests called `name`.

@@ -416,3 +416,13 @@ async def test_no_handler_begins_after_its_peer_is_banned() -> None:
         server.requests("work").serve(ban)
         assert b"banned" in await outcomes
     assert senders == [client.peer_id]
+
+
+async def test_a_topic_reports_the_peers_that_join_and_leave() -> None:
+    async with septa.Node() as host, septa.Node(listen=None) as guest:
+        room = host.subscribe("room")
+        await guest.connect(host.addresses[0])
+        visit = guest.subscribe("room")
+        assert await room.next_peer_change() == (guest.peer_id, True)
+        visit.close()
+        assert await room.next_peer_change() == (guest.peer_id, False)

@@ -58,6 +58,21 @@ async def test_topics_channels_and_requests_reach_a_peer_behind_a_relay() -> Non
         assert (await channel.recv()).data == b"hi"
 
 
+async def test_nodes_that_name_one_relay_call_each_other_by_id() -> None:
+    async with (
+        septa.Node(serve_relay=True) as relay,
+        septa.Node(relays=relay.addresses, serve={PROTOCOL: echo}) as far,
+        septa.Node(relays=relay.addresses) as caller,
+        septa.Node(relays=relay.addresses) as opener,
+    ):
+        far.requests("length").serve(length)
+        await far.relay_addresses()
+        assert await caller.requests("length").request(far.peer_id, b"septum") == b"6"
+        async with await opener.open(far.peer_id, PROTOCOL) as stream:
+            await stream.write(b"by ID")
+            assert await stream.read() == b"by ID"
+
+
 async def test_a_hole_is_punched_from_the_port_of_the_listener() -> None:
     seen: list[events.PeerEvent] = []
     async with (

@@ -39,7 +39,7 @@
 //! | streams of bytes | [`Node::serve`] and [`Node::open`] |
 //! | a state machine of your own | [`protocol`] |
 //!
-//! [`Node::keep`] stays connected to a peer, and [`Node::events`] reports connections and failures. Call [`Node::shutdown`]
+//! [`Node::keep`] stays connected to a peer, and [`Node::events`] reports connections and failures. Call [`Node::shutdown_gracefully`]
 //! before `main` returns, so that queued data is delivered. [`start`] creates a new peer ID in each run; for a server
 //! whose address must last, pass [`load_or_create_identity`]'s key to [`Node::builder`] and that to [`start_node`].
 //!
@@ -110,15 +110,17 @@ pub use septa_core::{
         CloseReason, Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake, ReadError, WriteError,
     },
     machine::InboundLimits,
-    node::{Config as NodeConfig, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered, UndeliveredCause},
+    node::{
+        Config as NodeConfig, Endpoints, Event, Intent, Misbehaviour, PeerState, Rate, Undelivered, UndeliveredCause,
+    },
     requests::{CircuitBreaker, RequestOptions},
     trace::Propagator,
     websocket::Config as WebSocketConfig,
 };
 #[cfg(feature = "async")]
 pub use septa_driver::{
-    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Requests, Runtime, Stream, TypedReceiver,
-    TypedSender, TypedStream, TypedStreamError,
+    Channel, Connection, Disk, FileStorage, ListenError, Node, NodeBuilder, Pipe, Requests, Runtime, Storage, Stream,
+    TypedReceiver, TypedSender, TypedStream, TypedStreamError,
     adapter::{load_or_create_identity, new_identity},
     channel::{SendError, TypedChannel},
     fs,
@@ -126,7 +128,7 @@ pub use septa_driver::{
     requests::{Request, RequestError, Responder, TypedRequests},
 };
 #[cfg(feature = "tokio")]
-pub use septa_tokio::{TokioStream, build_node, start, start_node};
+pub use septa_tokio::{TokioRuntime, TokioStream, build_node, pipe, start, start_node};
 
 /// The result of a `main`, a handler or a simulated host.
 pub type Result<T, E = Error> = core::result::Result<T, E>;

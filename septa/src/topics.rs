@@ -8,7 +8,7 @@ pub use septa_core::group::{Group, Key};
 pub use septa_driver::mesh::{Mesh, MeshBuilder, Topic, TopicOptions, TypedTopic};
 pub use septa_mesh::{
     gossip::{Config, FLOODSUB, IdFunction, PublishError as Refusal, Scoring, Signing, TopicScoring, Verdict},
-    topics::{Event as HostEvent, Mesh as HostMesh, Message, PublishError, RecvError},
+    topics::{Event as HostEvent, Mesh as HostMesh, Message, PeerChange, PublishError, RecvError},
 };
 
 /// Further types that the methods of this module take or return.

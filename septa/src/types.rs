@@ -26,5 +26,9 @@ pub use septa_driver::inspect::InspectionSocket;
 #[cfg(feature = "async")]
 pub use septa_driver::{
     node::{EventFilter, Health, InboundStream, IncomingStreams, NodeGuard, NodeLimits, Recollection},
-    runtime::{BoxFuture, InterfaceAddr, Socket, UdpBind},
+    runtime::{
+        Acceptor, BoxFuture, DefaultRoute, FileHandle, FileStat, FileSystem, FileWrite, InterfaceAddr, RecvMeta,
+        Socket, SocketReader, SocketWriter, Timer, Transmit, UdpBind, UdpSocket,
+    },
+    storage::{Damage, Loaded, Recovered, UnreadLines, Update},
 };

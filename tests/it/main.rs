@@ -2,6 +2,7 @@
 //!
 //! `cargo quick` runs these. Tests of the protocols on top belong to their own crates.
 
+mod carriers;
 mod draining;
 mod duplicates;
 mod frequent_calls;
@@ -11,6 +12,7 @@ mod graceful;
 mod losses;
 mod readme;
 mod sessions;
+mod sleep;
 mod sockets;
 mod stalls;
 mod typed;

@@ -113,6 +113,13 @@ pub unsafe extern "C" fn septa_interfaces(host: *mut septa_host, now: u64, ips: 
     })
 }
 
+/// See [`Host::wake`](crate::Host::wake).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_wake(host: *mut septa_host, now: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.wake(now)) })
+}
+
 /// See [`Host::resolved`](crate::Host::resolved).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_resolved(host: *mut septa_host, now: u64, lookup: u64, ips: *const c_char) -> c_int {

@@ -119,7 +119,8 @@ impl Running {
             self.start_nat()?;
         }
         let node = self.core.node_mut();
-        if address.is_none() && node.connection_to(&peer).is_none() && node.book().dial_addrs(&peer).next().is_none() {
+        let is_known = node.connection_to(&peer).is_some() || node.book().dial_addrs(&peer).next().is_some();
+        if address.is_none() && !is_known && !node.can_search(&peer) {
             return Err(DialError::NoAddresses.into());
         }
         let intent = node.book().intent(&peer).filter(|old| *old == Intent::Persistent).unwrap_or(intent);

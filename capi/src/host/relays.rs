@@ -64,10 +64,11 @@ impl Running {
         let (local, seed) = (self.identity.peer_id(), self.seed.child("nat"));
         let nat = Nat::new(self.nat.clone(), local, seed, self.now, self.unix_time())
             .map_err(|error| ErrorKind::Invalid.because(error))?;
+        // The node keeps only those relays through which it can dial.
+        self.core.node_mut().set_dialable(is_reachable);
         let nat = nat.run_on(&mut self.core, self.now)?;
         // A loop that does not ask for the ports dials as if they were not shared.
         self.core.share_ports();
-        self.core.node_mut().set_dialable(is_reachable);
         let reported = self.nat.relays.is_none().then(Vec::new);
         let (restricted, punching, dialing) = Default::default();
         self.relays = Some(Relays { nat, reported, restricted, punching, dialing });

@@ -133,6 +133,13 @@ impl Host {
         Ok(())
     }
 
+    /// Reports that the machine has slept; see [`septa_core::Host::handle_wake`].
+    pub fn wake(&mut self, now: u64) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        running.core.handle_wake(now);
+        Ok(())
+    }
+
     /// Answers [`Event::Resolve`]. Without addresses, the lookup has failed.
     pub fn resolved(&mut self, now: u64, lookup: u64, ips: &[IpAddr]) -> Result<()> {
         let (running, now) = self.at(now)?;

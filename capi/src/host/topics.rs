@@ -7,7 +7,7 @@ use septa_core::{Multiaddr, PeerId, host};
 use septa_mesh::{
     gossip::Loss,
     mdns::Interface,
-    topics::{Event, Mesh, Notice, RecvError},
+    topics::{Event, Mesh, Notice, PeerChange, RecvError},
 };
 
 use super::{
@@ -85,6 +85,17 @@ impl Host {
         let (mesh, name) = self.running()?.topic(topic)?;
         let has_enough = mesh.wait_for_peers(&name, at_least).map_err(|error| ErrorKind::Ended.because(error))?;
         if has_enough { Ok(mesh.peers(&name)) } else { Err(ErrorKind::Blocked.into()) }
+    }
+
+    /// Returns the next peer that has joined or left a topic, and whether it has joined. It is blocked while there is
+    /// none, and [`Output::Sendable`] follows.
+    pub fn next_peer_change(&mut self, topic: u64) -> Result<(PeerId, bool)> {
+        let (mesh, name) = self.running()?.topic(topic)?;
+        match mesh.next_peer_change(&name).map_err(|error| ErrorKind::Ended.because(error))? {
+            Some(PeerChange::Joined(peer)) => Ok((peer, true)),
+            Some(PeerChange::Left(peer)) => Ok((peer, false)),
+            None => Err(ErrorKind::Blocked.into()),
+        }
     }
 }
 

@@ -74,6 +74,7 @@ enum function {
     TAKE_RETURNED,
     SET_AT_LEAST_ONCE,
     INTERFACES,
+    WAKE,
     CONNECT_AND_OPEN,
     SET_WAIT_FOR_READY,
     SET_MAX_HANDLERS,
@@ -98,6 +99,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [FAILED] = {.name = "septa_failed", .handle = SOCKET},
     [RESOLVED] = {.name = "septa_resolved", .handle = LOOKUP, .texts = {IPS}},
     [INTERFACES] = {.name = "septa_interfaces", .texts = {IPS}},
+    [WAKE] = {.name = "septa_wake"},
     [RECV] = {.name = "septa_recv", .handle = SOCKET, .buffer = BYTES_IN},
     [SENT] = {.name = "septa_sent", .handle = SOCKET, .buffer = BYTES_IN},
     [UNSENT_LIMIT] = {.name = "septa_unsent_limit", .handle = SOCKET},
@@ -181,6 +183,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case FAILED: return septa_failed(a->host, a->now, a->number, (int)a->value);
     case RESOLVED: return septa_resolved(a->host, a->now, a->number, a->texts[0]);
     case INTERFACES: return septa_interfaces(a->host, a->now, a->texts[0]);
+    case WAKE: return septa_wake(a->host, a->now);
     case RECV: return septa_recv(a->host, a->now, a->number, a->buffer, a->len);
     case SENT: return septa_sent(a->host, a->now, a->number, a->buffer, a->len);
     case WRITABLE: return septa_writable(a->host, a->now, a->number);
@@ -483,6 +486,7 @@ static void step(struct world *world) {
         if (function == OPEN) call_in_passing(world, side, CONNECT_AND_OPEN);
         if (function == SET_USER) call_in_passing(world, side, SET_WAIT_FOR_READY);
         if (function == MDNS) call_in_passing(world, side, INTERFACES);
+        if (function == RESOLVED) call_in_passing(world, side, WAKE);
         if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
     } else if (action < 106) {
         poll_and_answer(world, side);

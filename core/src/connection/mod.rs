@@ -38,6 +38,8 @@ mod transmit;
 mod watchdog;
 mod websocket;
 
+pub(crate) use stall::SLEEP;
+
 use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, time::Duration};
 

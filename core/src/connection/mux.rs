@@ -89,6 +89,7 @@ impl Mux {
         rtt(self: &Self) -> Option<Duration>;
         last_pong(self: &Self) -> u32;
         memory_used(self: &Self) -> usize;
+        widen(self: &mut Self, config: yamux::Config);
         end(self: &mut Self);
     }
 

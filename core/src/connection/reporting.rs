@@ -45,8 +45,6 @@ pub(super) struct Reporting {
     closes_when_secured: Option<u16>,
     /// Extends the wait for the end of such a handshake.
     pub(super) closing_grace: Grace,
-    /// See [`Connection::stale_until`].
-    pub(super) stale_until: Option<Instant>,
     pub(super) watchdog: Watchdog,
     last_use: LastUse,
 }
@@ -79,7 +77,12 @@ impl Connection {
             ConnectionMessage::Admission(Err(reason)) => self.deny(now, reason),
             ConnectionMessage::Held => self.note_hold(),
             ConnectionMessage::IpAdmission { ip, is_admitted } => self.admit_ip(ip, is_admitted),
-            ConnectionMessage::Policy(protocols) => self.serve(protocols),
+            ConnectionMessage::Policy { served, circuits } => {
+                if let Some(protocols) = served {
+                    self.serve(protocols);
+                }
+                self.make_room_for_circuits(circuits);
+            }
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Confirm => self.confirm_now(),
             ConnectionMessage::Retire { code } => self.retire(now, code),
@@ -91,6 +94,15 @@ impl Connection {
             ConnectionMessage::CloseBy { deadline } => self.close_by(now, deadline),
             ConnectionMessage::Abandon => self.handle_failure(now, ABANDONED),
             ConnectionMessage::Retired => {}
+        }
+    }
+
+    /// Allows this many streams in addition to `max_streams`, on an open connection to or from a trusted relay.
+    fn make_room_for_circuits(&mut self, circuits: u16) {
+        if let Phase::Open(streams) = &mut self.phase
+            && circuits > 0
+        {
+            streams.session.widen(self.config.yamux.with_more_streams(circuits.into()));
         }
     }
 
@@ -234,8 +246,10 @@ impl Connection {
             Phase::Open(streams) => streams.session.probe(),
             _ => false,
         };
-        if can_probe && matches!(query, Query::UrgentProbe(_)) {
-            self.watch_probe();
+        match query {
+            Query::UrgentProbe(_) if can_probe => self.watch_probe(),
+            Query::Wake(_) => self.begin_doubt(self.now, true),
+            Query::Probe(_) | Query::UrgentProbe(_) | Query::Census(_) => {}
         }
 
         let Some(reporting) = &mut self.reporting else { return };
@@ -251,7 +265,8 @@ impl Connection {
             return None;
         }
         let reporting = self.reporting.as_mut()?;
-        let (Query::Probe(probe) | Query::UrgentProbe(probe) | Query::Census(probe)) = reporting.query.take()?;
+        let (Query::Probe(probe) | Query::UrgentProbe(probe) | Query::Census(probe) | Query::Wake(probe)) =
+            reporting.query.take()?;
         reporting.probe = probe;
         Some(())
     }

@@ -7,8 +7,14 @@
 
 use core::{mem, time::Duration};
 
-use super::{Connection, Timer, mux::Mux, phase::Phase};
+use super::{
+    Connection, Timer,
+    mux::Mux,
+    phase::Phase,
+    stall::{Doubt, READ_TIME},
+};
 use crate::{
+    Instant,
     link::Silence,
     yamux::{BACKLOG, Outstanding},
 };
@@ -46,6 +52,9 @@ pub(super) struct Watchdog {
     may_be_one_way: bool,
     /// Whether the last sign of life has left output of the application unconfirmed, without a ping.
     has_unconfirmed: bool,
+    pub(super) doubt: Doubt,
+    /// Whether the machine has slept before the last doubt.
+    has_slept: bool,
     quiet_ticks: u8,
     checked: Counts,
     /// Bytes that had been sent when it was last idle.
@@ -105,8 +114,41 @@ impl Connection {
 
     /// Makes an idle connection silent unless its probe is answered by the next check.
     pub(super) fn watch_probe(&mut self) {
+        if self.reporting.as_ref().is_some_and(|it| it.watchdog.state == State::Idle) {
+            self.await_answer();
+        }
+    }
+
+    /// Begins a [doubt](super::stall) at `now`.
+    #[cold]
+    pub(super) fn begin_doubt(&mut self, now: Instant, has_slept: bool) {
+        let was_in_doubt = self.is_in_doubt();
+        let (Phase::Open(_), Some(reporting)) = (&self.phase, &mut self.reporting) else { return };
+        let watchdog = &mut reporting.watchdog;
+        if watchdog.state != State::Off {
+            watchdog.activate();
+            watchdog.doubt = Doubt::Reading;
+            watchdog.has_slept = has_slept || (watchdog.has_slept && was_in_doubt);
+            self.timers.set(Timer::Watchdog, now.saturating_add(READ_TIME));
+        }
+    }
+
+    /// Pings if a doubt has had its time for reading. False otherwise.
+    fn probe_doubt(&mut self) -> bool {
+        let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return false };
+        if reporting.watchdog.doubt != Doubt::Reading {
+            return false;
+        }
+        reporting.watchdog.doubt = Doubt::Probing(streams.session.last_pong());
+        streams.session.probe();
+        self.await_answer();
+        true
+    }
+
+    /// Makes the connection silent unless the peer is heard by the next check.
+    fn await_answer(&mut self) {
         let counts = self.counts();
-        let Some(reporting) = self.reporting.as_mut().filter(|it| it.watchdog.state == State::Idle) else { return };
+        let Some(reporting) = &mut self.reporting else { return };
         let watchdog = &mut reporting.watchdog;
         watchdog.state = State::Active;
         watchdog.checked = counts;
@@ -173,6 +215,11 @@ impl Connection {
     }
 
     pub(super) fn watchdog_timed_out(&mut self) {
+        if self.probe_doubt() {
+            return;
+        }
+
+        let is_in_doubt = self.is_in_doubt();
         let counts = self.counts();
         let is_alive = self.has_sign_of_life(counts);
         if is_alive {
@@ -199,6 +246,8 @@ impl Connection {
 
         if is_alive {
             watchdog.quiet_ticks = 0;
+            // The pong can wait behind the data that shows the peer to be alive.
+            watchdog.doubt = Doubt::None;
             let is_inside_record = self.records.is_inside_record();
             let is_confirmed = watchdog.has_pinged && !session.awaits_response(self.role);
             if !is_inside_record && (is_confirmed || session.stream_count() == 0) {
@@ -224,6 +273,7 @@ impl Connection {
             let is_receiving =
                 counts.traffic != before.traffic && counts.received.wrapping_sub(before.received) >= BUSY_LEN;
             watchdog.state = State::Silent(match () {
+                () if is_in_doubt && watchdog.has_slept => Silence::AfterSleep,
                 () if has_backlog => Silence::Backlogged,
                 () if is_receiving => Silence::Unacknowledged,
                 () => Silence::Unexplained,

@@ -9,7 +9,7 @@ use crate::crypto::{AwsLc as DefaultForNoise, AwsLc as DefaultForTls};
 #[cfg(not(feature = "aws-lc-rs"))]
 use crate::crypto::{NoiseOnly as DefaultForNoise, RustCrypto as DefaultForTls};
 use crate::{
-    Identity, Instant, ProtocolId, Seed, SwarmKey,
+    Identity, Instant, Multiaddr, ProtocolId, Seed, SwarmKey,
     connection::{self, ConfigErrors, Congestion},
     crypto::Provider,
     node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
@@ -33,6 +33,7 @@ pub struct HostBuilder {
     protocol_version: Option<String>,
     noise_protocol: ProtocolId,
     swarm_key: Option<SwarmKey>,
+    dialable: Option<fn(&Multiaddr) -> bool>,
     /// The error is the heap that would do.
     heap: Option<Result<Heap, usize>>,
 }
@@ -84,6 +85,7 @@ impl Host {
             protocol_version: None,
             noise_protocol: connection::NOISE,
             swarm_key: None,
+            dialable: None,
             heap: None,
         }
     }
@@ -107,6 +109,12 @@ impl HostBuilder {
     /// Replaces the settings of every connection. Default: [`connection::Config::default`].
     pub fn connection_config(mut self, config: connection::Config) -> Self {
         self.connection_config = config;
+        self
+    }
+
+    /// Sets the [filter](Node::set_dialable) for the addresses that the event loop can dial. Default: none.
+    pub fn dialable(mut self, is_dialable: fn(&Multiaddr) -> bool) -> Self {
+        self.dialable = Some(is_dialable);
         self
     }
 
@@ -236,7 +244,7 @@ impl HostBuilder {
         config
     }
 
-    fn assemble(mut self, now: Instant, node: Node) -> Result<Host, BuildError> {
+    fn assemble(mut self, now: Instant, mut node: Node) -> Result<Host, BuildError> {
         let heap = self.heap.transpose().map_err(|needed| BuildError::HeapTooSmall { needed })?;
         if heap.is_some() && self.tls.is_some() {
             return Err(BuildError::UnboundedSetting { setting: "tls" });
@@ -259,6 +267,10 @@ impl HostBuilder {
         }
         if let Some(tls) = self.tls {
             credentials = credentials.with_tls(tls);
+        }
+
+        if let Some(is_dialable) = self.dialable {
+            node.set_dialable(is_dialable);
         }
 
         let mut config = self.connection_config;
@@ -293,6 +305,7 @@ impl fmt::Debug for HostBuilder {
             .field("protocol_version", &self.protocol_version)
             .field("noise_protocol", &self.noise_protocol)
             .field("swarm_key", &self.swarm_key)
+            .field("dialable", &self.dialable)
             .finish_non_exhaustive()
     }
 }

@@ -146,6 +146,16 @@ impl Host {
         }
     }
 
+    /// Handles the end of a sleep in which the clock of `now` has stood still, as the monotonic one usually does.
+    ///
+    /// Compare the clock with the calendar once a second and before each round of calls. Call this if the calendar has
+    /// gained more than 10 s. See [`Node::handle_wake`](crate::node::Node::handle_wake).
+    #[doc(alias("suspend", "resume", "sleep"))]
+    pub fn handle_wake(&mut self, now: Instant) {
+        self.advance(now);
+        self.node_mut().handle_wake(now);
+    }
+
     /// Returns the identify information of a connection's peer, or `None` if it has sent none yet.
     #[doc(alias = "identify")]
     pub fn remote_info(&self, id: ConnectionId) -> Option<&RemoteInfo> {

@@ -47,6 +47,8 @@ struct Slot {
     carrier: Box<dyn AnyCarried>,
     /// Whether it needs a round before its deadline.
     is_due: bool,
+    /// Whether the application may only have read it. The next poll gives it a round, but the loop need not wake for that.
+    is_borrowed: bool,
     /// Whether the application has been told of events and of streams, and has not taken them all since.
     is_reported: [bool; 2],
     /// Its part of a bounded heap, in bytes.
@@ -72,6 +74,7 @@ trait AnyCarried: Any + Send + Sync {
     fn has_undelivered(&self) -> bool;
     fn stop(&mut self, now: Instant, host: &mut Host);
     fn has_output(&self) -> [bool; 2];
+    fn has_new_event(&self) -> Option<bool>;
     fn poll_timeout(&self) -> Option<Instant>;
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics);
 }
@@ -128,6 +131,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         self.carrier.has_output()
     }
 
+    fn has_new_event(&self) -> Option<bool> {
+        self.carrier.has_new_event()
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.carrier.poll_timeout(), self.companion.as_ref().and_then(|companion| companion.poll_timeout()))
     }
@@ -182,7 +189,7 @@ impl Host {
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
         let carrier = Box::new(Carried { carrier, companion });
-        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: [false; 2], reserved });
+        machines.slots.push(Slot { id, carrier, is_due: true, is_borrowed: false, is_reported: [false; 2], reserved });
 
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
@@ -193,6 +200,21 @@ impl Host {
     /// While [`max_events`](crate::machine::Limits::max_events) wait, the machine receives no messages.
     pub fn next_event<M: Protocol + 'static>(&mut self, running: Running<M>) -> Option<M::Event> {
         self.take_output(running, Carrier::poll_event)
+    }
+
+    /// Takes something from a machine, without asking for another [`poll`](Self::poll) if there is nothing.
+    ///
+    /// `host[running]` counts as a command, so a loop that reads in that way after its last poll never sleeps. Channels
+    /// and requests do not need this call, because they know whether they were changed.
+    pub fn take<M: Protocol + 'static, T>(
+        &mut self,
+        running: Running<M>,
+        take: impl FnOnce(&mut M) -> Option<T>,
+    ) -> Option<T> {
+        let (is_due, carrier) = self.borrow(running);
+        let taken = take(carrier.machine_mut());
+        *is_due |= taken.is_some();
+        taken
     }
 
     /// Returns the next stream that a [`Dialogue`](crate::machine::Dialogue) has handed over. It is announced like an
@@ -243,7 +265,8 @@ impl Host {
     }
 
     pub(super) fn machines_deadline(&self) -> Option<Instant> {
-        let deadline = |slot: &Slot| if slot.is_due { Some(self.now) } else { slot.carrier.poll_timeout() };
+        let is_due = |slot: &Slot| slot.is_due || (slot.is_borrowed && slot.carrier.has_new_event() == Some(true));
+        let deadline = |slot: &Slot| if is_due(slot) { Some(self.now) } else { slot.carrier.poll_timeout() };
         self.slots_of_machines().filter_map(deadline).min().filter(|_| self.stage() != Stage::Stopping)
     }
 
@@ -363,6 +386,7 @@ impl Host {
         let mut has_driven = false;
         for slot in &mut machines.slots {
             slot.carrier.drop_banned(&self.node);
+            slot.is_due |= mem::take(&mut slot.is_borrowed);
             if slot.is_due || slot.carrier.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 slot.is_due = slot.carrier.drive(now, self);
                 // A round that does nothing can still have touched a connection.
@@ -372,6 +396,16 @@ impl Host {
 
         self.machines = Some(machines);
         has_driven
+    }
+
+    /// Lends a machine to the application. Also returns its [`Slot::is_due`].
+    fn borrow<M: Protocol + 'static>(&mut self, running: Running<M>) -> (&mut bool, &mut Carrier<M>) {
+        let slot = known(self.machines.as_mut().and_then(|machines| machines.slot_mut(running.id)));
+        slot.is_borrowed = true;
+        let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
+        // A program that has just banned a sender reads on without a poll.
+        carrier.drop_banned(&self.node);
+        (&mut slot.is_due, carrier)
     }
 
     fn take_output<M: Protocol + 'static, T>(
@@ -443,11 +477,8 @@ impl<M: Protocol + 'static> Index<Running<M>> for Host {
 /// The next [`poll`](Host::poll) sends what has resulted.
 impl<M: Protocol + 'static> IndexMut<Running<M>> for Host {
     fn index_mut(&mut self, running: Running<M>) -> &mut M {
-        let slot = known(self.machines.as_mut().and_then(|machines| machines.slot_mut(running.id)));
-        slot.is_due = true;
-        let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
-        // A program that has just banned a sender reads on without a poll.
-        carrier.drop_banned(&self.node);
+        let (is_due, carrier) = self.borrow(running);
+        *is_due |= carrier.has_new_event().is_none();
         carrier.machine_mut()
     }
 }

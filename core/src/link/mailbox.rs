@@ -135,6 +135,8 @@ pub(crate) enum Silence {
     Backlogged,
     /// Data still arrives over QUIC. Either the peer hears nothing, or its acknowledgements wait behind that data.
     Unacknowledged,
+    /// This machine has slept, so the peer has probably given the connection up.
+    AfterSleep,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.
@@ -151,8 +153,12 @@ pub(crate) enum ConnectionMessage {
         ip: IpAddr,
         is_admitted: bool,
     },
-    /// Protocols that inbound streams can negotiate from now on.
-    Policy(ProtocolSet),
+    Policy {
+        /// Protocols that inbound streams can negotiate from now on.
+        served: Option<ProtocolSet>,
+        /// Number of circuits that it can carry beside its other streams.
+        circuits: u16,
+    },
     Query(Query),
     /// Have the peer confirm the application's data, as a close would.
     Confirm,
@@ -183,6 +189,8 @@ pub(crate) enum Query {
     UrgentProbe(u32),
     /// A probe with a further report at once, which tells whether the connection is in use.
     Census(u32),
+    /// An urgent probe after a sleep. Calls wait for its answer.
+    Wake(u32),
 }
 
 impl ToNode {
@@ -214,7 +222,7 @@ impl Slotted for ToConnection {
     fn slot(&self) -> usize {
         match self.0 {
             // Precedes admission, which at once answers the streams that the peer has already opened.
-            ConnectionMessage::Policy(_) => 0,
+            ConnectionMessage::Policy { .. } => 0,
             ConnectionMessage::Admission(_) | ConnectionMessage::Held | ConnectionMessage::IpAdmission { .. } => 1,
             ConnectionMessage::Query(_) => 2,
             ConnectionMessage::Confirm

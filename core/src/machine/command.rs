@@ -68,6 +68,8 @@ pub enum Wish {
     PunchQuic(Punch),
     /// Close the connections to the peer, unless the node or this machine keeps it, or another protocol has a stream.
     CloseIdle(PeerId),
+    /// Tell the node that this [finder](Node::add_finder) has passed on all addresses that it knows of the peer.
+    EndSearch(PeerId),
 }
 
 impl Wish {
@@ -92,6 +94,7 @@ impl Wish {
             Self::PunchQuic(punch) => node.punch_over(now, crate::multiaddr::Transport::Quic, punch),
             Self::StayRelayed(peer) => node.stay_relayed(now, *peer),
             Self::Withdraw(peer, addr) => node.withdraw_addr(now, peer, addr),
+            Self::EndSearch(peer) => node.end_lookup(now, *peer),
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

@@ -15,8 +15,8 @@ macro_rules! forward_protocol {
             handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
         }
 
-        fn note_failed_dial(&mut self, attempt: &$crate::node::FailedAttempt) {
-            self.$inner.note_failed_dial(attempt);
+        fn note_node_event(&mut self, event: &$crate::node::Event) {
+            self.$inner.note_node_event(event);
         }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);

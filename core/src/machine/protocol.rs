@@ -5,7 +5,7 @@ use crate::{
     Instant, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::{Priority, Tracking},
     metrics::Metrics,
-    node::{Dialed, FailedAttempt, Node, Path, Scope},
+    node::{Dialed, Event, FailedAttempt, Node, Path, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -58,9 +58,9 @@ pub trait Protocol {
     /// A dial can fail without any time passing, so wait before the next one.
     fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {}
 
-    /// Notes a failed dial of any part of the node, for diagnoses.
+    /// Notes an event of the node about a dial of any of its parts, a search or a sleep. Events can be lost.
     #[doc(hidden)]
-    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {}
+    fn note_node_event(&mut self, event: &Event) {}
 
     /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each change of bans.
     #[doc(hidden)]

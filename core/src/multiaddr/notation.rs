@@ -74,6 +74,25 @@ pub fn is_direct(address: &Multiaddr) -> bool {
     address.location().is_some()
 }
 
+/// Whether an address names a byte stream that Septa does not open itself, such as a Unix socket or an onion service.
+pub fn is_carrier(address: &Multiaddr) -> bool {
+    use Protocol::{Dccp, Garlic32, Garlic64, Http, Https, Memory, Onion, Onion3, Sctp, Tls, Udt, Unix, Utp};
+
+    let names_carrier = |protocol| match protocol {
+        Unix(path) => !path.contains("/p2p-circuit"),
+        Memory(_) | Onion(..) | Onion3(..) | Garlic32(_) | Garlic64(_) => true,
+        Sctp(_) | Dccp(_) | Utp | Udt | Http | Https | Tls => true,
+        _ => false,
+    };
+    !is_direct(address) && !address.is_circuit() && address.protocols().any(names_carrier)
+}
+
+/// Returns the error of a node that cannot dial the address of a [carrier](is_carrier).
+pub fn lacks_carrier(address: &Multiaddr) -> AddressError {
+    let advice = "write an address of TCP, QUIC or WebSocket, or in Rust open the stream yourself with `dial_with`";
+    AddressError::new(&address.to_string(), Some("it cannot be dialed"), advice.to_owned())
+}
+
 /// Returns the advice for an address that is not [direct](is_direct).
 pub fn for_transport(address: &Multiaddr) -> String {
     let text = address.to_string();
@@ -310,6 +329,9 @@ impl<'a> Remains<'a> {
     pub fn of(text: &'a str) -> Self {
         const PROTOCOLS: [&str; 10] = ["ip4", "ip6", "ipv4", "ipv6", "dns", "dns4", "dns6", "dnsaddr", "tcp", "udp"];
         let text = bare(text.split_once("://").map_or(text, |(_, rest)| rest));
+        // The components of a carrier are no hosts and no ports.
+        let is_carrier = ["/unix/", "/onion", "/garlic", "/memory/"].iter().any(|name| text.starts_with(name));
+        let text = if is_carrier { text.find("/p2p/").and_then(|at| text.get(at..)).unwrap_or_default() } else { text };
         let words = text.split(['/', ' ', ',', ';', '@', '[', ']']).filter(|word| !PROTOCOLS.contains(word));
         let words = words.flat_map(|word| word.split(move |c| c == ':' && ip(word).is_none()));
         let is_port = |word: &str| word.parse::<u16>().is_ok();

@@ -10,7 +10,7 @@ use core::{
 };
 
 use super::{
-    Multiaddr,
+    Multiaddr, Protocol,
     binding::Binding,
     notation::{self, Defaults},
 };
@@ -50,18 +50,25 @@ pub trait ToMultiaddr {
     }
 
     /// Converts the value to an address that can be dialed, and returns the peer ID in which that address ends.
+    ///
+    /// The address can be that of a [carrier](notation::is_carrier), which only some nodes dial.
     #[doc(hidden)]
     fn to_peer(&self) -> Result<(PeerId, Multiaddr), AddressError> {
         let address = self.to_multiaddr()?;
-        Ok((peer_to_dial(&address, &address)?, address))
+        peer_to_dial(&address, &address)
     }
 }
 
-/// Returns the peer of an address that can be dialed. An error names `typed`.
-fn peer_to_dial(address: &Multiaddr, typed: &dyn fmt::Display) -> Result<PeerId, AddressError> {
+/// Returns the peer of an address that can be dialed, and the address to dial. An error names `typed`.
+fn peer_to_dial(address: &Multiaddr, typed: &dyn fmt::Display) -> Result<(PeerId, Multiaddr), AddressError> {
     let error = |problem, advice| AddressError::new(&typed.to_string(), Some(problem), advice);
-    let first_hop = address.relay_addr().unwrap_or_else(|| address.clone());
+    let lacks_peer =
+        || error("the peer ID is missing", format!("add the `peer_id()` of the peer, as in {address}/p2p/PEER_ID"));
+    if notation::is_carrier(address) {
+        return split_carrier(address).ok_or_else(lacks_peer);
+    }
 
+    let first_hop = address.relay_addr().unwrap_or_else(|| address.clone());
     match (first_hop.location(), address.peer_id()) {
         (None, _) if address.is_circuit() => {
             Err(error("its relay cannot be dialed", "write HOST:PORT/p2p/RELAY_ID/p2p-circuit/p2p/PEER_ID".into()))
@@ -73,12 +80,20 @@ fn peer_to_dial(address: &Multiaddr, typed: &dyn fmt::Display) -> Result<PeerId,
         (Some(location), _) if location.port == 0 => {
             Err(error("port 0 cannot be dialed", "use the address that `bind` has returned to the peer".into()))
         }
-        (Some(_), None) => Err(error(
-            "the peer ID is missing",
-            format!("add the `peer_id()` of the peer, as in {address}/p2p/PEER_ID"),
-        )),
-        (Some(_), Some(peer)) => Ok(peer),
+        (Some(_), None) => Err(lacks_peer()),
+        (Some(_), Some(peer)) => Ok((peer, address.clone())),
     }
+}
+
+/// Returns the peer of a carrier's address. The path of a Unix socket takes up the rest of the text, so the ID is cut off.
+fn split_carrier(address: &Multiaddr) -> Option<(PeerId, Multiaddr)> {
+    if let Some(peer) = address.peer_id() {
+        return Some((peer, address.clone()));
+    }
+
+    let Some(Protocol::Unix(path)) = address.protocols().next() else { return None };
+    let (path, peer) = path.rsplit_once("/p2p/")?;
+    Some((peer.parse().ok()?, Multiaddr::from_protocols([Protocol::Unix(path)]).ok()?))
 }
 
 impl ToMultiaddr for Multiaddr {
@@ -116,7 +131,7 @@ impl ToMultiaddr for str {
 
     fn to_peer(&self) -> Result<(PeerId, Multiaddr), AddressError> {
         let address = self.to_multiaddr()?;
-        Ok((peer_to_dial(&address, &self)?, address))
+        peer_to_dial(&address, &self)
     }
 }
 

@@ -240,4 +240,11 @@ pub enum Event {
         /// The machine's preferred protocol, or that of the stream.
         protocol: ProtocolId,
     },
+    /// The machine has [slept](super::Node::handle_wake). The node checks its connections, and has ended all backoffs.
+    Woke,
+    /// A dial has no working address, and waits for the node's [finders](super::Node::add_finder), such as a DHT.
+    Searching {
+        /// The peer.
+        peer: PeerId,
+    },
 }

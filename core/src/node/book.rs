@@ -341,6 +341,16 @@ impl Book {
         }
     }
 
+    pub(super) fn has_failed_punch(&self, peer: &PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|entry| entry.has_failed_punch)
+    }
+
+    pub(super) fn set_failed_punch(&mut self, peer: &PeerId, has_failed: bool) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.has_failed_punch = has_failed;
+        }
+    }
+
     pub(super) fn has_shut_down(&self, peer: &PeerId) -> bool {
         self.peers.get(peer).is_some_and(|entry| entry.has_shut_down)
     }

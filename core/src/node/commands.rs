@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr, link::ConnectionMessage,
+    multiaddr::notation,
 };
 
 /// The longest backoff that a backlog waits out. By default that is the first, whose jitter spreads a server's clients.
@@ -71,14 +72,28 @@ impl Node {
     /// Dials the peer at `address` now, and again after each failure or loss. Returns its ID.
     ///
     /// The address ends in `/p2p/PEER_ID`. The peer is [persistent](Intent::Persistent) until
-    /// [`disconnect`](Self::disconnect). Further calls add further addresses.
+    /// [`disconnect`](Self::disconnect). Further calls add further addresses. With [relays](Self::set_relays) or a
+    /// [finder](Self::add_finder), the ID alone is enough.
     ///
-    /// The node's own address is skipped, so all nodes can share one list.
+    /// The node's own address is skipped, so all nodes can share one list. The address of another carrier, such as
+    /// `/unix/PATH` or `/onion3/NAME:PORT`, is passed to the event loop as it is, unless a [filter](Self::set_dialable)
+    /// refuses it.
     ///
     /// # Errors
     /// See [`KeepError`]. The state is unchanged.
     pub fn keep(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
+        let parsed = address.to_multiaddr()?;
+        if let Some(id) = parsed.peer_id().filter(|id| parsed.without_peer().is_none() && self.can_search(id)) {
+            if id != self.local {
+                self.add_peer(now, id, &[], Intent::Persistent)?;
+            }
+            return Ok(id);
+        }
+
         let (id, addr) = address.to_peer()?;
+        if notation::is_carrier(&addr) && (self.delegates_websocket() || !self.capabilities.passes_filter(&addr)) {
+            return Err(notation::lacks_carrier(&addr).into());
+        }
         self.advance(now);
         self.check_running()?;
         if id == self.local {
@@ -91,6 +106,7 @@ impl Node {
 
         let added = self.book.add_addr(id, &addr, Provenance::Manual, self.now);
         let is_new = self.noted(added)? != AddrAdded::Known;
+        self.extend_dial(id, &addr, true);
         self.apply_intent(id, Intent::Persistent, is_new);
         Ok(id)
     }
@@ -98,7 +114,7 @@ impl Node {
     /// Adds a peer to the book, or addresses to a known one, and sets the intent for it.
     ///
     /// A persistent peer is dialed immediately, and again whenever its connection is lost. A new address cuts its
-    /// backoff short.
+    /// backoff short, or joins the dial that is running.
     ///
     /// Until dials show which addresses work, they are tried in the order of `addrs`, after any that were added
     /// earlier. [`Event::AddrRefused`](super::Event::AddrRefused) reports each address that is not added, such as one
@@ -135,6 +151,7 @@ impl Node {
                 let _ = self.step(id, Input::NewAddr);
             }
             let _ = self.step(id, Input::Keep);
+            self.seek(id);
         }
         self.settle_peer(id);
         self.trim_again(id);
@@ -145,6 +162,8 @@ impl Node {
     /// A peer that becomes known this way is dormant, unless the address is [`Manual`](Provenance::Manual). This stops
     /// peers from making the node dial others. An address that [cannot be dialed](Self::set_dialable) is dropped; if it
     /// is manual, [`Event::AddrRefused`](super::Event::AddrRefused) reports that.
+    ///
+    /// A manual or local address is tried at once if the peer is being dialed, or is persistent and in its backoff.
     ///
     /// # Errors
     /// See [`BookError`]. The state is unchanged.
@@ -157,9 +176,17 @@ impl Node {
     ) -> Result<(), BookError> {
         self.advance(now);
         let is_known = self.book.contains(&id);
-        self.take_addr(id, addr, provenance)?;
+        let is_new = self.take_addr(id, addr, provenance)?;
         if !is_known && provenance != Provenance::Manual && self.book.contains(&id) {
             self.book.set_intent(&id, Intent::Dormant)?;
+        }
+
+        if matches!(provenance, Provenance::Manual | Provenance::Local) {
+            self.extend_dial(id, addr, true);
+            if is_new && self.book.intent(&id) == Some(Intent::Persistent) {
+                let _ = self.step(id, Input::NewAddr);
+                self.settle_peer(id);
+            }
         }
         Ok(())
     }
@@ -200,21 +227,23 @@ impl Node {
 
     /// Dials a peer now, or joins the dial in progress.
     ///
+    /// Without a working address, the node asks its [relays](Self::set_relays) and [finders](Self::add_finder).
+    ///
     /// # Errors
     /// See [`DialError`]. The state is unchanged.
     pub fn connect(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
         self.advance(now);
         self.check_running()?;
-        self.connect_for_machine(now, id)
+        self.connect_with(id, Priority::Normal, true)
     }
 
-    /// Works like [`connect`](Self::connect), and also in the first phase of a shutdown.
+    /// Works like [`connect`](Self::connect), but does not search. It also works in the first phase of a shutdown.
     pub(crate) fn connect_for_machine(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
         self.advance(now);
-        self.connect_with(id, Priority::Normal)
+        self.connect_with(id, Priority::Normal, false)
     }
 
-    fn connect_with(&mut self, id: PeerId, priority: Priority) -> Result<DialId, DialError> {
+    fn connect_with(&mut self, id: PeerId, priority: Priority, is_sought: bool) -> Result<DialId, DialError> {
         self.check(id)?;
         let is_dialing = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
         let is_present = self.presence(&id) == Presence::Present;
@@ -223,12 +252,16 @@ impl Node {
             return Err(DialError::AlreadyConnected);
         }
         let needs_dial = !is_dialing && !is_present;
-        if needs_dial && self.book.dial_addrs(&id).all(|addr| self.is_banned_addr(addr)) {
+        let can_search = is_sought && self.can_search(&id);
+        if needs_dial && !can_search && self.book.dial_addrs(&id).all(|addr| self.is_banned_addr(addr)) {
             return Err(DialError::NoAddresses);
         }
-        let _ = self.peer_entry(id);
+        self.peer_entry(id).is_sought |= is_sought && needs_dial;
         self.set_priority(id, priority);
         let outcome = self.step(id, Input::Connect);
+        if is_sought && is_dialing {
+            self.seek(id);
+        }
         self.settle_peer(id);
         match outcome {
             Ok(()) => {
@@ -257,17 +290,22 @@ impl Node {
         let peer = self.peers.get(&id);
         let is_due_soon = peer.and_then(|peer| peer.until) <= Some(self.now.saturating_add(MAX_BACKLOG_WAIT));
         let priority = self.backlog_priority(&id);
+        let is_findable = self.can_search(&id) && !self.book.is_dismissed(&id);
         match peer.map_or(DialState::Idle, |peer| peer.dial_state) {
-            DialState::Idle if !self.book.is_redialable(&id) => false,
+            DialState::Idle if !self.book.is_redialable(&id) && !is_findable => false,
             DialState::Cooldown => false,
             DialState::Dialing => true,
             // The loop's only socket is in use. The caller asks again after a pause.
             _ if !self.is_idle() && !self.can_add_socket(&id) => true,
-            DialState::Idle => self.connect_with(id, priority).is_ok(),
+            // A search that has no turn now fails at once. Its events would wake the caller, unless that pauses.
+            DialState::Idle => match self.connect_with(id, priority, true) {
+                Ok(_) => true,
+                Err(error) => is_findable && error == DialError::NoAddresses,
+            },
             DialState::Waiting if is_due_soon => true,
             DialState::Waiting => {
                 self.excuse_early_dial(id);
-                let _ = self.connect_with(id, priority);
+                let _ = self.connect_with(id, priority, true);
                 true
             }
         }
@@ -298,6 +336,7 @@ impl Node {
             self.book.end_dismissal(&id);
         } else if self.state(&id) == PeerState::Connecting {
             self.set_priority(id, Priority::Normal);
+            self.seek(id);
             return Ok(());
         } else if self.book.is_dismissed(&id) || !(self.is_idle() || self.can_add_socket(&id)) {
             return Ok(());
@@ -321,7 +360,7 @@ impl Node {
     pub fn standing(&self, id: &PeerId) -> Standing {
         let is_dialed = self.peers.get(id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
         let salt = u64::from_le_bytes(self.local.as_bytes().last_chunk().copied().unwrap_or_default());
-        Standing { is_dialed, salt, ..self.book.standing(id) }
+        Standing { is_dialed, salt, punch_until: self.punch_until(id), ..self.book.standing(id) }
     }
 
     /// Notes that a call has waited for a peer in vain. That holds until the peer next connects.
@@ -413,10 +452,11 @@ impl Node {
         }
     }
 
-    /// Sends a connection the protocols that it can serve.
+    /// Sends a connection the protocols that it can serve, and the number of its circuits.
     pub(super) fn send_policy(&mut self, id: ConnectionId) {
-        if let Some(served) = &self.served {
-            self.connections.send(id, ConnectionMessage::Policy(served.clone()));
+        let circuits = self.max_circuits(id);
+        if self.served.is_some() || circuits > 0 {
+            self.connections.send(id, ConnectionMessage::Policy { served: self.served.clone(), circuits });
         }
     }
 

@@ -25,6 +25,8 @@ pub(super) fn log_event(event: &Event) {
         Event::LimitReached { name } => log!(WARN, "limit reached", limit = name),
         Event::PathChanged { peer, path, .. } => log!(DEBUG, "path changed", peer = peer, path = path),
         Event::StaysRelayed { peer, circuit } => log!(DEBUG, "stays relayed", peer = peer, relay = circuit.relay),
+        Event::Woke => log!(INFO, "woke from sleep"),
+        Event::Searching { peer } => log!(DEBUG, "searching", peer = peer),
         // No warning, because a peer can cause this with each stream.
         Event::Undelivered(report) => log!(DEBUG, "undelivered", report = report),
         // A state follows from the events above. The others are emitted by drivers.

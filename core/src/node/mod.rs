@@ -88,7 +88,7 @@ pub use store::{
 use crate::{Instant, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
 use admission::{census::Census, evicted::Evicted, gate::Gate, idle_search::IdleSearch, listeners::WebSockets};
 use connections::table::Connections;
-use dial::{capabilities::Capabilities, dialer::Dialer};
+use dial::{capabilities::Capabilities, dialer::Dialer, sources::Sources};
 use paths::{local_ips::Interfaces, relaying::Relaying};
 use peers::table::Peers;
 use report::reports::Reports;
@@ -102,7 +102,8 @@ use store::ban_age::BanAge;
 /// * **Inputs**: [`handle_resolved`](Self::handle_resolved), [`handle_dialed`](Self::handle_dialed),
 ///   [`handle_dial_failed`](Self::handle_dial_failed), [`handle_incoming`](Self::handle_incoming),
 ///   [`handle_connection`](Self::handle_connection), [`handle_connection_lost`](Self::handle_connection_lost),
-///   [`handle_interfaces`](Self::handle_interfaces), [`handle_timeout`](Self::handle_timeout).
+///   [`handle_interfaces`](Self::handle_interfaces), [`handle_wake`](Self::handle_wake),
+///   [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: [`add_peer`](Self::add_peer), [`connect`](Self::connect), [`dial_addr`](Self::dial_addr),
 ///   [`cancel_reconnect`](Self::cancel_reconnect), [`disconnect`](Self::disconnect),
 ///   [`remove_peer`](Self::remove_peer), [`shutdown`](Self::shutdown).
@@ -168,6 +169,8 @@ pub struct Node {
     scores: Scores,
     /// Boxed, because most nodes use no relay.
     relaying: Option<Box<Relaying>>,
+    /// Boxed, because most nodes have neither relays nor a DHT.
+    sources: Option<Box<Sources>>,
     /// Set once the driver has listed the addresses of the machine.
     interfaces: Option<Box<Interfaces>>,
     websockets: Option<Box<WebSockets>>,
@@ -213,6 +216,7 @@ impl Node {
             expelled: Expelled::default(),
             scores: Scores::default(),
             relaying: None,
+            sources: None,
             interfaces: None,
             websockets: None,
             actions: VecDeque::new(),

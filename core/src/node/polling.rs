@@ -1,7 +1,7 @@
 //! The outputs of a node, and its deadlines.
 
 use super::{Action, Event, Node, dial::race::Target, peers::transition::Input};
-use crate::{Instant, PeerId, room::GiveBack};
+use crate::{Instant, PeerId, connection::SLEEP, room::GiveBack};
 
 impl Node {
     /// Returns the next action for the driver.
@@ -79,8 +79,9 @@ impl Node {
         self.check_certificate();
         self.expire_punches();
         self.forget_rates();
-        while let Some((_, peer)) = self.peers.timers().first().copied().filter(|(deadline, _)| *deadline <= self.now) {
-            self.expire(peer);
+        while let Some((due, peer)) = self.peers.timers().first().copied().filter(|(deadline, _)| *deadline <= self.now)
+        {
+            self.expire(peer, due);
             // Everything due is done, so this removes the deadline.
             self.settle_peer(peer);
         }
@@ -99,13 +100,15 @@ impl Node {
         }
     }
 
-    /// Processes everything that is due for one peer.
-    fn expire(&mut self, id: PeerId) {
+    /// Processes everything that is due for one peer, the first of it since `due`.
+    fn expire(&mut self, id: PeerId, due: Instant) {
         let now = self.now;
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.until.is_some_and(|until| until <= now) {
-            peer.until = None;
-            peer.waits = peer.waits.saturating_add(1);
+        let has_waited = peer.until.take_if(|until| *until <= now).is_some();
+        // The failures before a sleep have happened on another network.
+        let has_slept = now.saturating_duration_since(due) >= SLEEP;
+        peer.waits = if has_slept { 0 } else { peer.waits.saturating_add(has_waited.into()) };
+        if has_waited {
             let _ = self.step(id, Input::TimerExpired);
         }
 

@@ -12,6 +12,8 @@ pub struct Standing {
     pub(crate) is_given_up: bool,
     /// Whether a dial is running. That of a connected peer's successor ends without an event if it fails.
     pub(crate) is_dialed: bool,
+    /// Until when a direct path is worth waiting for, if the peer is relayed.
+    pub(crate) punch_until: Option<crate::Instant>,
     /// Differs between nodes, so that their jitter does.
     pub(crate) salt: u64,
 }

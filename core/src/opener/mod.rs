@@ -29,6 +29,7 @@ use crate::{
 /// | is not kept, and has not connected since a call waited for it in vain | fails with its own dial |
 /// | is shutting down, or has no room for a stream | asks again for 10 s |
 /// | has `max_streams` open | waits its turn without a deadline; after 10 s the node reports `LimitReached` |
+/// | is relayed, and a hole punch is under way | waits 2 to 5 s for the direct path, unless the last punch has failed |
 /// | has lost the connection unnoticed | dials once more |
 /// | has served the protocol before its restart, and lacks it now | asks again for 10 s, unless a call has done that in vain |
 /// | denies this node, has another key, or lacks the protocol | fails at once |
@@ -70,7 +71,7 @@ pub struct OpenOutcome {
 }
 
 impl Opener {
-    /// Begins to open a stream to a peer that is connected or in the address book. One [`OpenOutcome`] follows.
+    /// Begins to open a stream to a peer that is connected, in the address book, or can be searched for. One [`OpenOutcome`] follows.
     pub fn open(&mut self, peer: PeerId, protocol: ProtocolId) -> OpenId {
         self.last_id = self.last_id.saturating_add(1);
         let id = OpenId(self.last_id);
@@ -276,6 +277,10 @@ impl Unmanaged for Opener {
         if let Some(queue) = self.queues.get_mut(&peer) {
             queue.route.redial.handle_event(event);
         }
+    }
+
+    fn has_event(&self) -> bool {
+        !self.outcomes.is_empty()
     }
 
     fn calls(&self) -> usize {

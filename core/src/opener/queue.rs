@@ -71,6 +71,8 @@ pub(super) struct Queue {
     refused: OrdMap<OpenId, Call>,
     retry_delay: Duration,
     retry_at: Option<Instant>,
+    /// Until when the calls wait for a better connection than the current one.
+    held_until: Option<Instant>,
     /// Since when the connection has had its maximum of streams.
     blocked_since: Option<Instant>,
     has_reported_wait: bool,
@@ -118,7 +120,14 @@ impl Queue {
             self.retry_at.get_or_insert(io.now.saturating_add(self.retry_delay));
         }
 
-        if self.waiting.is_empty() { None } else { self.route.connection(io, peer) }
+        self.held_until = None;
+        self.waiting.first_key_value()?;
+        let connection = self.route.connection(io, peer)?;
+
+        // A stream stays on its path for life, so it would end with the relay.
+        let punch_until = io.transport.standing(&peer).punch_until.filter(|until| io.now < *until);
+        self.held_until = io.transport.stale_until(io.now, connection).or(punch_until);
+        self.held_until.is_none().then_some(connection)
     }
 
     /// Opens the stream of the oldest waiting call. At `max_streams`, calls wait without a limit of time, because
@@ -216,6 +225,6 @@ impl Queue {
 
     /// When the queue needs a turn, if no event comes first.
     pub(super) fn next_attempt(&self, now: Instant) -> Option<Instant> {
-        earlier(self.route.next_attempt(now), self.retry_at)
+        earlier(self.route.next_attempt(now), earlier(self.retry_at, self.held_until))
     }
 }

@@ -376,6 +376,16 @@ impl Session {
         }
     }
 
+    /// Replaces the settings with some that allow more streams.
+    pub(crate) fn widen(&mut self, config: yamux::Config) {
+        for _ in self.config.max_streams..config.max_streams {
+            self.quic.grant_stream();
+        }
+        self.config = Arc::new(config);
+        self.may_transmit = true;
+        self.unblock_open();
+    }
+
     fn return_place(&mut self, is_inbound: bool) {
         if is_inbound {
             self.quic.grant_stream();

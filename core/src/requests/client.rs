@@ -171,6 +171,10 @@ impl Client {
         Some(stats)
     }
 
+    pub(super) fn has_event(&self) -> bool {
+        !self.calls.responses.is_empty()
+    }
+
     pub(super) fn poll_event(&mut self) -> Option<Event> {
         self.calls.responses.pop_front()
     }

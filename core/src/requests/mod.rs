@@ -356,6 +356,10 @@ impl Protocol for Requests {
 }
 
 impl Unmanaged for Requests {
+    fn has_event(&self) -> bool {
+        self.client.has_event() || self.server.has_event() || (self.is_closed() && !self.is_closed_reported)
+    }
+
     fn handle_accepted(&mut self, io: &mut Io<'_>, peer: PeerId, stream: StreamId) {
         self.server.accept(io, &self.setup, peer, stream);
     }

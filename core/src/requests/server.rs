@@ -308,6 +308,10 @@ impl Server {
         metrics.add("septa_requests_queued", help, &[protocol], waiting.fold(self.parked.len(), usize::saturating_add));
     }
 
+    pub(super) fn has_event(&self) -> bool {
+        (self.has_request && !self.is_request_reported) || !self.cancelled.is_empty()
+    }
+
     pub(super) fn poll_event(&mut self) -> Option<Event> {
         if self.has_request && !mem::replace(&mut self.is_request_reported, true) {
             return Some(Event::Incoming);

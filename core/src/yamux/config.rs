@@ -154,6 +154,15 @@ impl Config {
         check.finish(ConfigErrors)
     }
 
+    /// Returns these settings with room for further streams. The hard cap of the pool still bounds their memory.
+    pub(crate) fn with_more_streams(&self, streams: usize) -> Self {
+        Self {
+            max_streams: self.max_streams.saturating_add(streams),
+            memory_budget: self.memory_budget.saturating_add(streams.saturating_mul(INITIAL_WINDOW as usize)),
+            ..self.clone()
+        }
+    }
+
     /// Bytes by which the windows of all streams together can grow.
     pub(crate) fn max_tuned_extra(&self) -> usize {
         self.memory_budget.saturating_sub(self.guaranteed())

@@ -1,6 +1,7 @@
 //! Counts the streams against the limit. One that was reset gives way, although the application still holds it.
 
-use super::{Session, StreamId};
+use super::{Config, Session, StreamId};
+use crate::sync::Arc;
 
 /// The most streams of a connection that have given up their place. Stops a peer from filling the memory of an
 /// application that never releases its streams. No default limit on handlers is higher.
@@ -13,6 +14,12 @@ impl Session {
     pub(super) fn has_max_streams(&self) -> bool {
         let max = self.allowed_streams.map_or(usize::MAX, usize::from).min(self.config.max_streams);
         self.streams.len().saturating_sub(self.without_place.into()) >= max
+    }
+
+    /// Replaces the settings with some that allow more streams.
+    pub(crate) fn widen(&mut self, config: Config) {
+        self.config = Arc::new(config);
+        self.unblock_open();
     }
 
     /// Notes that the application has got the stream. Until then, it keeps its place whatever happens.

@@ -215,7 +215,7 @@ impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connection")
             .field("peer", &self.peer)
-            .field("remote", &self.handle.shared().ends().remote)
+            .field("remote", &self.handle.shared().ends().remote_addr())
             .field("close_reason", &self.close_reason())
             .finish_non_exhaustive()
     }

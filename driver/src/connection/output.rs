@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::Arc,
-    task::{Context, Poll, Waker},
+    task::{Context, Poll, Waker, ready},
 };
 
 use septa_core::{
@@ -36,6 +36,8 @@ pub(super) struct Output {
     unsent: Vec<u8>,
     /// How much of `unsent` was written since. A buffer is far shorter than 4 GiB.
     sent: u32,
+    /// The socket has taken everything, but has not finished sending it from a buffer of its own.
+    is_flushing: bool,
     /// The write-stall timer is running.
     stalled: bool,
     state: State,
@@ -60,6 +62,7 @@ impl Output {
             wraps_records: false,
             unsent: Vec::new(),
             sent: 0,
+            is_flushing: false,
             stalled: false,
             state: State::Open,
             error: None,
@@ -93,7 +96,7 @@ impl Output {
 
     /// Whether a handle can transmit: the connection is open, and the socket is not known to be full.
     pub(super) fn can_flush(&self) -> bool {
-        (self.sealer.is_some() || self.wraps_records) && self.state == State::Open && self.unsent.is_empty()
+        (self.sealer.is_some() || self.wraps_records) && self.state == State::Open && !self.is_blocked()
     }
 
     /// Takes the encrypting half of the record layer once the core provides it, and returns the other.
@@ -122,7 +125,7 @@ impl Output {
         scratch: &mut [u8],
     ) -> usize {
         let mut last = self.unsent.len();
-        if last > 0 {
+        if last > 0 || self.is_flushing {
             match self.write_unsent(shared, now, cx) {
                 Poll::Ready(Ok(())) => {}
                 Poll::Ready(Err(error)) => self.fail_with(shared, error),
@@ -168,7 +171,7 @@ impl Output {
     }
 
     fn is_blocked(&self) -> bool {
-        self.has_failed() || !self.unsent.is_empty()
+        self.has_failed() || self.is_flushing || !self.unsent.is_empty()
     }
 
     #[inline(never)]
@@ -297,7 +300,24 @@ impl Output {
                 }
             }
         }
-        Poll::Ready(Ok(()))
+
+        // The shutdown that follows the last data flushes it.
+        if data.is_empty() || is_last { Poll::Ready(Ok(())) } else { self.flush_socket(shared, now, cx) }
+    }
+
+    /// Has the socket send what it has buffered. Until it has, it counts as full.
+    fn flush_socket(
+        &mut self,
+        shared: &Arc<Shared>,
+        now: Option<Instant>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        let flushed = self.writer.as_mut().map_or(Poll::Ready(Ok(())), |writer| writer.poll_flush(cx));
+        self.is_flushing = flushed.is_pending();
+        if self.is_flushing {
+            self.blocked(shared, now);
+        }
+        flushed
     }
 
     #[inline(never)]
@@ -329,6 +349,8 @@ impl Output {
         }
 
         self.unsent = Vec::new();
+        ready!(self.flush_socket(shared, Some(now), cx))?;
+        self.taken(shared, Some(now));
         shared.with_lock(|inner| inner.schedule.drained());
         Poll::Ready(Ok(()))
     }
@@ -369,6 +391,7 @@ impl Output {
     pub(super) fn fail(&mut self, shared: &Shared) {
         self.state = State::Failed;
         self.unsent = Vec::new();
+        self.is_flushing = false;
         shared.with_lock(|inner| inner.schedule.blocked());
     }
 }

@@ -70,18 +70,19 @@ impl Shared {
 
     /// The addresses of its socket. Can take the connection's lock.
     pub(crate) fn ends(&self) -> Ends {
+        let Ends::Socket { transport, local, remote } = self.ends else { return self.ends.clone() };
         if self.may_be_websocket
             && let Some(other) = self.with_lock(|inner| inner.core().ok()?.websocket())
         {
-            let remote = other.forwarded_for.map_or(self.ends.remote, |ip| (ip, self.ends.remote.port()).into());
-            return Ends { transport: other.transport, remote, ..self.ends };
+            let remote = other.forwarded_for.map_or(remote, |ip| (ip, remote.port()).into());
+            return Ends::Socket { transport: other.transport, local, remote };
         }
-        if self.ends.transport == Transport::Quic
+        if transport == Transport::Quic
             && let Some(path) = self.with_lock(|inner| inner.core().ok()?.quic_path())
         {
-            return Ends { local: path.local, remote: path.remote, ..self.ends };
+            return Ends::Socket { transport, local: path.local, remote: path.remote };
         }
-        self.ends
+        Ends::Socket { transport, local, remote }
     }
 
     pub(crate) fn runtime(&self) -> &dyn Runtime {

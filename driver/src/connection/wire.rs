@@ -1,6 +1,9 @@
 //! What a new connection runs on.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::Arc,
+};
 
 use septa_core::{
     Connection as Core, Link, Multiaddr,
@@ -11,47 +14,95 @@ use septa_core::{
 };
 
 use super::{owner::Owner, port::Begun, quic_task::QuicTask, shared::Shared, task::ConnectionTask};
-use crate::{runtime::Socket, tasks::Tasks};
+use crate::{
+    pipe::Pipe,
+    runtime::{Socket, SocketReader, SocketWriter},
+    tasks::Tasks,
+};
 
 pub(crate) enum Wire {
-    /// A byte stream, with the transport of its addresses. Those of a circuit belong to the connection to its relay.
-    Stream(Socket, Transport),
+    /// A byte stream. The addresses of a circuit are those of the connection to its relay.
+    Stream {
+        reader: Box<dyn SocketReader>,
+        writer: Box<dyn SocketWriter>,
+        ends: Ends,
+    },
     Quic(Begun),
 }
 
-/// The addresses of a connection's socket.
-#[derive(Clone, Copy)]
-pub(crate) struct Ends {
-    pub(crate) transport: Transport,
-    pub(crate) local: SocketAddr,
-    pub(crate) remote: SocketAddr,
+/// The addresses of a connection.
+#[derive(Clone)]
+pub(crate) enum Ends {
+    Socket {
+        transport: Transport,
+        local: SocketAddr,
+        remote: SocketAddr,
+    },
+    /// Those of a stream that the application has supplied. They need not have an IP.
+    Named(Arc<Endpoints>),
 }
 
 impl Ends {
-    pub(crate) fn local_addr(self) -> Multiaddr {
-        self.transport.at(self.local)
+    pub(crate) fn local_addr(&self) -> Multiaddr {
+        match self {
+            Self::Socket { transport, local, .. } => transport.at(*local),
+            Self::Named(endpoints) => endpoints.local.clone(),
+        }
+    }
+
+    pub(crate) fn remote_addr(&self) -> Multiaddr {
+        match self {
+            Self::Socket { transport, remote, .. } => transport.at(*remote),
+            Self::Named(endpoints) => endpoints.remote.clone(),
+        }
     }
 
     /// The addresses of a connection with this path. On a circuit, the other end of the socket is the relay.
-    pub(crate) fn endpoints(self, path: Path) -> Endpoints {
-        let direct = Endpoints { local: self.local_addr(), remote: self.transport.at(self.remote) };
+    pub(crate) fn endpoints(&self, path: Path) -> Endpoints {
+        let direct = Endpoints { local: self.local_addr(), remote: self.remote_addr() };
         path.circuit().map_or_else(|| direct.clone(), |circuit| circuit.endpoints(&direct))
+    }
+
+    pub(crate) fn local_ip(&self) -> Option<IpAddr> {
+        match self {
+            Self::Socket { local, .. } => Some(local.ip()),
+            Self::Named(_) => None,
+        }
+    }
+
+    /// The other end of a socket that a listener has accepted. A stream without an IP has the unspecified address.
+    pub(crate) fn remote_socket(&self) -> SocketAddr {
+        match self {
+            Self::Socket { remote, .. } => *remote,
+            Self::Named(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
+        }
+    }
+
+    pub(crate) fn is_quic(&self) -> bool {
+        matches!(self, Self::Socket { transport: Transport::Quic, .. })
     }
 }
 
 impl From<Socket> for Wire {
-    fn from(socket: Socket) -> Self {
-        Self::Stream(socket, Transport::Tcp)
+    fn from(Socket { reader, writer, local, remote }: Socket) -> Self {
+        Self::Stream { reader, writer, ends: Ends::Socket { transport: Transport::Tcp, local, remote } }
     }
 }
 
 impl Wire {
+    pub(crate) fn piped(pipe: Pipe, endpoints: Endpoints) -> Self {
+        let (reader, writer) = pipe.split();
+        Self::Stream { reader, writer, ends: Ends::Named(Arc::new(endpoints)) }
+    }
+
     pub(crate) fn ends(&self) -> Ends {
-        let (transport, (local, remote)) = match self {
-            Self::Stream(socket, transport) => (*transport, (socket.local, socket.remote)),
-            Self::Quic(begun) => (Transport::Quic, begun.ends()),
-        };
-        Ends { transport, local, remote }
+        match self {
+            Self::Stream { ends, .. } => ends.clone(),
+            Self::Quic(begun) => {
+                let (local, remote) = begun.ends();
+                Ends::Socket { transport: Transport::Quic, local, remote }
+            }
+        }
     }
 
     /// Sets up the connection, calls `prepare` with it, and then spawns its task.
@@ -72,9 +123,9 @@ impl Wire {
         };
 
         match self {
-            Self::Stream(socket, _) => {
-                let shared = share(Core::new(link, config, credentials, now), Some(socket.writer));
-                tasks.spawn_unpin("connection", ConnectionTask::new(shared.clone(), socket.reader));
+            Self::Stream { reader, writer, .. } => {
+                let shared = share(Core::new(link, config, credentials, now), Some(writer));
+                tasks.spawn_unpin("connection", ConnectionTask::new(shared.clone(), reader));
                 shared
             }
             Self::Quic(Begun { pending, mut place }) => {

@@ -16,6 +16,8 @@ use crate::{
 
 /// A node's part in a Kademlia network. Cheap to clone; dropping the last clone leaves the network.
 ///
+/// While it is joined, the node looks up each peer that the application calls without a working address.
+///
 /// Every method is cancel safe. A query waits while [`Config::max_queries`] others run, and then takes at most about
 /// 30 s for its lookup. If a search for peers has found any, it returns those instead of an [`Error`].
 #[derive(Clone, Debug)]
@@ -55,7 +57,7 @@ impl Dht {
         let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed()).with_values(values);
         machine.set_transports(node.with_core(|core| core.transports()));
         let results = Results::default();
-        let collector = Collector { node: node.clone(), results: results.clone() };
+        let collector = Collector::new(node.clone(), results.clone());
         Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })
     }
 

@@ -30,8 +30,23 @@ impl Results {
 }
 
 pub(super) struct Collector {
-    pub(super) node: Node,
-    pub(super) results: Results,
+    node: Node,
+    results: Results,
+}
+
+impl Collector {
+    /// The node looks up peers in the DHT for as long as the result lives.
+    pub(super) fn new(node: Node, results: Results) -> Self {
+        // After a shutdown, the DHT does not start either.
+        let _ = node.command_core(|core, _| core.add_finder());
+        Self { node, results }
+    }
+}
+
+impl Drop for Collector {
+    fn drop(&mut self) {
+        let _ = self.node.command_core(|core, now| core.remove_finder(now));
+    }
 }
 
 impl Observer<Kademlia> for Collector {

@@ -128,7 +128,7 @@ impl ListenerTask {
             Err(NoSlot::Full) => {
                 self.endpoint.count_refused();
                 let limit = self.endpoint.limits.max_connections;
-                self.shared.report(AcceptError::TooManyConnections { remote: socket.ends().remote, limit });
+                self.shared.report(AcceptError::TooManyConnections { remote: socket.ends().remote_socket(), limit });
             }
             Err(NoSlot::ShutDown) => {}
         }

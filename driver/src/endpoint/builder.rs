@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     error::{ConfigError, ConfigErrors},
+    pipe::Dialer,
     runtime::Runtime,
     websocket,
 };
@@ -64,7 +65,9 @@ pub struct EndpointBuilder {
     dial_security: Option<DialSecurity>,
     congestion: Option<Congestion>,
     has_tls: bool,
-    has_quic: bool,
+    /// `None` unless the application has chosen.
+    has_quic: Option<bool>,
+    dialer: Option<Dialer>,
     websocket: websocket::Config,
     #[cfg(feature = "wss")]
     system_tls: websocket::SystemTls,
@@ -88,7 +91,8 @@ impl EndpointBuilder {
             dial_security: None,
             congestion: None,
             has_tls: true,
-            has_quic: true,
+            has_quic: None,
+            dialer: None,
             websocket: websocket::Config::default(),
             #[cfg(feature = "wss")]
             system_tls: websocket::SystemTls::default(),
@@ -118,6 +122,21 @@ impl EndpointBuilder {
     pub(crate) fn own_handshake(mut self, handshake: OwnHandshake) -> Self {
         self.own_handshake = Some(handshake);
         self
+    }
+
+    /// See [`NodeBuilder::dial_with`](crate::NodeBuilder::dial_with).
+    #[must_use]
+    pub(crate) fn dial_with(mut self, dialer: Dialer) -> Self {
+        self.dialer = Some(dialer);
+        self
+    }
+
+    pub(crate) fn has_dialer(&self) -> bool {
+        self.dialer.is_some()
+    }
+
+    pub(crate) fn asks_for_quic(&self) -> bool {
+        self.has_quic == Some(true)
     }
 
     /// Sets an override for [`Config::dial_security`], by which the endpoint proposes Noise when it dials.
@@ -150,7 +169,7 @@ impl EndpointBuilder {
     #[cfg(feature = "quic")]
     #[must_use]
     pub fn quic(mut self, is_enabled: bool) -> Self {
-        self.has_quic = is_enabled;
+        self.has_quic = Some(is_enabled);
         self
     }
 
@@ -280,12 +299,13 @@ impl EndpointBuilder {
             credentials = credentials.with_swarm_key(key);
         }
 
-        let allows_quic = credentials.check_quic().is_ok();
+        let allows_quic = credentials.check_quic().is_ok() && self.dialer.is_none();
         let mut ports = None;
         if self.has_tls {
             let clock = runtime.clone();
             let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time()));
-            ports = Ports::new(tls.clone()).filter(|_| self.has_quic && allows_quic && self.key_log.is_none());
+            ports = Ports::new(tls.clone())
+                .filter(|_| self.has_quic != Some(false) && allows_quic && self.key_log.is_none());
             credentials = credentials.with_tls(tls);
         }
 
@@ -308,6 +328,7 @@ impl EndpointBuilder {
 
         let mut inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports, self.websocket);
         inner.congestion = self.congestion;
+        inner.dialer = self.dialer;
         Ok(Endpoint::new(inner))
     }
 
@@ -352,7 +373,7 @@ impl fmt::Debug for EndpointBuilder {
             .field("dial_security", &self.dial_security)
             .field("congestion", &self.congestion)
             .field("tls", &self.has_tls)
-            .field("quic", &self.has_quic)
+            .field("quic", &self.has_quic.unwrap_or(self.dialer.is_none()))
             .field("websocket", &self.websocket)
             .field("serve", &self.protocols)
             .field("serve_perf", &self.max_perf_download)

@@ -26,12 +26,13 @@ use super::{
     owner::{Membership, Origin},
     ports::Ports,
     profile::Profile,
-    target::{is_dialable, is_supported},
+    target::{is_dialable, is_piped, is_supported},
 };
 use crate::{
     congestion,
     connection::{Ends, Shared, Wire},
     error::ListenError,
+    pipe::Dialer,
     runtime::Runtime,
     tasks::Tasks,
     time::{after, within},
@@ -48,6 +49,8 @@ pub(crate) struct EndpointInner {
     /// `None` without QUIC.
     pub(super) ports: Option<Ports>,
     pub(crate) websocket: websocket::Config,
+    /// Makes every outbound connection, if the application has given one.
+    pub(crate) dialer: Option<Dialer>,
     pub(super) congestion: Option<Congestion>,
     congestion_refused: AtomicBool,
     state: Mutex<State>,
@@ -90,6 +93,7 @@ impl EndpointInner {
             profile,
             ports,
             websocket,
+            dialer: None,
             congestion: None,
             congestion_refused: AtomicBool::new(false),
             state: Mutex::default(),
@@ -102,7 +106,11 @@ impl EndpointInner {
 
     /// The filter for the addresses that this endpoint can dial.
     pub(crate) fn dialable(&self) -> fn(&Multiaddr) -> bool {
-        match (self.has(Transport::Quic), self.has(Transport::SecureWebSocket)) {
+        let has_wss = self.has(Transport::SecureWebSocket);
+        if self.dialer.is_some() {
+            return if has_wss { is_piped::<true> } else { is_piped::<false> };
+        }
+        match (self.has(Transport::Quic), has_wss) {
             (false, false) => is_dialable::<false, false>,
             (false, true) => is_dialable::<false, true>,
             (true, false) => is_dialable::<true, false>,
@@ -173,8 +181,8 @@ impl EndpointInner {
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        if let Wire::Stream(socket, _) = &mut socket
-            && let Some(refusal) = congestion::apply(self.congestion, socket, &self.congestion_refused)
+        if let Wire::Stream { writer, .. } = &mut socket
+            && let Some(refusal) = congestion::apply(self.congestion, &mut **writer, &self.congestion_refused)
             && let Origin::Node(node, _) = &origin
         {
             node.report(&refusal);
@@ -267,13 +275,13 @@ impl EndpointInner {
 
     /// Encodes the identify message for the peer of a connection.
     /// `None` if it cannot be encoded.
-    pub(super) fn describe(&self, ends: Ends, path: Path) -> Option<identify::Listener> {
+    pub(super) fn describe(&self, ends: &Ends, path: Path) -> Option<identify::Listener> {
         let local = ends.local_addr();
         let remote = (path == Path::Direct).then(|| ends.endpoints(path).remote);
         let now = self.runtime.now();
         let unix_time = self.runtime.unix_time();
         let info = self.profile.info(self.listen_addrs());
-        let in_use = || self.live_connections().iter().map(|connection| connection.ends().local.ip()).collect();
+        let in_use = || self.live_connections().iter().filter_map(|connection| connection.ends().local_ip()).collect();
         let (message, unannounced) =
             self.profile.addrs().describe(now, unix_time, info, (&local, remote.as_ref()), in_use)?;
         self.state(|state| state.unannounced = unannounced);

@@ -203,7 +203,7 @@ impl Upgrade {
             }
             Err(reason) => self
                 .listener
-                .report(AcceptError::Upgrade { remote: connection.ends().remote, reason: Box::new(reason) }),
+                .report(AcceptError::Upgrade { remote: connection.ends().remote_socket(), reason: Box::new(reason) }),
         }
     }
 }

@@ -87,7 +87,7 @@ impl Owner for Membership {
         let endpoint = &self.slot.endpoint;
         for id in &report.to_describe {
             let now = self.now();
-            let message = endpoint.describe(connection.ends(), self.path());
+            let message = endpoint.describe(&connection.ends(), self.path());
             connection.with_services(|services, core| services.handle_description(core, now, *id, message));
         }
 

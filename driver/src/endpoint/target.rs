@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr};
 
 use septa_core::{
     Multiaddr,
-    multiaddr::{Location, Protocol, Transport},
+    multiaddr::{Location, Protocol, Transport, notation},
     node::alternate_families,
 };
 
@@ -29,6 +29,11 @@ pub(crate) enum Family {
 /// Whether `addr` has a supported transport, or is a circuit through a relay that has one.
 pub(super) fn is_dialable<const QUIC: bool, const WSS: bool>(addr: &Multiaddr) -> bool {
     addr.transport().is_some_and(|transport| is_supported(transport, QUIC, WSS))
+}
+
+/// Whether `addr` can be passed to the application's [dialer](crate::pipe::Dialer), which opens only byte streams.
+pub(super) fn is_piped<const WSS: bool>(addr: &Multiaddr) -> bool {
+    is_dialable::<false, WSS>(addr) || notation::is_carrier(addr)
 }
 
 pub(super) fn is_supported(transport: Transport, has_quic: bool, has_wss: bool) -> bool {

@@ -32,6 +32,7 @@ use crate::{
     nat::HostPortMap,
     node::leaves_machine,
     runtime::{Runtime, UdpBind},
+    sleep_watch::{Lead, Ticker},
 };
 
 /// An event loop for a [`Host`] on any [`Runtime`], so that an application of a host runs in the simulator.
@@ -45,6 +46,8 @@ pub struct EventLoop {
     port_map: Option<Box<HostPortMap>>,
     /// `None` until the host uses the network.
     interfaces: Option<InterfaceWatch>,
+    lead: Lead,
+    ticker: Ticker,
     #[cfg(feature = "gossip")]
     discovery: Option<Box<discovery::Discovery>>,
 }
@@ -63,6 +66,8 @@ impl EventLoop {
     pub fn new(runtime: Arc<dyn Runtime>) -> Self {
         Self {
             pump: Pump::new(runtime.clone()),
+            lead: Lead::new(&*runtime),
+            ticker: Ticker::default(),
             runtime,
             scratch: Scratch::default(),
             port_map: None,
@@ -141,8 +146,11 @@ impl EventLoop {
         }
 
         let now = self.runtime.now();
+        self.lead.check(&*self.runtime, now, || host.handle_wake(now));
         let mut deadline = Deadline(self.port_map.as_ref().and_then(|port_map| port_map.mapper.poll_timeout()));
         let Poll::Ready(event) = self.pump.poll_next(cx, host, now, &mut self.scratch, &mut deadline) else {
+            let is_woken = self.interfaces.as_ref().is_some_and(InterfaceWatch::is_running);
+            self.ticker.poll(cx, &*self.runtime, !is_woken && host.node().tracked().next().is_some());
             // The pass can have left packets to send.
             if self.poll_discovery(cx, host) {
                 cx.waker().wake_by_ref();

@@ -343,6 +343,7 @@ impl Pump {
         hooks.turn(id);
         match transport.state {
             WriteState::Full => host.handle_flushed(now, id, transport.write(waker, host.unsent(id))),
+            WriteState::Flushing => transport.flush(waker),
             WriteState::Closing => transport.shut_down(waker),
             WriteState::Idle | WriteState::Failed => {}
         }
@@ -482,7 +483,7 @@ fn report_listener(host: &mut Host, listener: &mut Listener, error: Option<&io::
 }
 
 fn apply_congestion(host: &mut Host, socket: &mut Socket, was_refused: &AtomicBool) {
-    if let Some(refusal) = congestion::apply(host.congestion(), socket, was_refused) {
+    if let Some(refusal) = congestion::apply(host.congestion(), &mut *socket.writer, was_refused) {
         host.report(refusal);
     }
 }

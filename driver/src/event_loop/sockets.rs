@@ -73,6 +73,8 @@ pub(super) enum WriteState {
     Idle,
     /// The host holds output that the socket did not take.
     Full,
+    /// The socket has taken everything, and is still sending it from a buffer of its own.
+    Flushing,
     /// A half-close is pending.
     Closing,
     /// A write has failed.
@@ -206,11 +208,7 @@ impl Transport {
                     taken += count;
                 }
                 Poll::Ready(failed) => {
-                    self.state = WriteState::Failed;
-                    let error = failed.err().unwrap_or_else(|| io::ErrorKind::WriteZero.into());
-                    self.error = Some(error.kind());
-                    self.error_code = error.raw_os_error().and_then(NonZeroI32::new);
-                    waker.wake_by_ref();
+                    self.fail(waker, &failed.err().unwrap_or_else(|| io::ErrorKind::WriteZero.into()))
                 }
                 Poll::Pending => {
                     self.state = WriteState::Full;
@@ -218,7 +216,27 @@ impl Transport {
                 }
             }
         }
+        if taken > 0 && self.state == WriteState::Idle {
+            self.flush(waker);
+        }
         taken
+    }
+
+    /// Has the socket send what it has buffered.
+    pub(super) fn flush(&mut self, waker: &Waker) {
+        match self.writer.poll_flush(&mut Context::from_waker(waker)) {
+            Poll::Ready(Ok(())) => self.state = WriteState::Idle,
+            Poll::Ready(Err(error)) => self.fail(waker, &error),
+            Poll::Pending => self.state = WriteState::Flushing,
+        }
+    }
+
+    #[cold]
+    fn fail(&mut self, waker: &Waker, error: &io::Error) {
+        self.state = WriteState::Failed;
+        self.error = Some(error.kind());
+        self.error_code = error.raw_os_error().and_then(NonZeroI32::new);
+        waker.wake_by_ref();
     }
 
     /// Reads once. The end of the input and each error are returned only once.
@@ -251,5 +269,48 @@ impl Transport {
             let is_done = self.writer.poll_shutdown(&mut Context::from_waker(waker)).is_ready();
             self.state = if is_done { WriteState::Idle } else { WriteState::Closing };
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A socket whose flushes are pending this many times.
+    struct Buffering(usize);
+
+    impl SocketReader for Buffering {
+        fn poll_read(&mut self, _: &mut Context<'_>, _: &mut [u8]) -> Poll<io::Result<usize>> {
+            Poll::Pending
+        }
+    }
+
+    impl SocketWriter for Buffering {
+        fn poll_write(&mut self, _: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(Ok(data.len()))
+        }
+
+        fn poll_flush(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            let Some(left) = self.0.checked_sub(1) else { return Poll::Ready(Ok(())) };
+            self.0 = left;
+            Poll::Pending
+        }
+
+        fn poll_shutdown(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[test]
+    fn a_socket_that_buffers_is_flushed_until_it_is_done() {
+        let addr = ([127, 0, 0, 1], 1).into();
+        let socket =
+            Socket { reader: Box::new(Buffering(0)), writer: Box::new(Buffering(1)), local: addr, remote: addr };
+        let mut transport = Transport::new(ConnectionId::from_bits(1), socket);
+
+        assert_eq!(transport.write(Waker::noop(), b"hello"), 5);
+        assert!(transport.state == WriteState::Flushing);
+        transport.flush(Waker::noop());
+        assert!(transport.state == WriteState::Idle);
     }
 }

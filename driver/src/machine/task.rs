@@ -120,6 +120,8 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             EventKind::AddrDialed,
             EventKind::PathChanged,
             EventKind::StaysRelayed,
+            EventKind::Woke,
+            EventKind::Searching,
         ];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
         wakeups.wake(Source::Bans);

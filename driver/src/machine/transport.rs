@@ -205,6 +205,10 @@ impl Transport for NodeTransport {
     }
 
     fn stale_until(&mut self, now: Instant, id: ConnectionId) -> Option<Instant> {
+        const WAKE_TIME: Duration = Duration::from_millis(10);
+        if self.node.is_waking(now) {
+            return Some(now + WAKE_TIME);
+        }
         let watched = self.connections.get(&id)?;
         watched.connection.handle().shared().with_lock(|inner| inner.core().ok()?.stale_until(now))
     }

@@ -3,6 +3,7 @@
 #[cfg(feature = "discovery")]
 use septa_core::Multiaddr;
 use septa_core::group::{Gate, Group};
+use septa_core::multiaddr::Protocol;
 use septa_mesh::{
     discovery,
     gossip::{self, Gossip},
@@ -100,6 +101,12 @@ impl MeshBuilder {
     /// See [`BuildError`]. Nothing keeps running.
     pub fn build(self) -> Result<Mesh, BuildError> {
         let Self { node, gossip, choices, group, discovery } = self;
+        if node.has_dialer()
+            && let Some(name) = bypass(&discovery)
+        {
+            return Err(BuildError::BypassesDialer { name });
+        }
+
         let runtime = node.runtime();
         let (identity, provider) = node.signer();
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
@@ -110,6 +117,12 @@ impl MeshBuilder {
         let discovery = Discovery::start(&node, discovery)?;
         Ok(Mesh::new(node, machine, mailboxes, discovery))
     }
+}
+
+/// The setting of discovery that sends packets of its own, if there is one.
+fn bypass(discovery: &discovery::Config) -> Option<&'static str> {
+    let is_list = |addr: &septa_core::Multiaddr| matches!(addr.protocols().next(), Some(Protocol::Dnsaddr(_)));
+    if discovery.mdns { Some("mdns") } else { discovery.bootstrap.iter().any(is_list).then_some("/dnsaddr") }
 }
 
 #[cfg(feature = "discovery")]

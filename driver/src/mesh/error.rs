@@ -18,10 +18,16 @@ pub enum BuildError {
     /// The node already has a mesh, or was shut down. A registry starts a mesh if it finds none.
     #[error(transparent)]
     Node(#[from] AcceptError),
+    /// mDNS or a `/dnsaddr` list would go around the closure of [`dial_with`](crate::NodeBuilder::dial_with).
+    #[error("{name} would go around the closure of dial_with; remove one of the two")]
+    BypassesDialer {
+        /// `mdns` or `/dnsaddr`.
+        name: &'static str,
+    },
 }
 
 septa_core::error_codes!(BuildError {
     Self::Node(AcceptError::Taken { .. }) => ("already_exists", false),
     Self::Node(AcceptError::ShutDown) => ("closed", false),
-    Self::Config(_) | Self::Protocol(_) | Self::Node(_) => ("invalid_argument", false),
+    Self::Config(_) | Self::Protocol(_) | Self::Node(_) | Self::BypassesDialer { .. } => ("invalid_argument", false),
 });

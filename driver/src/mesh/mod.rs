@@ -39,7 +39,7 @@ pub use options::TopicOptions;
 pub use septa_core::group::{Group, InvalidKey, Key, Refusal};
 pub use septa_mesh::{
     gossip::{self, Scoring, TopicScoring, Verdict},
-    topics::{Closed, Diagnosis, Message, Notice, Problem, PublishError, RecvError, SubscribeError},
+    topics::{Closed, Diagnosis, Message, Notice, PeerChange, Problem, PublishError, RecvError, SubscribeError},
 };
 pub use topic::Topic;
 pub use typed::TypedTopic;

@@ -38,7 +38,8 @@ impl Mesh {
     #[doc(alias("WithDirectPeers", "directPeers"))]
     pub fn add_explicit_peer(&self, address: impl ToMultiaddr) -> Result<PeerId, AddressError> {
         // The conversion can be the application's code, which must not run under the lock.
-        let (_, address) = address.to_peer()?;
+        self.0.node.peer_at(&address)?;
+        let address = address.to_multiaddr()?;
         self.0.machine.with(|mesh, now| mesh.add_explicit_peer(now, address))
     }
 

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use septa_core::PeerId;
-use septa_mesh::topics::{Closed, Diagnosis, Message, PublishError, RecvError, SubscribeError};
+use septa_mesh::topics::{Closed, Diagnosis, Message, PeerChange, PublishError, RecvError, SubscribeError};
 
 use super::{handle::Mesh, inbox::Inbox, mailboxes::Joined, options::TopicOptions, validation::Validation};
 use crate::budget::Budget;
@@ -125,6 +125,20 @@ impl Topic {
             })
             .await;
         if result? { Ok(()) } else { Err(Closed) }
+    }
+
+    /// Waits until one of the topic's [peers](Self::peers) joins or leaves. `None` after a shutdown.
+    ///
+    /// The first calls report the peers that are there already. One that comes and goes between two calls is left out.
+    /// Each change goes to one clone.
+    pub async fn next_peer_change(&self) -> Option<PeerChange> {
+        let machine = &self.0.mesh.0.machine;
+        while machine.until(|mesh| mesh.may_have_peer_change(self.name())).await {
+            if let Some(change) = machine.without_waking(|mesh, _| mesh.next_peer_change(self.name())).ok()? {
+                return Some(change);
+            }
+        }
+        None
     }
 
     /// Explains why messages may not arrive. Print the result.

@@ -22,6 +22,7 @@ use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{
     Host, Identity, Instant,
     host::{BuildError, HostBuilder},
+    multiaddr::notation,
     websocket,
 };
 use septa_tls::Tls;
@@ -56,7 +57,8 @@ pub fn start_with(
 
     let tls = Tls::new(identity.clone(), Arc::new(DefaultProvider), seeds.draw());
     let tls = Arc::new(tls.aes_instructions(adapter::has_aes_instructions()).clock(adapter::unix_time));
-    let builder = Host::builder(identity.clone(), seeds.draw()).tls(tls.clone());
+    let builder =
+        Host::builder(identity.clone(), seeds.draw()).tls(tls.clone()).dialable(|addr| !notation::is_carrier(addr));
     let mut host = build(builder, clock.now()).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
     if !host.sign_addrs(clock.now(), adapter::unix_time(), identity) {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "create the host with the builder that was passed"));

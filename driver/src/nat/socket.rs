@@ -12,17 +12,17 @@ use septa_core::{
 };
 
 use crate::{
-    connection::{Ends, Stream, Wire},
-    runtime::{Socket, SocketReader, SocketWriter},
+    connection::{Stream, Wire},
+    runtime::{SocketReader, SocketWriter},
 };
 
 /// Wraps a stream of the connection to a relay. The socket has the addresses of that connection.
 pub(super) fn socket(stream: Stream) -> Wire {
-    let Ends { transport, local, remote } = stream.ends();
+    let ends = stream.ends();
     let stream = Arc::new(stream);
     let reader = Box::new(Half(stream.clone()));
     let writer = Box::new(Half(stream));
-    Wire::Stream(Socket { reader, writer, local, remote }, transport)
+    Wire::Stream { reader, writer, ends }
 }
 
 struct Half(Arc<Stream>);

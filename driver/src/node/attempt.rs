@@ -11,13 +11,14 @@ use std::{
 };
 
 use septa_core::{
-    Multiaddr,
+    Multiaddr, ToMultiaddr,
     multiaddr::Transport,
-    node::{AttemptId, DialFailure, Route},
+    node::{AttemptId, DialFailure, Endpoints, Route},
 };
 
 use super::{Node, Recollection, shared::NodeShared};
 use crate::{
+    connection::Wire,
     endpoint::Target,
     error::explain_connect,
     runtime::{Runtime, Socket},
@@ -113,6 +114,7 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             let dialed = Box::pin(handle().dial_circuit(id, addr, (peer, scope, is_manual))).await;
             return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
         }
+        _ if node.endpoint.dialer.is_some() => return Box::pin(dial_pipe(node, id, addr)).await,
         (Route::Punch(_) | Route::Preferably(_), Some((Transport::Tcp, Target::Addr(addr)))) => {
             let ports = route.local_ports(handle().spare_port());
             Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await.map(Into::into)
@@ -128,6 +130,26 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 
     match connected {
         Ok(socket) => node.dialed(id, socket),
+        Err(error) => node.dial_failed(id, connect_failure(&error)),
+    }
+}
+
+/// Passes an address to the application's closure.
+async fn dial_pipe(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
+    let Some(dialer) = node.endpoint.dialer.as_ref().filter(|_| node.endpoint.dialable()(addr)) else {
+        return node.dial_failed(id, DialFailure::Unsupported);
+    };
+    let remote = addr.without_peer().unwrap_or_else(|| addr.clone());
+    // The near end of such a stream has no address, and that of a proxy would say nothing about this node.
+    let Ok(local) = node.endpoint.credentials.peer_id().to_multiaddr() else { return };
+
+    match dialer(remote.clone()).await {
+        Ok(pipe) => node.dialed(id, Wire::piped(pipe, Endpoints { local, remote })),
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => node.dial_failed(id, DialFailure::Unsupported),
+        // The closure's own words tell a refusal by the proxy from one by the peer.
+        Err(error) if error.get_ref().is_some() => {
+            node.dial_failed(id, DialFailure::System { cause: error.to_string() })
+        }
         Err(error) => node.dial_failed(id, connect_failure(&error)),
     }
 }

@@ -1,6 +1,6 @@
 //! Configuration of a node.
 
-use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
     Identity, Multiaddr, ProtocolId, SwarmKey,
@@ -16,6 +16,7 @@ use septa_nat::{Config as NatConfig, RelayConfig};
 
 use super::{
     Node,
+    confined::Confined,
     error::BuildError,
     persister::{Persister, wall_time_of},
     shared::NodeShared,
@@ -25,6 +26,7 @@ use crate::{
     blocking::Blocking,
     endpoint::{Endpoint, EndpointBuilder, Limits},
     error::{ConfigError, ConfigErrors},
+    pipe::Pipe,
     runtime::Runtime,
     storage::{Damage, Recovered, Storage, StorageError, UnreadLines},
     websocket,
@@ -69,6 +71,8 @@ pub struct NodeBuilder {
     limits: NodeLimits,
     storage: Option<Arc<dyn Storage>>,
     nat: NatConfig,
+    /// `None` unless the application has chosen.
+    hole_punching: Option<bool>,
     port_mapping: bool,
     transport_fallback: Option<Duration>,
     propagator: Option<Propagator>,
@@ -83,6 +87,7 @@ impl NodeBuilder {
             limits: NodeLimits::default(),
             storage: None,
             nat: NatConfig::default(),
+            hole_punching: None,
             port_mapping: false,
             transport_fallback: None,
             propagator: None,
@@ -134,9 +139,29 @@ impl NodeBuilder {
         self
     }
 
+    /// Makes every outbound connection with `dial`, such as through a proxy or to a Unix socket.
+    ///
+    /// The closure gets the address without its peer ID, and with its name unresolved. For a WebSocket it gets the
+    /// address of the TCP port. It returns [`Unsupported`](io::ErrorKind::Unsupported) for an address that it does not
+    /// handle. Its future is dropped when the dial times out or is no longer needed.
+    ///
+    /// Nothing goes around the closure: the node has no QUIC, hole punching, port mapping or mDNS, and looks up no name.
+    /// Asking for one of those is an error of the build. The node can still [listen](Node::bind) and
+    /// [adopt](Node::adopt). Default: none.
+    #[must_use]
+    #[doc(alias("with_other_transport", "proxy", "socks", "tor"))]
+    pub fn dial_with<F>(mut self, dial: impl Fn(Multiaddr) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<Pipe>> + Send + 'static,
+    {
+        self.endpoint = self.endpoint.dial_with(Arc::new(move |address| Box::pin(dial(address))));
+        self
+    }
+
     /// Makes the node reachable from anywhere through relays, whose addresses end in their peer IDs.
     ///
-    /// It holds a reservation at the first two that work. If fewer do, connected peers that are relays fill in. See
+    /// It holds a reservation at the first two that work. If fewer do, connected peers that are relays fill in. It also
+    /// asks them for a peer without a working address, so nodes that share a relay need only each other's IDs. See
     /// [`nat`](crate::nat). Default: none.
     #[must_use]
     #[doc(alias = "AutoRelay")]
@@ -178,7 +203,7 @@ impl NodeBuilder {
     #[must_use]
     #[doc(alias = "dcutr")]
     pub fn hole_punching(mut self, enabled: bool) -> Self {
-        self.nat.hole_punching = enabled;
+        self.hole_punching = Some(enabled);
         self
     }
 
@@ -360,7 +385,24 @@ impl NodeBuilder {
         prepared.unwrap_or(Err(StorageError::Interrupted.into())).map(|prepared| prepared.start(setup))
     }
 
-    fn prepare(self, runtime: Arc<dyn Runtime>) -> Result<Prepared, BuildError> {
+    /// The settings that would go around the closure of [`dial_with`](Self::dial_with).
+    fn bypasses(&self) -> Vec<ConfigError> {
+        let settings = [
+            ("quic", self.endpoint.asks_for_quic()),
+            ("hole_punching", self.hole_punching == Some(true)),
+            ("port_mapping", self.port_mapping),
+            ("transport_fallback", self.transport_fallback.is_some()),
+        ];
+        let asked = settings.into_iter().filter(|(_, is_asked)| *is_asked && self.endpoint.has_dialer());
+        asked.map(|(name, _)| ConfigError::BypassesDialer { name }).collect()
+    }
+
+    fn prepare(mut self, runtime: Arc<dyn Runtime>) -> Result<Prepared, BuildError> {
+        let bypasses = self.bypasses();
+        let has_dialer = self.endpoint.has_dialer();
+        let runtime = if has_dialer { Arc::new(Confined(runtime)) } else { runtime };
+        self.nat.hole_punching = self.hole_punching.unwrap_or(!has_dialer);
+
         let config = self.config;
         let limits = self.limits;
         // The core alone limits the number of connections.
@@ -369,6 +411,9 @@ impl NodeBuilder {
         check.include(config.validate().map_err(ConfigError::Node).err());
         limits.check(&mut check);
         check.include(self.nat.validate().map_err(ConfigError::Relays).err());
+        for bypass in bypasses {
+            check.include(Some(bypass));
+        }
         check.finish(ConfigErrors)?;
 
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
@@ -376,6 +421,9 @@ impl NodeBuilder {
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
         let endpoint = endpoint.into_inner();
         core.set_dialable(endpoint.dialable());
+        if has_dialer {
+            core.delegate_names();
+        }
         if endpoint.has(Transport::Quic) {
             core.enable_quic();
         }
@@ -389,6 +437,7 @@ impl NodeBuilder {
         }
         core.enable_websocket(endpoint.websocket.clone());
         core.enable_circuits();
+        self.nat.introduce_to(&mut core);
         core.report_failed_handshakes();
         let is_whole = recollection.set_aside.is_none()
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
@@ -485,6 +534,7 @@ impl fmt::Debug for NodeBuilder {
             .field("config", &self.config)
             .field("limits", &self.limits)
             .field("nat", &self.nat)
+            .field("hole_punching", &self.hole_punching.unwrap_or(!self.endpoint.has_dialer()))
             .field("port_mapping", &self.port_mapping)
             .field("transport_fallback", &self.transport_fallback)
             .field("storage", &self.storage.as_ref().map(|_| ..))

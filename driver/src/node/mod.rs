@@ -10,8 +10,10 @@ mod attempt;
 mod banning;
 mod binding;
 mod builder;
+mod carriers;
 mod circuits;
 mod component;
+mod confined;
 mod connecting;
 mod error;
 mod flush;
@@ -368,6 +370,15 @@ impl Node {
             state.before_closing.push(Arc::downgrade(&hook));
         });
         hook
+    }
+
+    /// Whether the machine has slept, and the connections do not know it yet. They soon will.
+    pub(crate) fn is_waking(&self, now: Instant) -> bool {
+        let has_slept = self.shared.lead.has_slept(&**self.runtime(), now);
+        if has_slept {
+            self.shared.call_task();
+        }
+        has_slept
     }
 
     /// Reads the core's state.

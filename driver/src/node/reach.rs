@@ -28,7 +28,7 @@ impl Node {
     ///
     /// The address ends in `/p2p/PEER_ID`. The peer is [persistent](Intent::Persistent) until
     /// [`disconnect`](Self::disconnect). Further calls add further addresses. [`connect`](Self::connect) waits for the
-    /// connection.
+    /// connection. On a node with [relays](super::NodeBuilder::relays) or a DHT, the peer's ID alone is enough.
     ///
     /// The node's own address is skipped, so all nodes can share one list.
     ///
@@ -36,8 +36,11 @@ impl Node {
     /// See [`KeepError`]. Nothing changes.
     pub fn keep(&self, address: impl ToMultiaddr) -> Result<PeerId, KeepError> {
         // The conversion can be the application's code, which must not run under the lock.
-        let (_, address) = address.to_peer()?;
-        self.command_core(|core, now| core.keep(now, address)).unwrap_or(Err(DialError::ShuttingDown.into()))
+        let parsed = address.to_multiaddr()?;
+        if parsed.without_peer().is_some() {
+            self.peer_at(&address)?;
+        }
+        self.command_core(|core, now| core.keep(now, parsed)).unwrap_or(Err(DialError::ShuttingDown.into()))
     }
 
     /// Adds a peer or further addresses to the address book, and sets the intent.
@@ -104,7 +107,8 @@ impl Node {
 
     /// Connects to a peer and waits until it is [established](PeerState::Established).
     ///
-    /// Through a limited relay, that is when hole punching has made a direct connection.
+    /// Without a working address, the node asks its [relays](super::NodeBuilder::relays) and a DHT that it has joined.
+    /// Through a limited relay, the peer is established when hole punching has made a direct connection.
     ///
     /// Returns an existing connection, and joins a dial that is already running. Dropping the future does not stop the
     /// dial: [`cancel_reconnect`](Self::cancel_reconnect) does.
@@ -138,12 +142,17 @@ impl Node {
     /// See [`ReachError`].
     #[doc(alias = "dial")]
     pub async fn connect_to(&self, addr: &Multiaddr) -> Result<Connection, ReachError> {
-        self.connect(self.remember(addr)?).await
+        let (peer, addr) = match addr.peer_id() {
+            Some(peer) => (peer, addr.clone()),
+            // The path of a Unix socket can end in the ID.
+            None => self.peer_at(addr).map_err(|_| ReachError::NoPeer { addr: addr.clone() })?,
+        };
+        self.remember(peer, &addr)?;
+        self.connect(peer).await
     }
 
-    /// Stores an address that the application wants to dial, and returns its peer.
-    pub(crate) fn remember(&self, addr: &Multiaddr) -> Result<PeerId, ReachError> {
-        let peer = addr.peer_id().ok_or_else(|| ReachError::NoPeer { addr: addr.clone() })?;
+    /// Stores an address that the application wants to dial.
+    pub(crate) fn remember(&self, peer: PeerId, addr: &Multiaddr) -> Result<(), ReachError> {
         if !self.shared.endpoint.dialable()(addr) {
             return Err(ReachError::Unsupported { addr: addr.clone() });
         }
@@ -158,8 +167,7 @@ impl Node {
             let _ = state.core.add_addr(now, peer, addr, Provenance::Manual);
             Ok(())
         })?;
-        added.map_err(|error| ReachError::Refused { peer, error })?;
-        Ok(peer)
+        added.map_err(|error| ReachError::Refused { peer, error })
     }
 
     /// Dials an address once, whichever peers are there, and returns them with the failures.

@@ -27,6 +27,7 @@ use super::{
 use crate::{
     connection::{Fetched, Handle, Shared, Wire},
     endpoint::{EndpointInner, Listener, Origin},
+    sleep_watch::Lead,
     waiters::{Waiters, Woken},
 };
 
@@ -41,6 +42,7 @@ pub(crate) struct NodeShared {
     /// Held while a shutdown changes its stage, which calls the hooks. It is taken before any other lock.
     pub(super) advancing: Mutex<()>,
     pub(super) built_at: Instant,
+    pub(super) lead: Lead,
     state: Mutex<State>,
     mail: Mutex<Mail>,
 }
@@ -128,6 +130,7 @@ impl NodeShared {
         let state = Mutex::new(state);
         let built_at = endpoint.runtime.now();
         Self {
+            lead: Lead::new(&*endpoint.runtime),
             endpoint,
             built_at,
             incoming: Incoming::new(limits),
@@ -194,7 +197,9 @@ impl NodeShared {
         let endpoints = socket.ends().endpoints(circuit.map_or(Path::Direct, Path::Relayed));
         let link = self.update_and_wake(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
-            let origin = match circuit {
+            // The core can have narrowed its scope.
+            let known = || self.with_lock(|state| state.core.path(id)?.circuit().copied());
+            let origin = match circuit.map(|circuit| known().unwrap_or(circuit)) {
                 Some(circuit) => Origin::Circuit(Box::new((self.clone(), id, circuit))),
                 None => Origin::Node(self.clone(), id),
             };

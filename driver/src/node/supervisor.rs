@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use septa_core::{
     ConnectionId, Multiaddr, PeerId,
-    multiaddr::Transport,
     node::{Component, Event},
 };
 
@@ -54,7 +53,7 @@ impl Supervisor for NodeShared {
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report) {
         if report.has_messages {
             let ends = connection.ends();
-            if ends.transport == Transport::Quic {
+            if ends.is_quic() {
                 self.with_lock(|state| state.core.set_local_addr(id, ends.local_addr()));
             }
             self.called_by(id);

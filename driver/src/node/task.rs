@@ -23,6 +23,7 @@ use crate::{
     connection::{Fetched, Handle, Shared},
     interface_watch::InterfaceWatch,
     runtime::Timer,
+    sleep_watch::Ticker,
     waiters::Woken,
 };
 
@@ -42,6 +43,7 @@ pub(super) struct NodeTask {
     persister: Persister,
     /// Watches the addresses of the machine, once the node uses the network.
     interfaces: Option<InterfaceWatch>,
+    ticker: Ticker,
     /// Kept for its capacity.
     messages: Vec<ToNode>,
 }
@@ -66,7 +68,15 @@ fn forget(connection: Handle) {
 impl NodeTask {
     pub(super) fn new(node: Arc<NodeShared>, persister: Persister) -> Self {
         let timer = node.endpoint.runtime.timer();
-        Self { node, timer, deadline: None, persister, interfaces: None, messages: Vec::new() }
+        Self {
+            node,
+            timer,
+            deadline: None,
+            persister,
+            interfaces: None,
+            ticker: Ticker::default(),
+            messages: Vec::new(),
+        }
     }
 
     fn drive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -85,6 +95,7 @@ impl NodeTask {
 
             let has_stopped = self.node.advance_shutdown();
             self.watch_interfaces(cx);
+            self.watch_sleep(cx, now);
             is_busy |= self.act();
 
             let (ends, is_broken) = self.node.with_lock(|state| (has_stopped && state.core.is_idle(), state.broken));
@@ -147,6 +158,19 @@ impl NodeTask {
                 interfaces::handle_list(&self.node, &ips);
             }
         }
+    }
+
+    fn watch_sleep(&mut self, cx: &mut Context<'_>, now: Instant) {
+        let runtime = &*self.node.endpoint.runtime;
+        self.node.lead.check(runtime, now, || {
+            self.node.update(|state, now| state.core.handle_wake(now));
+            // Calls are held until the check returns, so each connection must know by then.
+            while self.act() {}
+        });
+
+        let is_woken = self.interfaces.as_ref().is_some_and(InterfaceWatch::is_running);
+        let is_needed = !is_woken && self.node.with_lock(|state| state.core.tracked().next().is_some());
+        self.ticker.poll(cx, runtime, is_needed);
     }
 
     /// Executes the core's actions. True if there were any.

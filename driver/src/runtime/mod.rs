@@ -42,7 +42,8 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     ///
     /// It orders signed records across restarts of a node with the same identity. It also tells how much time has
     /// passed for stored bans and the address book. It can be wrong and jump: then bans may last too long or too short,
-    /// and a TLS certificate may count as not valid yet. Nothing else happens.
+    /// and a TLS certificate may count as not valid yet. A gain of more than 10 s on [`now`](Self::now) counts as a sleep
+    /// of the machine, after which the node checks its connections.
     fn unix_time(&self) -> Duration;
 
     /// Creates a timer that is not set.
@@ -105,8 +106,8 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
 
     /// Waits until the [interfaces](Self::interfaces) may have changed. The default waits for a second.
     ///
-    /// A node lists them after each wait, to notice a lost address. A runtime whose addresses never change can wait
-    /// forever. Any other must end the wait once a second for a few seconds after a change.
+    /// A node lists them after each wait, to notice a lost address, and checks whether the machine has slept. A runtime
+    /// that has neither can wait forever. Any other must end the wait once a second for a few seconds after a change.
     fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
         self.sleep(Duration::from_secs(1))
     }
@@ -231,6 +232,13 @@ pub trait SocketWriter: Send {
     /// The socket may hold the data back until then, to send it in one segment with the end. By default it does not.
     fn poll_write_last(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write(cx, data)
+    }
+
+    /// Sends the data that the socket has buffered, as a stream of TLS does. It is called after each piece of output.
+    ///
+    /// The default does nothing.
+    fn poll_flush(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
     /// Makes writes wait while the socket holds `limit` bytes that it has not sent, as `TCP_NOTSENT_LOWAT` does.

@@ -5,7 +5,7 @@ use std::{future::pending, time::Duration};
 use futures_util::FutureExt;
 use septa_core::testing::identity;
 use septa_driver::{
-    mesh::{Group, Key, Notice, Problem, RecvError, Refusal, SubscribeError, gossip},
+    mesh::{Group, Key, Notice, PeerChange, Problem, RecvError, Refusal, SubscribeError, gossip},
     prelude::*,
 };
 use septa_sim::{Simulation, plan::Plan};
@@ -369,4 +369,43 @@ fn a_second_mesh_runs_floodsub_beside_gossipsub() {
     star.publish(&flooded[1], 2, 10);
     assert_eq!(star.received(&gossiped[2]), [0]);
     assert_eq!(star.received(&flooded[2]), [0, 1]);
+}
+
+#[test]
+fn a_topic_reports_the_peers_that_join_and_leave() {
+    let star = Star::new(4);
+    let id = |node: usize| star.nodes[node].peer_id();
+    let early_mesh = star.mesh(1);
+    let early = star.join(&early_mesh, TopicOptions::new());
+    let topic = star.topic(0);
+    let changes = || {
+        star.wait(3 * SECOND);
+        Vec::from_iter(std::iter::from_fn(|| topic.next_peer_change().now_or_never().flatten()))
+    };
+    assert_eq!(changes(), [PeerChange::Joined(id(1))]);
+
+    let _late = star.mesh(2).subscribe("news").unwrap();
+    assert_eq!(star.run(topic.next_peer_change()), Some(PeerChange::Joined(id(2))));
+    let _other = star.mesh(3).subscribe("weather").unwrap();
+    assert_eq!(changes(), []);
+
+    drop(early);
+    assert_eq!(changes(), [PeerChange::Left(id(1))]);
+    star.run(star.nodes[2].shutdown(SECOND));
+    assert_eq!(changes(), [PeerChange::Left(id(2))]);
+
+    star.run(star.nodes[0].shutdown(SECOND));
+    assert_eq!(star.run(topic.next_peer_change()), None);
+}
+
+#[test]
+fn a_node_behind_a_proxy_has_no_discovery_that_sends_packets() {
+    let simulation = Simulation::new(1);
+    let builder = Node::builder(identity(1)).dial_with(|_| pending());
+    let node = builder.build(simulation.host("node")).unwrap();
+    let list = "/dnsaddr/example.com".parse().unwrap();
+    for mesh in [Mesh::builder(&node).mdns(true), Mesh::builder(&node).bootstrap([list])] {
+        assert!(mesh.build().unwrap_err().to_string().contains("would go around"));
+    }
+    assert!(Mesh::builder(&node).build().is_ok());
 }

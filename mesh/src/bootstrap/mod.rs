@@ -29,7 +29,7 @@ use round::Round;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
     machine::{Arrival, Exchange, Failure, Inquiry, Protocol, Question, Reply, Violation, Wish},
-    node::{Backoff, Dialed, FailedAttempt, Scope},
+    node::{self, Backoff, Dialed, FailedAttempt, Scope},
 };
 
 use crate::sample::shuffled;
@@ -232,8 +232,18 @@ impl Protocol for Bootstrap {
         self.advance(now);
     }
 
-    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {
-        if self.neighbours.is_empty() {
+    fn note_node_event(&mut self, event: &node::Event) {
+        let failed = match event {
+            node::Event::DialFailed { attempts, .. } => attempts.first(),
+            node::Event::AddrDialed { outcome, .. } if outcome.reached.is_empty() => outcome.failed.first(),
+            node::Event::Woke => {
+                self.retries = 0;
+                self.next_round = Instant::EPOCH;
+                None
+            }
+            _ => None,
+        };
+        if let Some(attempt) = failed.filter(|_| self.neighbours.is_empty()) {
             self.last_failure = Some(attempt.clone());
             self.add_last_failure();
         }

@@ -180,8 +180,8 @@ impl Protocol for Discovery {
         self.bootstrap.handle_dial_failed(now, peer, attempts);
     }
 
-    fn note_failed_dial(&mut self, attempt: &FailedAttempt) {
-        self.bootstrap.note_failed_dial(attempt);
+    fn note_node_event(&mut self, event: &septa_core::node::Event) {
+        self.bootstrap.note_node_event(event);
     }
 
     fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {

@@ -22,7 +22,7 @@ use super::{
     values::transfer_timeout,
     wire::{self, Kind, Message},
 };
-use crate::{ip_group::public_network, sample::shuffled};
+use crate::ip_group::public_network;
 
 /// Maximum number of open probes. Stops strangers that connect and stay silent from using up all requests.
 const MAX_PROBES: usize = 32;
@@ -65,7 +65,9 @@ impl Kademlia {
 
         self.queries.insert(id, query);
         if goal == Goal::Providers {
-            for provider in shuffled(self.providers.of(point).cloned().collect(), &mut self.rng).collect::<Vec<_>>() {
+            let is_present = |peer: &PeerId| self.neighbours.contains_key(peer);
+            let providers = self.providers.likeliest_first(point, None, is_present, &mut self.rng);
+            for provider in providers.into_iter().cloned().collect::<Vec<_>>() {
                 self.handle_provider(id, &provider, None);
             }
         }
@@ -74,7 +76,7 @@ impl Kademlia {
 
     /// Ends the queries that are done, and starts those of the background that are due.
     pub(super) fn advance(&mut self, now: Instant) {
-        while self.end_query(now) || self.look_up_provider(now) {}
+        while self.advance_calls(now) || self.end_query(now) || self.look_up_provider(now) {}
         if self.running(Origin::Refresh) == 0
             && let Some((key, enough)) = self.refresh.poll(now, self.local.id, &self.table, &mut self.rng)
         {
@@ -108,6 +110,9 @@ impl Kademlia {
             self.lookups.count(if complete { "ok" } else { "incomplete" });
             self.lookup_times.observe(now.saturating_duration_since(query.started));
             query.span.end(if complete { Ok("ok") } else { Err("incomplete") });
+        }
+        if let (Origin::Call, Goal::Peer(peer)) = (query.origin, query.goal) {
+            self.commands.push_back(Wish::EndSearch(peer));
         }
         if let (Origin::Search(search), Goal::Peer(peer)) = (query.origin, query.goal)
             && let Some(search) = self.queries.get_mut(&search)

@@ -88,13 +88,18 @@ impl Candidate {
         })
     }
 
+    /// Notes that all of its addresses are being dialed.
+    pub(super) fn note_dial(&mut self) {
+        self.tried = self.addrs.len();
+    }
+
     /// Whether further addresses have become known since its open request began.
     pub(super) fn has_late_addrs(&self) -> bool {
         self.state == State::Asked && self.addrs.len() > self.tried
     }
 
     /// A peer that has moved is named with its old address by some servers, and with the new one by others.
-    fn can_be_asked(&self) -> bool {
+    pub(super) fn can_be_asked(&self) -> bool {
         self.state == State::New
             || self.state == State::Unreachable
                 && (self.addrs.len() > self.tried || self.names.len() > self.names_tried)
@@ -172,7 +177,7 @@ impl Lookup {
         self.requests = self.requests.saturating_add(1);
         let candidate = self.candidates.get_mut(&next)?;
         candidate.state = State::Asked;
-        candidate.tried = candidate.addrs.len();
+        candidate.note_dial();
         Some(candidate)
     }
 

@@ -13,7 +13,7 @@ use septa_core::{
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     metrics::{Histogram, Metrics, Tally},
     multiaddr::Transports,
-    node::{Dialed, Rate, Scope},
+    node::{self, Dialed, Rate, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -66,6 +66,8 @@ pub struct Kademlia {
     pub(super) finished_gets: BTreeMap<QueryId, Result<Option<Record>, QueryError>>,
     pub(super) finished_puts: BTreeMap<QueryId, Result<usize, QueryError>>,
     pub(super) queries: BTreeMap<QueryId, Query>,
+    /// Peers that wait for a [lookup for the node](super::calls).
+    pub(super) wanted: VecDeque<PeerId>,
     pub(super) last_query: u64,
     pub(super) pending: Pending,
     /// Each with its id in `pending`.
@@ -104,6 +106,7 @@ impl Kademlia {
             finished_gets: BTreeMap::new(),
             finished_puts: BTreeMap::new(),
             queries: BTreeMap::new(),
+            wanted: VecDeque::new(),
             last_query: 0,
             pending: Pending::default(),
             name_dials: Vec::new(),
@@ -366,6 +369,15 @@ impl Protocol for Kademlia {
         self.handovers.remove(peer);
     }
 
+    fn note_node_event(&mut self, event: &node::Event) {
+        match event {
+            node::Event::Searching { peer } => self.want(*peer),
+            // A relay has been faster.
+            node::Event::Opened { peer, .. } => self.wanted.retain(|wanted| wanted != peer),
+            _ => {}
+        }
+    }
+
     fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
         self.handle_name_dialed(now, outcome);
         self.advance(now);
@@ -383,7 +395,8 @@ impl Protocol for Kademlia {
     fn poll_timeout(&self) -> Option<Instant> {
         let refresh = self.refresh.due.filter(|_| self.running(Origin::Refresh) == 0);
         let renewal = self.own_keys.next_due().filter(|_| self.can_renew());
-        let own = [refresh, renewal, self.pending.next_deadline(), self.providers.next_expiry()];
+        let calls = self.can_look_up_wanted().then_some(Instant::EPOCH);
+        let own = [refresh, renewal, calls, self.pending.next_deadline(), self.providers.next_expiry()];
         let republishing = self.published.schedule.next_due().filter(|_| self.can_republish());
         let handover = self.handovers.next_due(self.config.max_questions).map(|(due, _)| due);
         let values = [republishing, handover, self.storing.next_deadline()];

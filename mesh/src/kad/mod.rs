@@ -78,6 +78,7 @@
 //! to the relay in a circuit address.
 
 mod announcement;
+mod calls;
 #[cfg(feature = "adversary")]
 mod censor;
 mod client;

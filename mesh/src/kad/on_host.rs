@@ -14,7 +14,8 @@ impl Config {
     /// Joins the network with a host, through any server that it connects to.
     ///
     /// Keys are provided with the addresses that the host [announces](Host::announce), or that NAT traversal has
-    /// chosen. An [`Outcome`](super::Outcome) collects the events of a query.
+    /// chosen. An [`Outcome`](super::Outcome) collects the events of a query. From now on, the host looks up the peers
+    /// that it has no working address for.
     ///
     /// # Errors
     /// The host already serves this network, or runs no machines.
@@ -33,7 +34,10 @@ impl Config {
         values: Values,
     ) -> Result<Running<Kademlia>, AcceptError> {
         let (local, seed) = host.id_and_seed()?;
-        host.run_with(now, Kademlia::new(self, local, seed).with_values(values), Some(Box::new(OwnAddrs)))
+        let machine = Kademlia::new(self, local, seed).with_values(values);
+        let running = host.run_with(now, machine, Some(Box::new(OwnAddrs)))?;
+        host.node_mut().add_finder();
+        Ok(running)
     }
 }
 
@@ -49,6 +53,10 @@ impl Companion<Kademlia> for OwnAddrs {
         carrier.machine_mut().set_transports(host.node().transports());
         carrier.machine_mut().set_addrs(now, &host.announced_addrs());
         false
+    }
+
+    fn stop(&mut self, now: Instant, _: &mut Kademlia, host: &mut Host) {
+        host.node_mut().remove_finder(now);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

@@ -4,11 +4,12 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::{mem, time::Duration};
+use core::{cmp::Reverse, mem, time::Duration};
 
-use septa_core::{Instant, PeerId, log, metrics::Tally, node::Prefix};
+use septa_core::{Instant, PeerId, SeedStream, log, metrics::Tally, node::Prefix};
 
-use super::{Config, Contact, key::Point};
+use super::{Config, Contact, K, key::Point};
+use crate::sample::shuffled;
 
 const LIFETIME: Duration = Duration::from_secs(48 * 3600);
 /// A provider that has not renewed its record for this long has probably left. Providers renew at least daily.
@@ -50,6 +51,8 @@ pub(super) struct Providers {
 struct Record {
     peer: PeerId,
     group: Option<Prefix>,
+    /// When it was first stored. Renewals keep this.
+    since: Instant,
     expires: Instant,
 }
 
@@ -60,6 +63,31 @@ impl Providers {
 
     pub(super) fn of(&self, key: Point) -> impl Iterator<Item = &Contact> {
         self.by_key.get(&key).into_iter().flatten().filter_map(|record| self.contact(&record.peer))
+    }
+
+    /// Returns the providers of a key, and `own`. Those that are likely to be alive are among the first [`K`].
+    ///
+    /// A record outlives its provider by up to two days, so present providers come first, and then those that have
+    /// announced last. They get only some places that way, or strangers could hide all others. The rest is random.
+    pub(super) fn likeliest_first<'a>(
+        &'a self,
+        key: Point,
+        own: Option<&'a Contact>,
+        is_present: impl Fn(&PeerId) -> bool,
+        rng: &mut SeedStream,
+    ) -> Vec<&'a Contact> {
+        let mut records = Vec::from_iter(self.by_key.get(&key).into_iter().flatten());
+        records.sort_by_key(|record| Reverse(record.expires));
+        let mut rest = Vec::from_iter(records.into_iter().filter_map(|record| self.contact(&record.peer)).chain(own));
+
+        let present = rest.iter().copied().filter(|provider| is_present(&provider.id)).collect();
+        let mut ordered = Vec::from_iter(shuffled(present, rng).take(K / 2));
+        rest.retain(|provider| !ordered.contains(provider));
+        if rest.len().saturating_add(ordered.len()) > K {
+            ordered.extend(shuffled(rest.drain(..K / 4).collect(), rng));
+        }
+        ordered.extend(shuffled(rest, rng));
+        ordered
     }
 
     pub(super) fn contact(&self, peer: &PeerId) -> Option<&Contact> {
@@ -77,6 +105,8 @@ impl Providers {
     ) -> bool {
         let peer = provider.id;
         let expires = now.saturating_add(LIFETIME);
+        let known = self.by_key.get(&key).into_iter().flatten().find(|record| record.peer == peer);
+        let since = known.map_or(now, |record| record.since);
         // First, so that a full store still renews its records.
         self.remove(key, peer);
 
@@ -94,7 +124,7 @@ impl Providers {
             return false;
         }
 
-        self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, expires });
+        self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, since, expires });
         self.by_peer.insert(peer, (provider, held.saturating_add(1)));
         self.by_expiry.insert((expires, key, peer));
         if held >= SHARE {
@@ -103,9 +133,10 @@ impl Providers {
         true
     }
 
-    /// If `key` has no place for `newcomer`, removes the oldest record of a provider that has left.
+    /// If `key` has no place for `newcomer`, removes the oldest record of a provider that may have left.
     ///
-    /// A provider that is connected or renews on time stays, so a flood of identities cannot displace it.
+    /// A connected provider stays. So does the older half of those that renew on time, which a flood of identities
+    /// therefore cannot displace.
     pub(super) fn displace_departed(
         &mut self,
         now: Instant,
@@ -123,8 +154,13 @@ impl Providers {
         }
 
         let overdue = now.saturating_add(LIFETIME.saturating_sub(RENEWAL_OVERDUE));
-        let rivals = records.iter().filter(|record| !is_group_full || record.group == group);
-        let departed = rivals.filter(|record| record.expires <= overdue && !is_connected(&record.peer));
+        let mut rivals = Vec::from_iter(records.iter().filter(|record| !is_group_full || record.group == group));
+        rivals.sort_by_key(|record| record.since);
+        let seniors = rivals.len().div_ceil(2);
+        let gives_way = |(place, record): &(usize, &Record)| {
+            (*place >= seniors || record.expires <= overdue) && !is_connected(&record.peer)
+        };
+        let departed = rivals.into_iter().enumerate().filter(gives_way).map(|(_, record)| record);
         if let Some(peer) = departed.min_by_key(|record| record.expires).map(|record| record.peer) {
             self.remove(key, peer);
             self.report(config, Loss::KeyFull, peer);

@@ -56,6 +56,8 @@ pub(super) enum Origin {
     Repair,
     /// Looks up a provider for this search, and ends with it.
     Search(QueryId),
+    /// Looks up a peer for a [dial of the node](super::calls).
+    Call,
 }
 
 #[derive(Debug)]

@@ -15,7 +15,6 @@ use super::{
     key::Point,
     wire::{self, Kind, Message},
 };
-use crate::sample::shuffled;
 
 impl Kademlia {
     pub(crate) fn answer(
@@ -120,17 +119,9 @@ impl Kademlia {
         let mut providers = Vec::new();
         if kind == Kind::GetProviders {
             let own = Key::new(key).is_ok_and(|key| self.own_keys.contains(&key)).then_some(&self.local);
-            let mut candidates = Vec::from_iter(self.providers.of(point).chain(own));
-            if candidates.len() > K {
-                // A record outlives its provider by up to two days, so connected providers come first. They get only
-                // half the places that way, or strangers could hide all others by staying connected.
-                let is_present = |it: &&Contact| it.id == self.local.id || self.neighbours.contains_key(&it.id);
-                let present = candidates.iter().copied().filter(is_present).collect();
-                providers.extend(shuffled(present, &mut self.rng).take(K / 2));
-                candidates.retain(|candidate| !providers.contains(candidate));
-            }
-            let room = K.saturating_sub(providers.len());
-            providers.extend(shuffled(candidates, &mut self.rng).take(room));
+            let is_present = |peer: &PeerId| *peer == self.local.id || self.neighbours.contains_key(peer);
+            providers = self.providers.likeliest_first(point, own, is_present, &mut self.rng);
+            providers.truncate(K);
         }
         wire::encode(kind, &[], &closer, &providers, self.scope_of(&requester))
     }

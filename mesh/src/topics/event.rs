@@ -19,6 +19,7 @@ pub enum Event {
     /// This topic has room again, after [`publish`](super::Mesh::publish) has found its queues full.
     Writable(Arc<str>),
     /// This topic has the peers that a call of [`wait_for_peers`](super::Mesh::wait_for_peers) has asked for.
+    /// Or its peers may have changed since [`next_peer_change`](super::Mesh::next_peer_change) has returned `None`.
     Peers(Arc<str>),
     /// A message waits for [`judge`](super::Mesh::judge). Its signature has been checked.
     Validate {

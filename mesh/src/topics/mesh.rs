@@ -22,6 +22,7 @@ use super::{
     Closed, Diagnosis, Event, Message, Notice, Problem, PublishError, Queue, RecvError, SubscribeError, TopicOptions,
     banned::BannedAuthors,
     pause::{Pause, READ_AHEAD},
+    roster::{PeerChange, Roster},
     validation::Validation,
 };
 use crate::{
@@ -74,6 +75,7 @@ struct Topic {
     validation: Validation,
     /// Runs while the topic is among the blocked ones.
     backpressure: Stopwatch,
+    roster: Roster,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -108,7 +110,10 @@ impl Mesh {
         self.gate.inner_mut().set_rates(topic, options.forwarder_rate, options.author_rate);
         let validation = Validation::new(options.validate, self.gossip().config().validation_timeout);
         let backpressure = Stopwatch::default();
-        self.topics.insert(topic.into(), Topic { messages: options.queue(), validation, backpressure });
+        self.topics.insert(
+            topic.into(),
+            Topic { messages: options.queue(), validation, backpressure, roster: Roster::default() },
+        );
         Ok(())
     }
 
@@ -182,6 +187,18 @@ impl Mesh {
         let has_peers = self.has_peers(topic, count)?;
         self.awaited.extend((!has_peers).then(|| (topic.into(), count)));
         Ok(has_peers)
+    }
+
+    /// Returns the next change of a topic's [peers](Self::peers). After `None`, [`Event::Peers`] announces the next.
+    ///
+    /// The first calls report the peers that are there already. One that comes and goes between two calls is left out.
+    ///
+    /// # Errors
+    /// The mesh is closed, or the topic is not joined.
+    pub fn next_peer_change(&mut self, topic: &str) -> Result<Option<PeerChange>, Closed> {
+        let is_open = !self.is_closed();
+        let joined = self.topics.get_mut(topic).filter(|_| is_open).ok_or(Closed)?;
+        Ok(joined.roster.next(self.gate.inner(), topic))
     }
 
     /// Explains why messages of a topic may not arrive. Print the result.
@@ -267,6 +284,12 @@ impl Mesh {
     /// Works like [`wait_for_peers`](Self::wait_for_peers), without the event.
     pub fn has_peers(&self, topic: &str, count: usize) -> Result<bool, Closed> {
         if self.is_closed() { Err(Closed) } else { Ok(self.gossip().peers(topic).take(count).count() == count) }
+    }
+
+    /// Whether [`next_peer_change`](Self::next_peer_change) is worth a call.
+    pub fn may_have_peer_change(&self, topic: &str) -> bool {
+        self.is_closed()
+            || self.topics.get(topic).is_none_or(|joined| joined.roster.may_have_changed(self.gossip(), topic))
     }
 
     /// Reports each sender of messages that got no verdict during a shutdown, or had none when the mesh was closed.
@@ -482,6 +505,13 @@ impl Mesh {
         });
         self.blocked = blocked;
         self.awaited = awaited;
+
+        for (name, Topic { roster, .. }) in &mut self.topics {
+            if roster.is_awaited && roster.may_have_changed(self.gate.inner(), name) {
+                roster.is_awaited = false;
+                self.events.push_back(Event::Peers(name.clone()));
+            }
+        }
     }
 }
 

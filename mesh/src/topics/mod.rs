@@ -38,6 +38,7 @@ mod options;
 mod pause;
 mod peering;
 mod queue;
+mod roster;
 mod validation;
 
 pub use choices::Choices;
@@ -49,5 +50,6 @@ pub use message::Message;
 pub use on_host::MeshBuilder;
 pub use options::TopicOptions;
 pub use queue::Queue;
+pub use roster::PeerChange;
 
 pub use crate::gossip::{Ticket, Verdict};

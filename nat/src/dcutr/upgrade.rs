@@ -133,6 +133,14 @@ impl Upgrade {
         if punches.is_some_and(|punches| !punches || self.tries > 0 || self.is_given_up) && has_room {
             self.dial_plainly(cx, own);
         }
+        // Streams wait for a punch, so they should learn early that none will come.
+        if punches == Some(false)
+            && self.role == Role::Dialer
+            && !self.has_dialed_plainly
+            && !self.circuit.is_restricted
+        {
+            self.give_up(cx);
+        }
         if self.role == Role::Dialer || self.is_given_up || self.tries >= MAX_TRIES || !has_room {
             return false;
         }
@@ -281,8 +289,10 @@ impl Upgrade {
 
     /// The local port and the addresses for the try with this number, from 1.
     fn own_addrs(&self, cx: &Context, own: &Addresses, number: u8) -> (u16, Vec<Socket>) {
-        let relay = cx.direct(&self.circuit.relay);
-        relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope, number == 1))
+        let Some(relay) = cx.direct(&self.circuit.relay) else { return (own.shared_port(), Vec::new()) };
+        // A peer that has chosen this node can dial its private addresses, even if this end must not dial the peer's.
+        let scope = if relay.is_private() { self.circuit.scope.min(Scope::Network) } else { self.circuit.scope };
+        own.for_punch(relay, scope, number == 1)
     }
 
     fn request_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {

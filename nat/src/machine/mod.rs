@@ -35,6 +35,7 @@ use crate::{
 #[derive(Debug)]
 #[doc(alias("autonat", "dcutr", "circuit relay", "hole punching"))]
 pub struct Nat {
+    pub(crate) config: Config,
     cx: Context,
     served: Vec<ProtocolId>,
     max_circuits: usize,
@@ -83,6 +84,7 @@ impl Nat {
         served.extend(config.serve_relay.iter().flat_map(|_| [HOP, DIAL_REQUEST, autonat::v1::PROTOCOL]));
 
         Ok(Self {
+            config: config.clone(),
             cx: Context {
                 local,
                 now,

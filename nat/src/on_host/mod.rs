@@ -39,7 +39,10 @@ impl Nat {
     /// See [`AcceptError`].
     pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Self>, AcceptError> {
         let own = (self.local(), self.spare_port());
-        host.run_traversal(now, self, OnHost::default(), own)
+        let config = self.config.clone();
+        let running = host.run_traversal(now, self, OnHost::default(), own)?;
+        config.introduce_to(host.node_mut());
+        Ok(running)
     }
 }
 

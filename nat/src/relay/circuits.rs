@@ -32,6 +32,8 @@ use crate::{
 /// Maximum number of [former peers](Circuits::former_peers); the oldest is forgotten. Stops short-lived peers from
 /// using up memory.
 const MAX_FORMER_PEERS: usize = 256;
+/// Maximum number of offers that are being accepted, for a relay on the user's list. Its clients can come all at once.
+const MAX_OWN_OFFERS: usize = 256;
 
 /// A request for a circuit. The node bounds them, like all of its attempts.
 #[derive(Debug)]
@@ -59,7 +61,7 @@ enum State {
 pub(crate) struct Circuits {
     allows_limited: bool,
     requests: BTreeMap<AttemptId, Request>,
-    /// The offers that have been accepted and not yet handed over, at most [`MAX_PENDING_CIRCUITS`].
+    /// The offers that have been accepted and not yet handed over, at most [`MAX_OWN_OFFERS`].
     accepted: BTreeMap<Key, (PeerId, Circuit)>,
     /// The last [`MAX_RELAYS`] relays in addresses that the user has given.
     named: VecDeque<PeerId>,
@@ -206,9 +208,10 @@ impl Circuits {
         message: &[u8],
     ) {
         let is_reserved = reservations.limit_at(&relay).is_some() && cx.direct(&relay).is_some();
+        let max_accepted = if reservations.is_listed(&relay) { MAX_OWN_OFFERS } else { MAX_PENDING_CIRCUITS };
         let refusal = match Stop::decode(message) {
             _ if !is_reserved => Status::PERMISSION_DENIED,
-            _ if self.accepted.len() >= MAX_PENDING_CIRCUITS => Status::RESOURCE_LIMIT_EXCEEDED,
+            _ if self.accepted.len() >= max_accepted => Status::RESOURCE_LIMIT_EXCEEDED,
             Ok(Stop::Connect(source, limit)) => {
                 self.accepted
                     .insert(key, (source.id, self.describe(cx, reservations, relay, source.id, limit, Some(&source))));

@@ -35,6 +35,10 @@ use crate::{
 /// does not reserve again. Its place is free for others in the meantime.
 pub(crate) const MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Maximum number of circuits that a peer opens to a relay with a list, if it is not on it. Stops a stranger from taking
+/// the places of a server's clients.
+pub(crate) const MAX_STRANGER_CIRCUITS: usize = 16;
+
 #[derive(Debug)]
 struct Reservation {
     network: Option<Prefix>,
@@ -192,8 +196,10 @@ impl Server {
             return Err(Status::NO_RESERVATION);
         }
         let is_busy = |peer: PeerId| {
-            let circuits = self.circuits.values().filter(|circuit| circuit.source == peer || circuit.target == peer);
-            circuits.count() >= self.config.max_circuits_per_peer
+            let is_stranger = self.config.allow.as_ref().is_some_and(|allowed| !allowed.contains(&peer));
+            let max =
+                self.config.max_circuits_per_peer.min(if is_stranger { MAX_STRANGER_CIRCUITS } else { usize::MAX });
+            self.circuits.values().filter(|circuit| circuit.source == peer || circuit.target == peer).count() >= max
         };
         if self.circuits.len() >= self.config.max_circuits || is_busy(source) || is_busy(target) {
             return Err(Status::RESOURCE_LIMIT_EXCEEDED);

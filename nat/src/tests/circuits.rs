@@ -211,7 +211,7 @@ fn offers_are_accepted_only_from_relays_that_were_asked_for_a_reservation() {
 }
 
 #[test]
-fn at_most_16_offers_are_pending() {
+fn at_most_256_offers_of_a_listed_relay_are_pending() {
     let mut node = client(&[1]);
     node.join(&Remote::dialed(1), None);
     let pend = |node: &mut Harness| {
@@ -220,7 +220,7 @@ fn at_most_16_offers_are_pending() {
         node.send(stop, offer(None));
         (stop, status(node, stop))
     };
-    let pending = Vec::from_iter((0..16).map(|_| pend(&mut node)));
+    let pending = Vec::from_iter((0..256).map(|_| pend(&mut node)));
     assert!(pending.iter().all(|(_, status)| *status == Status::OK));
     assert_eq!(pend(&mut node).1, Status::RESOURCE_LIMIT_EXCEEDED);
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -30,6 +31,8 @@ from .events import (
 TIMER_SLACK = 0.002
 # After this many seconds without a poll, the loop may have been blocked.
 MIN_PAUSE = 0.1
+# The calendar must gain more seconds than this on the loop's clock to show a sleep of the machine.
+MIN_SLEEP = 10
 # Turns of the loop in which asyncio reads a socket's last data, finds its end, and reports that.
 READ_TURNS = 3
 
@@ -53,6 +56,7 @@ class Driver:
         self._timer: asyncio.TimerHandle | None = None
         self._deadline = math.inf
         self._polled_at = self.loop.time()
+        self._calendar_lead = time.time() - self._polled_at
         self._is_catching_up = False
         self._is_yielding = False
 
@@ -135,6 +139,7 @@ class Driver:
         self.polls += 1
         ready: list[Wakeup] = []
         try:
+            self._check_sleep()
             self._drain(ready)
             if ready:
                 # A request is read and its answer is sent in one turn of the loop. Tasks that become ready by that
@@ -158,6 +163,13 @@ class Driver:
             if self._timer:
                 self._timer.cancel()
             self._timer, self._deadline = self.loop.call_at(deadline + TIMER_SLACK, self._expire), deadline
+
+    def _check_sleep(self) -> None:
+        """Tell the host of a sleep. The listing of the interfaces causes a poll each second."""
+        lead = time.time() - self._polled_at
+        if lead - self._calendar_lead > MIN_SLEEP:
+            self.host.wake()
+        self._calendar_lead = lead
 
     def _recover(self) -> None:
         """Continue after an exception in a poll, such as the SystemExit of a task."""

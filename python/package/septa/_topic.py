@@ -31,6 +31,14 @@ class Topic(Receiver):
         """Wait until at least `count` connected peers have joined the topic."""
         await self._mailboxes.retry((self._handle, None), lambda host: host.subscribers(self._open_handle(), count))
 
+    async def next_peer_change(self) -> tuple[str, bool]:
+        """Wait until a connected peer joins or leaves the topic. Return its id, and whether it has joined.
+
+        The first calls report the peers that are there already. One that comes and goes between two calls is left out.
+        """
+        key = self._handle, None
+        return await self._mailboxes.retry(key, lambda host: host.next_peer_change(self._open_handle()))
+
     async def publish(self, data: bytes | bytearray | memoryview) -> int:
         """Queue a message of at most 56,000 bytes, and return for how many peers. Wait while their queues are full.
 

@@ -124,6 +124,13 @@ fn a_leak_behind_a_tag_is_found() {
     finds_soon(fuzzer.size(|seen| seen.len()).capacity(300), &["memory grows without bound"]);
 }
 
+#[test]
+fn a_leak_whose_keys_are_text_is_found() {
+    let handle = |seen: &mut BTreeSet<String>, _peer, (name, _age): (String, u8)| seen.insert(name);
+    let fuzzer = Fuzzer::typed_with_state(Format::Json, BTreeSet::new, handle);
+    finds_soon(fuzzer.size(|seen| seen.len()).capacity(3000), &["memory grows without bound"]);
+}
+
 #[derive(Serialize, Deserialize, Debug)]
 enum Gate {
     #[serde(alias = "Query")]

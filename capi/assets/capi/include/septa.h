@@ -386,6 +386,11 @@ int septa_resolved(septa_host *host, uint64_t now, uint64_t lookup, const char *
  * address are then replaced at once, and peers learn further addresses of a listener on 0.0.0.0 or ::. */
 int septa_interfaces(septa_host *host, uint64_t now, const char *ips);
 
+/* Reports that the machine has slept while the clock of `now` stood still. Call it when the calendar has gained more
+ * than 10 s on that clock. Backoffs end, and dead connections are replaced before they take a request. septa_pump does
+ * this itself. */
+int septa_wake(septa_host *host, uint64_t now);
+
 /* Passes in bytes that were read from a socket. All are taken, and `data` is overwritten, because they are decrypted in
  * place. A `len` of 0 is the end of the input, as read() reports it. */
 int septa_recv(septa_host *host, uint64_t now, uint64_t socket, uint8_t *data, size_t len);

@@ -62,6 +62,13 @@ impl Protocol for Channel {
 }
 
 impl Unmanaged for Channel {
+    fn has_event(&self) -> bool {
+        (self.streams.readers.is_readable && !self.is_readable_reported)
+            || !self.senders.events.is_empty()
+            || (self.reports.has_returned() && self.awaits_returned)
+            || (self.is_settled() && self.streams.is_empty() && !self.is_closed_reported)
+    }
+
     fn handle_accepted(&mut self, io: &mut Io<'_>, peer: PeerId, stream: StreamId) {
         if self.streams.accept(io, &self.setup, peer, stream)
             && self.senders.wake(peer).is_some_and(|sender| sender.handle_inbound(io.now, stream.connection))

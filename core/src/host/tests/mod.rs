@@ -26,6 +26,7 @@ mod scale;
 mod services;
 mod sharing_wire;
 mod shutdown;
+mod sleep;
 mod sockets;
 mod stalls;
 mod typed;

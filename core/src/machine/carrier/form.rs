@@ -58,6 +58,11 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
 
     fn handle_node_event(&mut self, _: &mut M, _: &node::Event) {}
 
+    /// See [`Carrier::has_new_event`](super::Carrier::has_new_event).
+    fn has_new_event(&self, _: &M) -> Option<bool> {
+        None
+    }
+
     /// Drops the input of banned peers that the form has read ahead.
     fn drop_banned(&mut self, _: &node::Node) {}
 

@@ -37,6 +37,16 @@ impl Kept {
         self.dials.stop(peer);
     }
 
+    pub(super) fn end_backoffs(&mut self) {
+        for (peer, (failures, _)) in self.peers.iter_mut() {
+            *failures = 0;
+            if self.dials.is_set(*peer) {
+                self.dials.stop(*peer);
+                self.dials.set(*peer, Instant::EPOCH);
+            }
+        }
+    }
+
     pub(super) fn handle_absent(&mut self, now: Instant, peer: PeerId) {
         let Some((failures, dialed)) = self.peers.get_mut(&peer).filter(|_| !self.dials.is_set(peer)) else { return };
         *failures = if dialed.saturating_add(STABLE_AFTER) <= now { 1 } else { failures.saturating_add(1) };

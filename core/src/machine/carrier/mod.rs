@@ -139,19 +139,11 @@ impl<M: Protocol> Carrier<M> {
         &mut self.machine
     }
 
-    /// Handles an event of the node. Only those about states, connections, paths and dials matter.
+    /// Handles an event of the node. Only those about states, connections, paths, dials and sleep matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
         self.form.handle_node_event(&mut self.machine, event);
-
-        let failed = match event {
-            node::Event::DialFailed { attempts, .. } => attempts.first(),
-            node::Event::AddrDialed { outcome, .. } if outcome.reached.is_empty() => outcome.failed.first(),
-            _ => None,
-        };
-        if let Some(attempt) = failed {
-            self.machine.note_failed_dial(attempt);
-        }
+        self.machine.note_node_event(event);
     }
 
     /// Drops the input of the peers that were banned since the last call. A round is due if there are any.
@@ -252,6 +244,11 @@ impl<M: Protocol> Carrier<M> {
     /// Whether an event waits for the application, and whether a stream does.
     pub(crate) fn has_output(&self) -> [bool; 2] {
         [!self.shared.events.is_empty(), !self.shared.handovers.is_empty()]
+    }
+
+    /// Whether a round would collect an event. `None` if the machine can also need a round before its deadline otherwise.
+    pub(crate) fn has_new_event(&self) -> Option<bool> {
+        Some(self.form.has_new_event(&self.machine)? && !self.is_full())
     }
 
     /// Whether [`max_events`](super::Limits::max_events) is reached. Input resumes in the round after one is taken.

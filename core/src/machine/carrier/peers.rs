@@ -85,6 +85,7 @@ impl Peers {
             Event::AddrDialed { dial, outcome } => {
                 self.dialed.extend(self.addr_dials.remove(dial).map(|_| outcome.clone()))
             }
+            Event::Woke => self.kept.end_backoffs(),
             _ => {}
         }
     }
@@ -293,6 +294,7 @@ impl Peers {
                 | Wish::Punch(_)
                 | Wish::PunchQuic(_)
                 | Wish::Withdraw(..)
+                | Wish::EndSearch(_)
                 | Wish::StayRelayed(_) => cx.transport.grant(cx.now, &command),
             }
         }

@@ -44,6 +44,9 @@ pub(crate) trait Unmanaged: Protocol {
     /// Passes an event about a peer to its [`Redial`](super::Redial). [`handle_change`](Self::handle_change) follows.
     fn handle_node_event(&mut self, peer: PeerId, event: &Event);
 
+    /// Whether [`poll_event`](Protocol::poll_event) has an event.
+    fn has_event(&self) -> bool;
+
     /// See [`Carrier::drain`].
     fn drain(&mut self) {}
 
@@ -291,6 +294,10 @@ impl<M: Unmanaged> Form<M> for Forwarder {
         {
             machine.handle_node_event(*peer, event);
         }
+    }
+
+    fn has_new_event(&self, machine: &M) -> Option<bool> {
+        Some(machine.has_event())
     }
 
     fn drain(&mut self, machine: &mut M) {

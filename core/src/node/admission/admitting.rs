@@ -26,6 +26,14 @@ struct Slot {
     evicts: Option<ConnectionId>,
 }
 
+/// How an inbound connection has arrived.
+pub(in crate::node) enum Entrance {
+    /// With its framing, if its port serves a WebSocket.
+    Socket(Option<Setup>),
+    /// See [`Node::is_front_door`].
+    Circuit { is_front_door: bool },
+}
+
 impl Node {
     /// Admits an accepted transport and returns the [`Link`] to create its connection with.
     ///
@@ -47,21 +55,25 @@ impl Node {
         let lacks_tcp = matches!(&websocket, Some(Setup::Accept { served, .. }) if !served.contains(Transport::Tcp));
         match if lacks_tcp { None } else { self.claim_accepted(&endpoints.remote) } {
             Some(peer) => self.punched((peer, Role::Dialer), endpoints, choose_id),
-            None => self.accept_as(now, endpoints, websocket, choose_id),
+            None => self.accept_with(now, endpoints, Entrance::Socket(websocket), choose_id),
         }
     }
 
     /// Admits a transport on which this node has the listener's role.
-    pub(in crate::node) fn accept_as(
+    pub(in crate::node) fn accept_with(
         &mut self,
         now: Instant,
         endpoints: Endpoints,
-        websocket: Option<Setup>,
+        entrance: Entrance,
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
         self.advance(now);
+        let (websocket, is_front_door) = match entrance {
+            Entrance::Socket(websocket) => (websocket, false),
+            Entrance::Circuit { is_front_door } => (None, is_front_door),
+        };
         let is_proxy = matches!(websocket, Some(Setup::Accept { is_proxy: true, .. }));
-        let slot = match self.admit_transport(&endpoints.remote, is_proxy) {
+        let slot = match self.admit_transport(&endpoints.remote, is_proxy, is_front_door) {
             Ok(slot) => slot,
             Err(reason) => {
                 self.tell(Event::Denied { peer: None, remote: endpoints.remote, reason });
@@ -81,8 +93,9 @@ impl Node {
         Ok(Link { websocket: websocket.map(Box::new), ..Link::listener(seed).of_node(id) })
     }
 
-    /// Checks whether an inbound transport from `remote` can be admitted. The IP of a trusted proxy does not count.
-    fn admit_transport(&mut self, remote: &Multiaddr, is_proxy: bool) -> Result<Slot, DenyReason> {
+    /// Checks whether an inbound transport from `remote` can be admitted. The IP of a trusted proxy does not count,
+    /// and that of a [front door](Self::is_front_door) only for bans.
+    fn admit_transport(&mut self, remote: &Multiaddr, is_proxy: bool, is_front_door: bool) -> Result<Slot, DenyReason> {
         if self.stage.refuses_inbound() {
             return Err(DenyReason::ShuttingDown);
         }
@@ -103,7 +116,10 @@ impl Node {
             evicts = Some(self.pending_to_evict(remote).ok_or(DenyReason::Limit)?);
         }
         let is_local = self.gate.is_local(remote);
-        let prefix = if is_proxy { None } else { self.admit_ip(remote, is_local)? };
+        if is_front_door {
+            self.gate.check_connect(self.now, remote, true)?;
+        }
+        let prefix = if is_proxy || is_front_door { None } else { self.admit_ip(remote, is_local)? };
         Ok(Slot { prefix, is_reserved: full.is_some(), evicts })
     }
 
@@ -178,7 +194,9 @@ impl Node {
 
         if role == Role::Listener {
             let scope = self.scope_of(id);
-            self.gate.check_handshake(self.now, &entry.endpoints.remote, scope)?;
+            let is_front_door =
+                self.path(id).is_some_and(|path| path.circuit().is_some_and(|it| self.is_front_door(it)));
+            self.gate.check_handshake(self.now, &entry.endpoints.remote, scope, is_front_door)?;
         }
 
         let known = self.peers.get(&peer);

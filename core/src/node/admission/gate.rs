@@ -36,15 +36,16 @@ impl Gate {
         check(&mut self.connects, now, remote, is_local)
     }
 
-    /// Counts an authenticated peer against the rates of handshakes.
+    /// Counts an authenticated peer against the rates of handshakes. Through a front door, only the overall one applies.
     pub(super) fn check_handshake(
         &mut self,
         now: Instant,
         remote: &Multiaddr,
         scope: Option<Scope>,
+        is_front_door: bool,
     ) -> Result<(), DenyReason> {
         let is_local = scope == Some(Scope::Machine) && self.handshakes.is_local(remote, RateLimits::handshakes());
-        check(&mut self.handshakes, now, remote, is_local)
+        check(&mut self.handshakes, now, remote, is_local || is_front_door)
     }
 
     /// Counts a connection in the network of `ip`, and returns that network.

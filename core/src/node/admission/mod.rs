@@ -1,6 +1,6 @@
 //! Decides which connections a node takes, and which it closes to make room.
 
-mod admitting;
+pub(super) mod admitting;
 pub(super) mod census;
 pub(super) mod evicted;
 mod eviction;

@@ -120,6 +120,8 @@ pub(super) struct Entry {
     pub(super) has_shut_down: bool,
     /// A call has waited for the peer in vain since it last connected. Not stored.
     pub(super) is_given_up: bool,
+    /// The last circuit to the peer has stayed relayed. Not stored.
+    pub(super) has_failed_punch: bool,
 }
 
 impl Entry {
@@ -134,6 +136,7 @@ impl Entry {
             is_redialable: None,
             has_shut_down: false,
             is_given_up: false,
+            has_failed_punch: false,
         }
     }
 

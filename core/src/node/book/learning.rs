@@ -55,7 +55,7 @@ impl Node {
         let scope = self.connection_to(source).and_then(|id| self.scope_of(id)).unwrap_or(Scope::Global);
         if self.is_plausible(addr, scope) && peer != self.local {
             let _ = self.add_addr(now, peer, addr, Provenance::Exchange);
-            self.extend_dial(peer, addr);
+            self.extend_dial(peer, addr, false);
         }
     }
 

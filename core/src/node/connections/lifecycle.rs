@@ -102,7 +102,15 @@ impl Node {
 
         if let Some(known) = self.peers.get_mut(&peer) {
             known.is_lost = false;
+            known.is_sought = false;
             known.priority = Priority::Normal;
+        }
+
+        if let Some(sources) = &mut self.sources {
+            sources.handle_connected(&peer);
+        }
+        if self.max_circuits(id) > 0 {
+            self.send_policy(id);
         }
 
         let _ = self.step(peer, Input::Opened);
@@ -176,6 +184,13 @@ impl Node {
         if let Some(attempt) = entry.attempt
             && let Some(target) = self.dialer.target(attempt)
         {
+            // The machine has slept in the handshake, so the earlier failures have happened on another network.
+            if let Target::Peer(peer) = target
+                && self.now.saturating_duration_since(entry.created) >= crate::connection::SLEEP
+                && let Some(peer) = self.peers.get_mut(&peer)
+            {
+                peer.waits = 0;
+            }
             let is_twin = entry.report.as_ref().is_some_and(|last| last.is_twin);
             let why = match (target, &reason) {
                 (Target::Addr(_), _) if is_twin => DialFailure::SharedIdentity,

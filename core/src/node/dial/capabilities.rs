@@ -22,6 +22,8 @@ pub(crate) struct Capabilities {
     pub(super) filter: fn(&Multiaddr) -> bool,
     pub(crate) transports: Transports,
     pub(crate) dials_circuits: bool,
+    /// Whether names are dialed as they are, because a proxy resolves them.
+    pub(super) delegates_names: bool,
     /// The head start of a given address over its fallback on the other transport.
     pub(super) fallback_delay: Option<Duration>,
     pub(super) loop_sockets: LoopSockets,
@@ -33,6 +35,7 @@ impl Default for Capabilities {
             filter: |_| true,
             transports: Transports::default(),
             dials_circuits: false,
+            delegates_names: false,
             fallback_delay: None,
             loop_sockets: LoopSockets::Several,
         }

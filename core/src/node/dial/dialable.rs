@@ -22,6 +22,13 @@ impl Node {
         self.capabilities.filter = is_dialable;
     }
 
+    /// Declares that the event loop connects to names itself, as through a proxy. It is never asked to resolve one.
+    ///
+    /// The node then cannot check where a name leads, so it dials only the names that the application has given.
+    pub fn delegate_names(&mut self) {
+        self.capabilities.delegates_names = true;
+    }
+
     /// Also dials a TCP address that the user has given over QUIC on the same port, and the reverse.
     ///
     /// The fallback starts after `delay`, or once the address has failed. Its own failure is not reported, and delays
@@ -66,6 +73,7 @@ impl Node {
             match added {
                 Ok(added) => {
                     has_new |= matches!(added, AddrAdded::New { .. });
+                    self.extend_dial(id, addr, true);
                     if let Some(addr) = addr.without_peer()
                         && !listed.contains(&addr)
                     {
@@ -80,19 +88,19 @@ impl Node {
     }
 
     /// Adds one address of a peer. If it cannot be dialed, nothing is added, except the peer itself if the user gave the
-    /// address.
+    /// address. Returns true if the address is new.
     pub(in crate::node) fn take_addr(
         &mut self,
         id: PeerId,
         addr: &Multiaddr,
         provenance: Provenance,
-    ) -> Result<(), BookError> {
+    ) -> Result<bool, BookError> {
         if self.capabilities.can_dial(addr)
             || (provenance == Provenance::Manual && self.capabilities.passes_filter(addr))
         {
             self.book.make_room_for_addr(&id, addr);
             let added = self.book.add_addr(id, addr, provenance, self.now);
-            return self.noted(added).map(drop);
+            return Ok(self.noted(added)? != AddrAdded::Known);
         }
         if provenance == Provenance::Manual {
             let added = self.book.add_peer(id, self.now);
@@ -100,6 +108,6 @@ impl Node {
             let error = BookError::NoTransport { addr: addr.clone() };
             self.tell(Event::AddrRefused { peer: id, addr: addr.clone(), error });
         }
-        Ok(())
+        Ok(false)
     }
 }

@@ -6,15 +6,15 @@ use core::time::Duration;
 use super::{
     dialer::Pace,
     order::circuits_last,
-    race::{Attempt, Candidate, Dial, DialStep, Priority, Target},
+    race::{Attempt, Candidate, Dial, DialStep, Priority, Search, Target},
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
     connection::{DenyReason, codes},
     multiaddr::{Protocol, Transport},
     node::{
-        Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node, Scope, connections::entry::Entry,
-        peers::transition::Presence, report::stats,
+        Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node, Provenance, Scope,
+        connections::entry::Entry, peers::transition::Presence, report::stats,
     },
 };
 
@@ -136,15 +136,27 @@ impl Node {
             dial.turn = peer.failover.as_ref().filter(|_| is_present).map(|failover| failover.turn());
             peer.dial = Some(Box::new(dial));
         }
+        if !is_present {
+            self.plan_search(id);
+        }
         self.advance_dial(Target::Peer(id));
     }
 
     /// Adds an address of the book to the running dial of a peer, which may be waiting at one that the peer has left.
-    pub(in crate::node) fn extend_dial(&mut self, id: PeerId, addr: &Multiaddr) {
-        if self.book.dial_addrs(&id).any(|known| known == addr)
+    ///
+    /// It is tried at once if it `is_trusted`, or if the dial is searching. Otherwise strangers could displace the
+    /// addresses that work.
+    pub(in crate::node) fn extend_dial(&mut self, id: PeerId, addr: &Multiaddr, is_trusted: bool) {
+        let (now, slots) = (self.now, self.config.max_dials_per_peer);
+        if let Some(addr) = addr.without_peer()
+            && self.peers.get(&id).is_some_and(|peer| peer.dial.is_some())
+            && self.book.dial_addrs(&id).any(|known| *known == addr)
             && let Some(dial) = self.dial_of(&Target::Peer(id))
+            && dial.add(&addr)
         {
-            dial.add(addr);
+            if is_trusted || matches!(dial.search, Search::Running { .. }) {
+                dial.hasten_last(now, slots);
+            }
             self.advance_dial(Target::Peer(id));
         }
     }
@@ -160,6 +172,9 @@ impl Node {
     /// continue.
     pub(in crate::node) fn end_dial(&mut self, id: PeerId) -> Vec<ConnectionId> {
         let Some(dial) = self.peers.get_mut(&id).and_then(|peer| peer.dial.take()) else { return Vec::new() };
+        if let Some(sources) = &mut self.sources {
+            sources.handle_dial_ended(&id);
+        }
         self.leave_queue(Target::Peer(id));
         let upgrading = self.end_attempts(&dial);
         self.start_queued_dials();
@@ -188,8 +203,8 @@ impl Node {
 
     /// Starts the addresses that are due while slots are free, or ends the dial if all have failed.
     pub(in crate::node) fn advance_dial(&mut self, id: Target) {
-        while self.begin_next(id, false) {}
-        let failed = self.dial_of(&id).is_some_and(|dial| dial.has_failed());
+        while self.begin_next(id, false) || matches!(id, Target::Peer(peer) if self.advance_search(peer)) {}
+        let failed = self.dial_of(&id).is_some_and(|dial| dial.has_failed() && dial.search.deadline().is_none());
         match id {
             Target::Peer(id) => {
                 if failed {
@@ -236,7 +251,9 @@ impl Node {
 
     fn note_failure(&mut self, id: Target, candidate: Candidate, why: DialFailure) {
         let now = self.now;
-        if let Target::Peer(peer) = id {
+        if let Target::Peer(peer) = id
+            && !candidate.is_guess
+        {
             self.book.dial_failed(&peer, &candidate.origin);
         }
         // A shutdown waits for the queued dials of backlogs.
@@ -262,6 +279,11 @@ impl Node {
             self.addr_reached(dial, attempt, id);
         } else if let Some(ended) = self.dial_of(&Target::Peer(id)).and_then(|dial| dial.end(attempt, now)) {
             stats::increase(&mut self.reports.counters.dials_succeeded);
+            if ended.candidate.is_guess {
+                // A full book is harmless here.
+                let _ = self.add_addr(now, id, &ended.candidate.origin, Provenance::Identify);
+                self.book.set_redialable(&id, true);
+            }
             self.book.dial_succeeded(&id, &ended.candidate.origin, now);
         }
     }
@@ -300,7 +322,8 @@ impl Node {
         self.leave_queue(id);
         let attempt = AttemptId(self.new_id());
         let addr = self.socket_for(&candidate.addr);
-        let (step, action) = if is_name(&addr) && !self.delegates_websocket() {
+        let resolves_names = !self.delegates_websocket() && !self.capabilities.delegates_names;
+        let (step, action) = if is_name(&addr) && resolves_names {
             (DialStep::Resolving, Action::Resolve { id: attempt, addr })
         } else {
             (DialStep::Connecting, Action::StartDial { id: attempt, addr })
@@ -336,7 +359,9 @@ impl Node {
         let scope = self.dialer.addr_dial(id)?.scope;
         let addr = &addr.relay_addr().unwrap_or_else(|| addr.clone());
         match () {
-            () if scope == Scope::Machine || is_name(addr) => None,
+            () if scope == Scope::Machine => None,
+            // The addresses that the name resolves to are checked later.
+            () if is_name(addr) && !self.capabilities.delegates_names => None,
             () if !scope.allows(addr) => Some(DialFailure::OutOfScope),
             () => (!self.capabilities.transports.allows(addr)).then_some(DialFailure::Unsupported),
         }

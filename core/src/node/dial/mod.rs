@@ -12,3 +12,5 @@ pub(super) mod order;
 pub(super) mod outcome;
 pub(super) mod race;
 mod retry;
+pub(super) mod search;
+pub(super) mod sources;

@@ -9,7 +9,9 @@ use core::time::Duration;
 
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId,
+    connection::CloseReason,
     node::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip},
+    time::earlier,
     trace::Span,
 };
 
@@ -120,12 +122,46 @@ pub(crate) struct Dial {
     pub(crate) turn: Option<Duration>,
     /// Whether the first address has worked when it was last dialed.
     pub(crate) is_reconnect: bool,
+    /// Whether it has begun with an address.
+    pub(crate) has_addrs: bool,
+    pub(crate) search: Search,
     has_repeated_circuit: bool,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
     taken: usize,
     /// The failed addresses, at most [`MAX_ADDRS`](Self::MAX_ADDRS).
     failed: Vec<FailedAttempt>,
+}
+
+/// The state of a dial's [search](super::search).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Search {
+    Off,
+    /// The known addresses have a head start.
+    Deferred {
+        until: Instant,
+    },
+    Due {
+        at: Instant,
+    },
+    /// This many finders have yet to end their lookups.
+    Running {
+        finders: u8,
+        until: Instant,
+        repeat_at: Option<Instant>,
+    },
+    Ended,
+}
+
+impl Search {
+    /// When its next step is due. `None` unless the dial waits for it.
+    pub(crate) fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::Off | Self::Ended => None,
+            Self::Deferred { until: at } | Self::Due { at } => Some(at),
+            Self::Running { until, repeat_at, .. } => earlier(Some(until), repeat_at),
+        }
+    }
 }
 
 /// An address to try.
@@ -136,9 +172,15 @@ pub(crate) struct Candidate {
     pub(crate) origin: Multiaddr,
     /// Whether it is only a [guess](crate::node::Node::set_transport_fallback).
     pub(crate) is_fallback: bool,
+    /// Whether a search has added it.
+    pub(crate) is_guess: bool,
 }
 
 impl Candidate {
+    fn new(addr: Multiaddr) -> Self {
+        Self { origin: addr.clone(), addr, is_fallback: false, is_guess: false }
+    }
+
     fn fallback_timeout(&self) -> Duration {
         let is_loopback = leading_ip(&self.addr).is_some_and(|ip| ip.is_loopback());
         if is_loopback { LOOPBACK_FALLBACK_TIMEOUT } else { FALLBACK_TIMEOUT }
@@ -171,8 +213,7 @@ impl Dial {
     pub(crate) const MAX_ADDRS: usize = 32;
 
     pub(crate) fn new(id: DialId, now: Instant, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
-        let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr, is_fallback: false });
-        let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
+        let waiting: VecDeque<Candidate> = addrs.into_iter().map(Candidate::new).take(Self::MAX_ADDRS).collect();
         let taken = waiting.len();
         Self {
             id,
@@ -180,6 +221,8 @@ impl Dial {
             span: Span::default(),
             turn: None,
             is_reconnect: false,
+            has_addrs: taken > 0,
+            search: Search::Off,
             has_repeated_circuit: false,
             race: Race::new(now, waiting),
             taken,
@@ -191,19 +234,68 @@ impl Dial {
     pub(crate) fn add_fallback(&mut self, addr: Multiaddr) {
         if self.taken < Self::MAX_ADDRS && self.race.waiting.iter().all(|queued| queued.addr != addr) {
             self.taken = self.taken.saturating_add(1);
-            self.race.waiting.push_back(Candidate { origin: addr.clone(), addr, is_fallback: true });
+            self.race.waiting.push_back(Candidate { is_fallback: true, ..Candidate::new(addr) });
         }
     }
 
-    /// Queues an address last, unless the dial has had it already.
-    pub(crate) fn add(&mut self, addr: &Multiaddr) {
+    /// Queues an address last, unless the dial has had it already. Returns whether it has.
+    pub(crate) fn add(&mut self, addr: &Multiaddr) -> bool {
         let running = self.race.attempts.iter().map(|attempt| &attempt.candidate);
         let is_known = self.race.waiting.iter().chain(running).any(|candidate| candidate.origin == *addr)
             || self.failed.iter().any(|failed| failed.addr == *addr);
-        if !is_known && self.taken < Self::MAX_ADDRS {
+        let is_added = !is_known && self.taken < Self::MAX_ADDRS;
+        if is_added {
             self.taken = self.taken.saturating_add(1);
-            self.race.waiting.push_back(Candidate { origin: addr.clone(), addr: addr.clone(), is_fallback: false });
+            self.race.waiting.push_back(Candidate::new(addr.clone()));
         }
+        is_added
+    }
+
+    /// Lets the last queued address start next, and at once.
+    ///
+    /// If all `slots` are taken, one attempt gets a [turn](DIAL_TURN) more. The first is spared if there is another,
+    /// since it is usually the best address.
+    pub(crate) fn hasten_last(&mut self, now: Instant, slots: usize) {
+        if let Some(last) = self.race.waiting.pop_back() {
+            self.put_back(last);
+        }
+        self.race.next = self.race.next.min(now);
+
+        let spared = usize::from(slots > 1);
+        if self.race.attempts.len() >= slots
+            && let Some(attempt) = self.race.attempts.iter_mut().skip(spared).find(|attempt| !attempt.is_hurried)
+        {
+            attempt.deadline = attempt.deadline.min(now.saturating_add(DIAL_TURN));
+            attempt.is_hurried = true;
+        }
+    }
+
+    /// Queues the circuits of a search first, in their order.
+    pub(crate) fn add_guesses(&mut self, now: Instant, circuits: Vec<Multiaddr>, slots: usize) {
+        for circuit in circuits.iter().rev() {
+            if self.add(circuit)
+                && let Some(added) = self.race.waiting.back_mut()
+            {
+                added.is_guess = true;
+                self.hasten_last(now, slots);
+            }
+        }
+    }
+
+    /// Queues addresses again, if all have failed.
+    pub(crate) fn repeat(&mut self, addrs: Vec<Multiaddr>) {
+        if self.has_failed() {
+            self.taken = addrs.len();
+            self.race
+                .waiting
+                .extend(addrs.into_iter().map(|addr| Candidate { is_guess: true, ..Candidate::new(addr) }));
+        }
+    }
+
+    /// Whether the peer has been reached, and has refused this node. It would do the same on another path.
+    pub(crate) fn was_turned_away(&self) -> bool {
+        let is_refusal = |reason: &CloseReason| reason.is_denial() || reason.limit().is_some();
+        self.failed.iter().any(|failed| matches!(&failed.why, DialFailure::Closed(reason) if is_refusal(reason)))
     }
 
     /// Whether every address has ended, except for fallbacks.
@@ -214,7 +306,9 @@ impl Dial {
 
     /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
     pub(crate) fn note_failure(&mut self, now: Instant, candidate: Candidate, why: DialFailure) {
-        if candidate.is_fallback {
+        // The failures of the known addresses tell the user more.
+        let is_needless = self.has_addrs || self.failed.iter().any(|failed| failed.addr == candidate.addr);
+        if candidate.is_fallback || (candidate.is_guess && is_needless) {
             return;
         }
 
@@ -330,7 +424,7 @@ impl Dial {
         let timeout =
             self.race.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
         let next = self.race.next_start().filter(|_| room);
-        timeout.into_iter().chain(next).min()
+        timeout.into_iter().chain(next).chain(self.search.deadline()).min()
     }
 
     /// Returns an attempt that has timed out. The caller must [end](Self::end) it.

@@ -3,19 +3,26 @@
 //! The remote address of a circuit begins with that of its relay, so limits and bans by network apply to the relay's.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::relaying::{Relayed, Relaying};
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
     connection::{DenyReason, codes},
     node::{
-        AttemptId, Circuit, Endpoints, Event, Intent, Node, Path, Scope, connections::entry::Entry, dial::race::Target,
+        AttemptId, Circuit, Endpoints, Event, Intent, Node, Path, Scope, admission::admitting::Entrance,
+        connections::entry::Entry, dial::race::Target,
     },
 };
 
 /// Maximum number of inbound circuits that are not open yet; a further one replaces the oldest. Stops a relay from
-/// taking the places of direct connections.
+/// taking the places of direct connections. It does not apply to the user's own relays, if they set no limit.
 pub const MAX_PENDING_CIRCUITS: usize = 16;
+
+/// A direct path is awaited for this many times the handshake of the circuit. A punch takes about as long as two.
+const PUNCH_WAIT_HANDSHAKES: u32 = 4;
+/// Bounds of that time.
+const PUNCH_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(5));
 
 /// How the driver must carry out an [`Action::StartDial`](crate::node::Action::StartDial).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,7 +136,7 @@ impl Node {
     /// Marks the connection of a new link as relayed.
     pub(crate) fn over_circuit(&mut self, link: Link, circuit: Circuit) -> Link {
         if let Some(id) = link.id {
-            self.set_circuit(id, circuit);
+            self.set_circuit(id, circuit, link.expected);
         }
         // The application opens its first streams on the circuit, so a punch must not cut them off when they idle.
         Link { keeps_streams: !circuit.is_restricted, ..link }
@@ -157,13 +164,14 @@ impl Node {
         source: PeerId,
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
-        let link = self.accept_as(now, endpoints, None, choose_id)?;
-        let pending: Vec<ConnectionId> =
-            self.connections.pending().iter().copied().filter(|id| self.is_relayed(*id)).collect();
-        if let Some(oldest) = pending.first().filter(|_| pending.len() >= MAX_PENDING_CIRCUITS) {
+        let is_front_door = self.is_front_door(&circuit);
+        let link = self.accept_with(now, endpoints, Entrance::Circuit { is_front_door }, choose_id)?;
+        let is_limited = |id: &ConnectionId| self.relayed(*id).is_some_and(|it| !self.is_front_door(&it.circuit));
+        let pending: Vec<ConnectionId> = self.connections.pending().iter().copied().filter(is_limited).collect();
+        if let Some(oldest) = pending.first().filter(|_| !is_front_door && pending.len() >= MAX_PENDING_CIRCUITS) {
             self.evict_pending(*oldest);
         }
-        Ok(Link { expected: ExpectedPeer::Exactly(source), ..self.over_circuit(link, circuit) })
+        Ok(self.over_circuit(Link { expected: ExpectedPeer::Exactly(source), ..link }, circuit))
     }
 
     /// Returns the path of a connection.
@@ -179,8 +187,23 @@ impl Node {
             && !core::mem::replace(&mut relayed.is_final, true)
         {
             let circuit = relayed.circuit;
+            self.book.set_failed_punch(&peer, true);
             self.tell(Event::StaysRelayed { peer, circuit });
         }
+    }
+
+    /// Until when a long stream should wait for a hole punch. `None` unless one can be expected to succeed.
+    pub(in crate::node) fn punch_until(&self, peer: &PeerId) -> Option<Instant> {
+        self.relaying.as_ref()?;
+        let id = self.connection_to(peer)?;
+        if self.relayed(id)?.is_final || self.book.has_failed_punch(peer) {
+            return None;
+        }
+
+        let entry = self.connections.get(&id)?;
+        let opened = entry.since()?;
+        let wait = opened.saturating_duration_since(entry.created).saturating_mul(PUNCH_WAIT_HANDSHAKES);
+        Some(opened.saturating_add(wait.clamp(PUNCH_WAIT.0, PUNCH_WAIT.1)))
     }
 
     /// Returns the circuit to a peer if it is restricted, is the only connection, and [stays](Self::stay_relayed) so.
@@ -242,7 +265,13 @@ impl Node {
         self.relaying.as_ref().is_some_and(|relaying| relaying.carried.contains_key(peer))
     }
 
-    fn set_circuit(&mut self, id: ConnectionId, circuit: Circuit) {
+    fn set_circuit(&mut self, id: ConnectionId, mut circuit: Circuit, expected: ExpectedPeer) {
+        if let (ExpectedPeer::Exactly(peer), Some(entry)) = (expected, self.connections.get(&id))
+            && self.is_neighbour(entry, circuit.relay, peer)
+        {
+            circuit.scope = circuit.scope.min(Scope::Network);
+        }
+
         let Some(entry) = self.connections.get_mut(&id) else { return };
         entry.is_relayed = true;
         entry.is_restricted = circuit.is_restricted;
@@ -282,11 +311,14 @@ impl Node {
             self.end_punch(&peer);
         }
         if let Some((connection, path)) = current {
+            if !is_relayed {
+                self.book.set_failed_punch(&peer, false);
+            }
             self.tell(Event::PathChanged { peer, connection, path });
         }
     }
 }
 
-fn relay_of(circuit: &Multiaddr) -> Option<PeerId> {
+pub(in crate::node) fn relay_of(circuit: &Multiaddr) -> Option<PeerId> {
     circuit.relay_addr()?.peer_id()
 }

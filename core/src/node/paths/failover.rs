@@ -8,6 +8,7 @@
 //!
 //! A connection that falls silent after it has retired, as a circuit does after a punch, needs only the last step.
 //! An event loop with [one socket](crate::node::dial::loop_sockets) gets no failover: its connection recovers or times out.
+//! Only after a sleep is it abandoned.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
@@ -91,18 +92,25 @@ impl Node {
 
         if let [old] = *self.present(&id)
             && self.connections.get(&old).is_some_and(is_silent)
-            && self.can_add_socket(&id)
+            && let Some((stage, delay)) = self.first_failover_step(id, old)
             && let Some(peer) = self.peers.get_mut(&id)
         {
             crate::log!(DEBUG, "connection is silent", peer = id);
-            let now = self.now;
-            peer.failover =
-                Some(Box::new(Failover { deadline: now, old, since: now, stage: FailoverStep::Dialing, dials: 0 }));
+            let deadline = self.now.saturating_add(delay);
+            peer.failover = Some(Box::new(Failover { deadline, old, since: self.now, stage, dials: 0 }));
             self.probe_relays(id);
             self.expire_failover(id);
         } else {
             self.check_retired(id);
         }
+    }
+
+    /// The step with which the failover of a silent connection begins, and its delay. `None` if there is no failover.
+    fn first_failover_step(&self, id: PeerId, old: ConnectionId) -> Option<(FailoverStep, Duration)> {
+        if self.can_add_socket(&id) {
+            return Some((FailoverStep::Dialing, Duration::ZERO));
+        }
+        (self.connections.get(&old)?.silence()? == Silence::AfterSleep).then_some((FailoverStep::Replaced, PROBE_TIME))
     }
 
     /// Begins to give up a retired connection that is silent, since the protocols on it wait for its streams to end.
@@ -216,7 +224,8 @@ impl Node {
         };
         // An unused connection to a relay has no stream to save, and other failovers can be waiting for it.
         let is_unused_relay = is_relay && old.report.as_ref().is_some_and(|it| it.stats.streams <= circuit_requests);
-        let hold = if is_unused_relay || old.is_relayed || new.is_relayed || !is_same_addr {
+        let has_slept = old.silence() == Some(Silence::AfterSleep);
+        let hold = if is_unused_relay || has_slept || old.is_relayed || new.is_relayed || !is_same_addr {
             now.saturating_duration_since(new.created).clamp(MIN_HOLD, MAX_HOLD)
         } else if (SAME_ADDR_HOLD..LONG_SILENCE).contains(&now.saturating_duration_since(failover.since)) {
             MAX_HOLD

@@ -98,7 +98,7 @@ impl Node {
     }
 
     /// Dials the peers that are waiting, because their failures happened on another network.
-    fn end_backoffs(&mut self) {
+    pub(super) fn end_backoffs(&mut self) {
         let mut waiting = Vec::new();
         for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.dial_state == DialState::Waiting) {
             peer.waits = 0;

@@ -11,4 +11,6 @@ pub(super) mod path;
 pub(super) mod punching;
 pub(super) mod relaying;
 mod silence;
+mod sleep;
 mod successor;
+mod trust;

@@ -11,7 +11,7 @@ use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role,
     connection::DenyReason,
     multiaddr::Transport,
-    node::{Action, AttemptId, Endpoints, Node, Punch, connections::entry::Entry},
+    node::{Action, AttemptId, Endpoints, Node, Punch, admission::admitting::Entrance, connections::entry::Entry},
 };
 
 /// Maximum number of addresses of one punch; the rest is ignored. Stops a peer from aiming many packets at others.
@@ -125,7 +125,9 @@ impl Node {
     ) -> Result<Link, DenyReason> {
         let expected = ExpectedPeer::Exactly(peer);
         if role == Role::Listener {
-            return self.accept_as(self.now, endpoints, None, choose_id).map(|link| Link { expected, ..link });
+            return self
+                .accept_with(self.now, endpoints, Entrance::Socket(None), choose_id)
+                .map(|link| Link { expected, ..link });
         }
         if self.is_banned_addr(&endpoints.remote) {
             return Err(DenyReason::Banned);

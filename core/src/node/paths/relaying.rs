@@ -10,7 +10,7 @@ use crate::{
     node::{AttemptId, Circuit},
 };
 
-/// A node's state about relays. Every table has at most one entry for each connection or pin.
+/// A node's state about relays. Every table has at most one entry for each connection, pin or member.
 #[derive(Default, Debug)]
 pub(crate) struct Relaying {
     /// The local port from which each [pinned](crate::node::Node::pin) peer is dialed.
@@ -18,6 +18,8 @@ pub(crate) struct Relaying {
     pub(super) circuits: OrdMap<ConnectionId, Relayed>,
     /// Number of circuits through each relay.
     pub(super) carried: OrdMap<PeerId, usize>,
+    /// The peers for which this node is a relay without limits, and how many circuits each can have.
+    pub(super) members: OrdMap<PeerId, u16>,
     pub(crate) punches: OrdMap<(PeerId, Transport), Punching>,
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) is_evicted: bool,
     /// Whether the dial after the [cooldown](DialState::Cooldown) was cancelled.
     pub(crate) is_retry_cancelled: bool,
+    /// Whether the application has asked for a dial since the peer last connected.
+    pub(crate) is_sought: bool,
     /// Whether new streams take a circuit, as last reported to the application.
     pub(crate) is_relayed: bool,
     /// Oldest first. At most [`Config::max_per_peer`](crate::node::Config::max_per_peer), plus outbound connections that are
@@ -66,6 +68,7 @@ impl Peer {
             is_lost: false,
             is_evicted: false,
             is_retry_cancelled: false,
+            is_sought: false,
             is_relayed: false,
             connections: Vec::new(),
             settling: None,

@@ -47,6 +47,10 @@ pub enum EventKind {
     HandlerFailed,
     /// [`Event::Unread`].
     Unread,
+    /// [`Event::Woke`].
+    Woke,
+    /// [`Event::Searching`].
+    Searching,
 }
 
 impl Event {
@@ -73,6 +77,8 @@ impl Event {
             Self::Undecodable { .. } => EventKind::Undecodable,
             Self::HandlerFailed { .. } => EventKind::HandlerFailed,
             Self::Unread { .. } => EventKind::Unread,
+            Self::Woke => EventKind::Woke,
+            Self::Searching { .. } => EventKind::Searching,
         }
     }
 
@@ -88,12 +94,13 @@ impl Event {
             | Self::Undecodable { peer, .. }
             | Self::HandlerFailed { peer, .. }
             | Self::Unread { peer, .. }
+            | Self::Searching { peer }
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),
             Self::Undelivered(report) => report.peer,
             Self::AddrDialed { outcome, .. } => outcome.addr.peer_id(),
-            Self::LimitReached { .. } | Self::Failing { .. } | Self::Recovered { .. } => None,
+            Self::LimitReached { .. } | Self::Failing { .. } | Self::Recovered { .. } | Self::Woke => None,
         }
     }
 }

@@ -58,6 +58,8 @@ impl fmt::Display for Sentence<'_> {
                 write!(f, "the handler of {protocol} has failed for {peer}: {error}")
             }
             Event::Unread { peer, protocol } => write!(f, "data from {peer} on {protocol} was dropped unread"),
+            Event::Woke => f.write_str("this machine has slept"),
+            Event::Searching { peer } => write!(f, "searching for the addresses of {peer}"),
         }
     }
 }

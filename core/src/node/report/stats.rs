@@ -130,6 +130,8 @@ impl Counters {
             | Event::Undecodable { .. }
             | Event::HandlerFailed { .. }
             | Event::Unread { .. }
+            | Event::Woke
+            | Event::Searching { .. }
             | Event::MessageTooLong { .. } => {}
         }
     }

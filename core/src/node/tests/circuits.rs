@@ -8,7 +8,9 @@ use crate::{
     ConnectionId, ExpectedPeer, Link, Multiaddr, PeerId,
     connection::{CloseReason, codes},
     link::{ConnectionMessage, NodeMessage, Query, Report},
-    node::{Circuit, Config, Endpoints, Event, Intent, MAX_PENDING_CIRCUITS, Path, PeerState, Route, Scope},
+    node::{
+        Circuit, Config, Endpoints, Event, Intent, MAX_PENDING_CIRCUITS, Path, PeerState, Provenance, Route, Scope,
+    },
 };
 
 const RETIRE: ConnectionMessage = ConnectionMessage::Retire { code: codes::connection::SUPPLANTED };
@@ -253,4 +255,28 @@ fn a_circuit_through_a_name_enters_the_book_only_if_it_was_dialed_without_a_scop
         driver.open(link.unwrap().id().unwrap(), peer(3));
         assert_eq!(driver.node.book().dial_addrs(&peer(3)).count(), kept, "{addr} {scope:?}");
     }
+}
+
+#[test]
+fn only_a_chosen_peer_at_a_chosen_private_relay_can_name_private_addresses() {
+    let scope_of = |is_relay_chosen: bool, is_peer_chosen: bool, is_relay_public: bool| {
+        let mut driver = Driver::new(Config::default());
+        driver.node.set_relays(&Vec::from_iter(addr(1).with_peer(peer(9)).ok().filter(|_| is_relay_chosen)));
+        driver.reach(peer(9));
+        if is_relay_public {
+            let public = "/ip4/9.9.9.9/tcp/4001".parse().unwrap();
+            driver.call(|node, now| node.add_addr(now, peer(9), &public, Provenance::Identify)).unwrap();
+        }
+        if is_peer_chosen {
+            driver.call(|node, now| node.set_allow_list(now, [peer(9), peer(5)]));
+        }
+        let id = driver.relayed(circuit(), peer(5));
+        driver.node.scope_of(id).unwrap()
+    };
+
+    assert_eq!(scope_of(true, true, false), Scope::Network);
+    assert_eq!(
+        [scope_of(false, true, false), scope_of(true, false, false), scope_of(true, true, true)],
+        [Scope::Global; 3]
+    );
 }

@@ -29,6 +29,7 @@ mod real_connections;
 mod regressions;
 mod remembering;
 mod score;
+mod search;
 mod token_bucket;
 mod traffic;
 mod transition;

@@ -318,6 +318,8 @@ impl World {
             | Event::Unread { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
             Event::Undelivered(_) => panic!("no data was sent"),
+            Event::Woke => panic!("the node has not slept"),
+            Event::Searching { .. } => panic!("the node has no finder"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),
             Event::PathChanged { .. } | Event::StaysRelayed { .. } => panic!("no circuit was opened"),
             Event::State { peer, state, .. } => {

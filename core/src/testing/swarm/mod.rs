@@ -432,6 +432,7 @@ impl<M: Protocol> Swarm<M> {
             | Wish::Punch(_)
             | Wish::PunchQuic(_)
             | Wish::Withdraw(..)
+            | Wish::EndSearch(_)
             | Wish::StayRelayed(_)
             | Wish::Report(_)
             | Wish::ReportAs(..)

@@ -1,6 +1,7 @@
 //! Nodes behind NATs, and their relays, on an Internet with a latency of 20 ms.
 
 mod by_hand;
+mod by_id;
 mod draining;
 mod fallback;
 mod handover;

@@ -3,6 +3,7 @@
 mod fuzzed_service;
 mod host;
 mod planted;
+mod reporting;
 mod runtimes;
 mod simulated;
 mod swarm;
@@ -13,6 +14,7 @@ fn the_page_shows_the_beginning_of_each_file_as_it_is() {
     let files = [
         include_str!("../lib.rs"),
         include_str!("runtimes.rs"),
+        include_str!("reporting.rs"),
         include_str!("swarm.rs"),
         include_str!("simulated.rs"),
     ];

@@ -93,7 +93,7 @@ impl Gossip {
     pub(super) fn add_subscriber(&mut self, key: TopicKey, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
         match self.topics.get_mut(&key) {
-            Some(topic) => _ = topic.subscribers.insert(slot),
+            Some(topic) => topic.set_subscriber(slot, true),
             None => peer.add_topic(&self.config, key),
         }
         if self.is_below(slot, Threshold::Publish) {
@@ -108,7 +108,7 @@ impl Gossip {
     pub(super) fn remove_subscriber(&mut self, key: TopicKey, slot: Slot) {
         self.drop_from_mesh(key, slot);
         if let Some(topic) = self.topics.get_mut(&key) {
-            topic.subscribers.remove(slot);
+            topic.set_subscriber(slot, false);
         } else if let Some(peer) = self.peers.get_mut(slot) {
             peer.remove_topic(key);
         }
@@ -181,7 +181,7 @@ impl Gossip {
 
         for topic in self.topics.values_mut() {
             topic.leave_mesh(slot);
-            topic.subscribers.remove(slot);
+            topic.set_subscriber(slot, false);
             topic.warned.remove(slot);
         }
         for peers in

@@ -33,6 +33,11 @@ impl Gossip {
         self.ids(&self.subscribers(self.keys.topic(topic)))
     }
 
+    /// A number that changes with the [peers](Self::peers) of a joined topic.
+    pub(crate) fn revision_of_peers(&self, topic: &str) -> Option<u64> {
+        Some(self.topics.get(&self.keys.topic(topic))?.revision)
+    }
+
     /// Returns the peers to which a topic's messages are forwarded.
     #[doc(alias = "mesh_peers")]
     pub fn mesh(&self, topic: &str) -> impl Iterator<Item = PeerId> + use<'_> {

@@ -15,6 +15,8 @@ pub(crate) struct Topic {
     pub(crate) name: Arc<str>,
     pub(crate) config: TopicConfig,
     pub(crate) subscribers: PeerSet,
+    /// Rises with each change of the subscribers.
+    pub(crate) revision: u64,
     /// A subset of the subscribers.
     pub(crate) mesh: PeerSet,
     /// Peers that have sent a GRAFT within their current backoff.
@@ -71,6 +73,11 @@ impl Audit {
 }
 
 impl Topic {
+    pub(crate) fn set_subscriber(&mut self, slot: Slot, is_subscriber: bool) {
+        let has_changed = if is_subscriber { self.subscribers.insert(slot) } else { self.subscribers.remove(slot) };
+        self.revision = self.revision.saturating_add(has_changed.into());
+    }
+
     pub(crate) fn leave_mesh(&mut self, slot: Slot) -> bool {
         if let Some(audit) = &mut self.audit {
             audit.deliveries.remove(&slot);

@@ -242,7 +242,7 @@ fn a_limit_for_each_provider_holds_while_the_store_has_room() {
 }
 
 #[test]
-fn in_a_full_key_only_a_disconnected_provider_that_has_missed_its_renewal_gives_way() {
+fn in_a_full_key_a_disconnected_provider_gives_way_if_it_is_junior_or_has_missed_its_renewal() {
     for limits_groups in [false, true] {
         let s = &mut Scene::knowing(&[]);
         s.node.limit_ip_groups(limits_groups);
@@ -261,9 +261,21 @@ fn in_a_full_key_only_a_disconnected_provider_that_has_missed_its_renewal_gives_
         for peer in 1..=3 {
             visit(SECOND, peer);
         }
-        visit(22 * HOUR, 2);
-        assert_eq!(visit(2 * HOUR, 4), [1, 2, 3].into());
-        assert_eq!(visit(3 * HOUR, 4), [1, 2, 4].into());
-        assert_eq!(visit(SECOND, 5), [1, 2, 4].into());
+        assert_eq!(visit(SECOND, 4), [1, 2, 4].into());
+        assert_eq!(visit(5 * HOUR, 5), [1, 2, 5].into());
+        assert_eq!(visit(22 * HOUR, 6), [1, 5, 6].into());
     }
+}
+
+#[test]
+fn the_latest_provider_is_named_among_any_number_of_dead_ones() {
+    let s = &mut Scene::knowing(&[]);
+    for peer in 1..=300 {
+        s.run(SECOND, nothing);
+        s.connect(contact(peer));
+        s.tell(peer, b"k", &contact(peer));
+        s.node.handle_disconnected(s.now, &peer_id(peer));
+        assert!(s.providers(b"k").contains(&peer), "{peer}");
+    }
+    assert_eq!(s.node.records(), 100);
 }

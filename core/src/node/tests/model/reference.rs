@@ -397,6 +397,9 @@ impl Reference {
         if let DialState::Waiting(Window { to: end, .. }) | DialState::Cooldown(end) = self.peers[peer].dial_state {
             self.peers[peer].waits += u32::from(end <= now);
         }
+        if self.deadline(peer).is_some_and(|due| due.to + crate::connection::SLEEP <= now) {
+            self.peers[peer].waits = 0;
+        }
         match self.peers[peer].dial_state {
             DialState::Waiting(window) if window.to <= now && self.is_present(peer) => {
                 self.peers[peer].dial_state = DialState::Idle
@@ -443,7 +446,9 @@ impl Reference {
             _ => None,
         });
         let windows: Vec<Window> = windows.collect();
-        if windows.iter().any(|window| window.from <= self.now && self.now < window.to) {
+        let is_within = |window: &Window, delay| window.from + delay <= self.now && self.now < window.to + delay;
+        if windows.iter().any(|window| is_within(window, Duration::ZERO) || is_within(window, crate::connection::SLEEP))
+        {
             return false;
         }
         let backoffs = windows.iter().filter(|window| window.to <= self.now).count();

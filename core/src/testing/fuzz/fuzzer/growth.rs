@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::testing::fuzz::{
     input::Input,
     scripted_node::PEERS,
-    world::{Cause, Change, EditKind, Line, Manner, Step, Who, World, catch},
+    world::{Cause, Change, Edit, EditKind, Line, Manner, Message, Step, Who, World, catch},
 };
 
 pub(super) const RULE: &str = "memory grows without bound";
@@ -104,13 +104,8 @@ impl Cycle {
         for step in &self.steps {
             match step {
                 Step::Send(message) if self.variation == Variation::NewBytes => {
-                    let mut message = message.clone();
-                    let at = message.counter_at.min(message.bytes.len().saturating_sub(3));
-                    add_counter(&mut message.bytes[at..], number);
-                    for edit in message.edits.iter_mut().filter(|edit| edit.kind == EditKind::Vary) {
-                        add_counter(&mut edit.choices[message.counter_at % 8..], number);
-                    }
-                    world.play(&Step::Send(message));
+                    let is_typed = world.mutator.format.values.is_some();
+                    world.play(&Step::Send(with_counter(message.clone(), number, is_typed)));
                 }
                 step => world.play(step),
             }
@@ -124,6 +119,22 @@ impl Cycle {
         // Entries that expire are bounded, too.
         world.play(&Step::Wait { time: Duration::from_secs(1), is_late: true });
     }
+}
+
+fn with_counter(mut message: Message, number: usize, is_typed: bool) -> Message {
+    // Arbitrary bytes would make a text invalid, and the choices of a typed request lead to few texts.
+    let counts_in_text = !is_typed && message.counter_at % 2 == 1 && str::from_utf8(&message.bytes).is_ok();
+    if !counts_in_text {
+        let at = message.counter_at.min(message.bytes.len().saturating_sub(3));
+        add_counter(&mut message.bytes[at..], number);
+        for edit in message.edits.iter_mut().filter(|edit| edit.kind == EditKind::Vary) {
+            add_counter(&mut edit.choices[message.counter_at % 8..], number);
+        }
+    }
+    if is_typed || counts_in_text {
+        message.edits.push(Edit::count(message.counter_at, number));
+    }
+    message
 }
 
 fn add_counter(bytes: &mut [u8], number: usize) {

@@ -1,6 +1,9 @@
 //! Changes to a message that are worked out only when it is sent, because they depend on the responses so far.
 
-use alloc::vec::Vec;
+use alloc::{
+    string::{String, ToString},
+    vec::Vec,
+};
 use core::ops::Range;
 
 use crate::testing::fuzz::input::Input;
@@ -21,6 +24,34 @@ pub(crate) enum EditKind {
     Quote,
     /// Sets one number or length of a typed request to a limit that people write, or next to it.
     Limit,
+    /// Appends a counter to one text of the message, so that each repetition has a new key.
+    Count,
+}
+
+impl Edit {
+    /// `place` selects the text.
+    pub(crate) fn count(place: usize, counter: usize) -> Self {
+        let mut choices = [0; 16];
+        choices[..8].copy_from_slice(&(place as u64).to_le_bytes());
+        choices[8..].copy_from_slice(&(counter as u64).to_le_bytes());
+        Self { kind: EditKind::Count, choices }
+    }
+}
+
+/// Returns the place and the digits of an edit that [counts](EditKind::Count).
+pub(crate) fn read_count(input: &mut Input<'_>) -> (usize, String) {
+    let [place, counter] = [(); 2].map(|()| u64::from_le_bytes(input.array()));
+    (place as usize, counter.to_string())
+}
+
+/// Appends digits to the next word or number of a text.
+pub(super) fn count(message: &mut Vec<u8>, input: &mut Input<'_>) {
+    let (place, digits) = read_count(input);
+    let ends_word = |at: &usize| {
+        message[*at].is_ascii_alphanumeric() && !message.get(at + 1).is_some_and(u8::is_ascii_alphanumeric)
+    };
+    let end = (place..message.len()).find(ends_word).map_or(message.len(), |at| at + 1);
+    message.splice(end..end, digits.into_bytes());
 }
 
 /// Copies a word or a field from any place in `response` to any place in `message`.

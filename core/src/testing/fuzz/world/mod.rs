@@ -19,7 +19,7 @@ use core::{mem, time::Duration};
 pub(super) use self::mutate::Values;
 pub(super) use self::{
     cause::{Cause, catch, check_tasks},
-    edit::{Edit, EditKind},
+    edit::{Edit, EditKind, read_count},
     log::{Line, Log, Who},
     mutate::{Format, Mutator, position},
     step::{Change, Fault, Manner, Message, Route, Step, Tamper},

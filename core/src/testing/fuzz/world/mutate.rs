@@ -114,7 +114,9 @@ impl Mutator<'_> {
         let mut message = bytes.to_vec();
         for edit in edits {
             let input = &mut Input::new(&edit.choices);
-            if let Some(response) = self.sent.get(input.below(MAX_RECENT)) {
+            if edit.kind == edit::EditKind::Count {
+                edit::count(&mut message, input);
+            } else if let Some(response) = self.sent.get(input.below(MAX_RECENT)) {
                 edit::quote(response, &mut message, input);
             }
         }

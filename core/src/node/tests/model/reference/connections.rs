@@ -23,7 +23,7 @@ pub(in super::super) struct Connection {
     pub(super) remote: Addr,
     /// The last part of the address it comes from.
     host: u8,
-    /// When an inbound one was accepted.
+    /// When its handshake began.
     created: Instant,
     /// It came beyond the limits.
     is_reserved: bool,
@@ -100,7 +100,7 @@ impl Reference {
     pub(super) fn made_by_dial(&mut self, peer: usize, attempt: usize, remote: Addr) {
         let is_reserved = self.connections.len() >= self.config.max_connections;
         let connection = Connection { peer: Some(peer), is_reserved, remote, ..new(Role::Dialer, 0) };
-        self.make(Connection { is_counted: true, attempt: Some(attempt), ..connection });
+        self.make(Connection { is_counted: true, attempt: Some(attempt), created: self.now, ..connection });
     }
 
     pub(in super::super) fn incoming(&mut self, host: u8) {
@@ -377,6 +377,10 @@ impl Reference {
         self.told.push(Told::Closed { connection: number, peer: connection.peer });
         let Some(peer) = connection.peer.filter(|peer| *peer != MYSELF) else { return };
         if let Some(attempt) = connection.attempt {
+            let is_running = self.attempts(peer).iter().any(|running| running.number == attempt);
+            if is_running && connection.created + crate::connection::SLEEP <= self.now {
+                self.peers[peer].waits = 0;
+            }
             self.attempt_failed(peer, attempt);
         }
         let penalty = match reason {

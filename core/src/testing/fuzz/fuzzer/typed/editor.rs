@@ -12,7 +12,7 @@ use super::{
     texts::SYNTAXES,
     tree::{Part, Tree},
 };
-use crate::testing::fuzz::world::EditKind;
+use crate::testing::fuzz::world::{EditKind, read_count};
 
 /// Values from responses or templates that are tried for one part.
 const MAX_TRIES: usize = 16;
@@ -37,6 +37,7 @@ impl Editor<'_> {
             EditKind::Vary => self.vary(request?),
             EditKind::Quote => self.quote(request?),
             EditKind::Limit => self.limit(request?),
+            EditKind::Count => self.count(request?),
         }
     }
 
@@ -156,6 +157,20 @@ impl Editor<'_> {
         let is_number = matches!(part.node, Tree::Unsigned(_) | Tree::Negative(_) | Tree::Float(_));
         self.length = (!is_number).then_some(limit.number);
         Some(edited)
+    }
+
+    fn count(&mut self, request: &Tree) -> Option<Tree> {
+        let (place, digits) = read_count(&mut self.choices.input);
+        let mut parts = request.parts();
+        parts.retain(|part| matches!(part.node, Tree::Text(_) | Tree::Bytes(_)));
+        rotated(&parts, place).take(MAX_LIMIT_TRIES).find_map(|part| {
+            let counted = match part.node {
+                Tree::Text(text) => Tree::Text(text.clone() + &digits),
+                Tree::Bytes(bytes) => Tree::Bytes([bytes, digits.as_bytes()].concat()),
+                _ => return None,
+            };
+            self.replace(request, part, [counted])
+        })
     }
 
     /// Replaces a part with the first of `values` that the type accepts.
