@@ -43,7 +43,7 @@ interop_tests() {
     # shellcheck disable=SC2086
     SEPTA_PROGRAM=$CARGO_TARGET_DIR/debug/septa SEPTA_BITSWAP=$CARGO_TARGET_DIR/debug/bitswap \
         SEPTA_IPNS=$CARGO_TARGET_DIR/debug/ipns SEPTA_MIO_CHAT=$CARGO_TARGET_DIR/debug/examples/mio_chat \
-        SEPTA_REQUESTS=$CARGO_TARGET_DIR/debug/examples/requests \
+        SEPTA_REQUESTS=$CARGO_TARGET_DIR/debug/examples/requests SEPTA_TUNNEL=$CARGO_TARGET_DIR/debug/tunnel \
         SEPTA_JOB_SERVER=$CARGO_TARGET_DIR/debug/examples/job_server interop_cargo test "$@" -- --skip "$RACES" $skipped_peers
 }
 

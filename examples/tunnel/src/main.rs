@@ -2,13 +2,15 @@
 
 use std::{env, net::SocketAddr, time::Duration};
 
-use septa::{Node, Stream, TokioStream};
+use septa::{Node, Stream, ToMultiaddr, TokioStream};
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
 };
 
-const USAGE: &str = "usage: tunnel id KEY | tunnel serve KEY LISTEN TARGET CLIENT | tunnel forward KEY LISTEN SERVER";
+const USAGE: &str = "usage: tunnel id KEY
+       tunnel serve KEY LISTEN TARGET CLIENT [RELAY]
+       tunnel forward KEY LISTEN SERVER [RELAY]";
 const PROTOCOL: &str = "/tunnel/1";
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -16,18 +18,29 @@ const DEADLINE: Duration = Duration::from_secs(30);
 async fn main() -> septa::Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [command, key_file, rest @ ..] = &arguments[..] else { return Err(USAGE.into()) };
-    let node = septa::start_node(Node::builder(septa::load_or_create_identity(key_file)?)).await?;
+    let relay = match (command.as_str(), rest) {
+        ("serve", [_, _, _, relay]) | ("forward", [_, _, relay]) => Some(relay.to_multiaddr()?),
+        _ => None,
+    };
+
+    let mut builder = Node::builder(septa::load_or_create_identity(key_file)?);
+    if let Some(relay) = &relay {
+        builder = builder.relays([relay.clone()]);
+    }
+    let node = septa::start_node(builder).await?;
     let stop = stop_signal()?;
 
     match (command.as_str(), rest) {
         ("id", []) => println!("{}", node.peer_id()),
-        ("serve", [listen, target, client]) => {
-            node.set_allow_list([client.parse()?])?;
+        ("serve", [listen, target, client] | [listen, target, client, _]) => {
+            let mut allowed = vec![client.parse()?];
+            allowed.extend(relay.and_then(|relay| relay.peer_id()));
+            node.set_allow_list(allowed)?;
             serve(&node, target.parse()?)?;
             println!("{}", node.bind(listen).await?);
             stop.await;
         }
-        ("forward", [listen, server]) => tokio::select! {
+        ("forward", [listen, server] | [listen, server, _]) => tokio::select! {
             result = forward(&node, listen, server) => result?,
             () = stop => {}
         },

@@ -23,6 +23,7 @@ mod nat;
 mod netns;
 mod networks;
 mod peer;
+mod proxy;
 mod quic;
 mod request_response;
 mod suite;

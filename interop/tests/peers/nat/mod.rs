@@ -5,6 +5,7 @@ mod program;
 mod quic;
 mod routers;
 mod stock;
+mod tunnel;
 mod websocket;
 
 use std::{env, time::Duration};

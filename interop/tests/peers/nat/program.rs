@@ -15,11 +15,11 @@ use crate::{
     peer::{ANSWER, on, output},
 };
 
-const HOMES: [&str; 2] = ["restricted", "restricted"];
-const SYMMETRIC: [&str; 2] = ["symmetric", "symmetric"];
+pub(super) const HOMES: [&str; 2] = ["restricted", "restricted"];
+pub(super) const SYMMETRIC: [&str; 2] = ["symmetric", "symmetric"];
 
 /// Runs a case in the lab, where no program can be built.
-async fn in_lab(kinds: [&str; 2], case: impl AsyncFnOnce(&Path)) {
+pub(super) async fn in_lab(kinds: [&str; 2], case: impl AsyncFnOnce(&Path)) {
     let program = septa().await.as_std().get_program().to_owned();
     let mut lab = super::lab(kinds);
     crate::netns::rerun(lab.env("SEPTA_PROGRAM", program), async { case(tempdir().unwrap().path()).await }).await;
@@ -32,8 +32,8 @@ async fn typed(host: &str, folder: &Path, line: &str) -> Command {
     command
 }
 
-struct Running {
-    child: Child,
+pub(super) struct Running {
+    pub(super) child: Child,
     out: Lines<BufReader<ChildStdout>>,
     errors: Lines<BufReader<ChildStderr>>,
 }
@@ -59,7 +59,7 @@ async fn after(lines: &mut Lines<impl AsyncBufRead + Unpin>, text: &str) -> Stri
     panic!("`{text}` was not printed, only:\n{seen}")
 }
 
-async fn relay(folder: &Path, options: &str) -> (Running, String) {
+pub(super) async fn relay(folder: &Path, options: &str) -> (Running, String) {
     let mut relay = Running::start("relay", folder, &format!("relay {options}")).await;
     let addr = after(&mut relay.out, "LISTENING ").await;
     assert!(addr.starts_with(&format!("/ip4/{RELAY_IP}/tcp/4001/p2p/")), "{addr}");
