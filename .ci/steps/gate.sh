@@ -62,7 +62,7 @@ build_ahead() {
 fmt() {
     local manifest number
     cargo fmt --all --check
-    rustfmt --edition 2024 --check .ci/mixed_versions.rs
+    rustfmt --edition 2024 --check .ci/{instrumented,mixed_versions}.rs
     # The README's programs, with the settings that a new package has.
     for number in 1 2 3; do
         diff <(readme_program "$number") <(readme_program "$number" | (cd / && rustfmt --edition 2024))

@@ -21,6 +21,32 @@ sweeps() {
     workspace_tests --lib
 }
 
+# The search of calls on files, on Septa's own stores.
+stores() {
+    workspace_tests --test stores -- --ignored --test-threads 1
+}
+
+# The tools that people use beside the simulator. Only the small programs are instrumented, so nothing is built again.
+debugging() {
+    local work=$CARGO_TARGET_DIR/debugging library
+    command -v gdb >/dev/null || install_package gdb
+    workspace_tests --lib -- --ignored gdb_stops
+
+    library=$(workspace_tests --no-run --message-format json | grep -o '[^"]*/libsepta-[0-9a-f]*\.rlib' | tail -n 1)
+    local compile=(rustc --test --edition 2024 -L "dependency=${library%/*}" --extern "septa=$library" .ci/instrumented.rs)
+    rm -rf "$work"
+    mkdir "$work"
+
+    "${compile[@]}" -C instrument-coverage -o "$work/covered"
+    LLVM_PROFILE_FILE=$work/%m.profraw "$work/covered" simulated
+    # The run and its replay have each counted the loop's 777,001 rounds, as a word of eight bytes.
+    od -A n -v -t u8 "$work"/*.profraw | grep -w 1554002 >/dev/null || fail 'simulated code counts as never run'
+
+    RUSTC_BOOTSTRAP=1 "${compile[@]}" -Z sanitizer=thread -C unsafe-allow-abi-mismatch=sanitizer -o "$work/sanitized"
+    # std is not instrumented, so there would be false reports.
+    TSAN_OPTIONS=report_bugs=0 "$work/sanitized" plain
+}
+
 # What the simulator finds must not depend on the build, the process or the threads: the committed hashes come out in a
 # release build too, each from a process of its own; every fault of every scenario changes something in some seed; and
 # seeds that nobody has tried, others for each commit, come out the same twice and pass.

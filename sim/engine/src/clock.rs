@@ -22,8 +22,6 @@ use crate::{
 };
 
 const MILLION: u128 = 1_000_000;
-/// The wall time at which a simulation starts: 2020, so that clocks can be set back.
-const CALENDAR: Duration = Duration::from_secs(1_577_836_800);
 
 /// The local time of a host. It equals true time until a fault changes it.
 pub(crate) struct Clock {
@@ -44,6 +42,8 @@ struct State {
     pauses: u32,
     /// The true time at which the clock stopped. After the pause, the time at which that ended.
     paused_at: Instant,
+    /// Set once the host has slept.
+    sleep: Option<Box<Sleep>>,
     /// The sum of all active drifts, in parts per million.
     ppm: i64,
     /// The offset of the wall clock, in seconds.
@@ -52,6 +52,16 @@ struct State {
     lateness: Vec<Duration>,
     /// `None` until the first fault.
     unseen: Option<Box<Unseen>>,
+}
+
+/// The sleeps of a host, in which only its wall clock advances.
+struct Sleep {
+    /// The number of active ones.
+    count: u32,
+    /// The true time at which the first of those began.
+    since: Instant,
+    /// The length of those that have ended.
+    total: Duration,
 }
 
 /// Faults whose effect no task has observed yet.
@@ -83,6 +93,7 @@ impl Clock {
             rate: Rate::True,
             pauses: 0,
             paused_at: Instant::EPOCH,
+            sleep: None,
             ppm: 0,
             calendar: 0,
             lateness: Vec::new(),
@@ -115,11 +126,16 @@ impl Clock {
 
     /// Returns the time since 1970 on the host's wall clock.
     pub(crate) fn unix_time(&self) -> Duration {
-        let ran = self.now().saturating_duration_since(Instant::EPOCH).saturating_add(CALENDAR);
-        let (ahead, jumps) = self.lock(|state| {
+        let ran = self.now().saturating_duration_since(Instant::EPOCH).saturating_add(self.schedule.date());
+        let (ahead, slept, jumps) = self.lock(|state| {
             let jumps = state.unseen.as_mut().map(|unseen| std::mem::take(&mut unseen.jumps));
-            (state.calendar, jumps.unwrap_or_default())
+            (
+                state.calendar,
+                state.sleep.as_ref().map_or(Duration::ZERO, |sleep| sleep.total),
+                jumps.unwrap_or_default(),
+            )
         });
+        let ran = ran.saturating_add(slept);
         // Jumps that cancel out between two readings have no effect.
         if jumps.1 != 0 {
             (0..jumps.0).for_each(|_| self.sink.fired(FaultKind::CalendarJump, self.host));
@@ -154,6 +170,29 @@ impl Clock {
                 let missed = now.saturating_duration_since(state.paused_at);
                 state.since.1 = state.since.1.saturating_add(missed);
                 state.paused_at = now;
+            }
+        });
+    }
+
+    /// Stops the clock until [`wake`](Self::wake) was called for every sleep.
+    pub(crate) fn suspend(&self) {
+        self.set(|state, now| {
+            let sleep =
+                state.sleep.get_or_insert_with(|| Box::new(Sleep { count: 0, since: now, total: Duration::ZERO }));
+            if sleep.count == 0 {
+                sleep.since = now;
+            }
+            sleep.count += 1;
+        });
+    }
+
+    /// Ends a sleep. After the last one, only the wall clock jumps ahead.
+    pub(crate) fn wake(&self) {
+        self.set(|state, now| {
+            let Some(sleep) = &mut state.sleep else { return };
+            sleep.count -= 1;
+            if sleep.count == 0 {
+                sleep.total += now.saturating_duration_since(sleep.since);
             }
         });
     }
@@ -288,7 +327,8 @@ impl State {
     }
 
     fn rate(&self) -> Rate {
-        match (self.pauses, self.ppm) {
+        let sleeps = self.sleep.as_ref().map_or(0, |sleep| sleep.count);
+        match (self.pauses + sleeps, self.ppm) {
             (0, 0) => Rate::True,
             // Drift never reverses a clock, and slows it by a factor of 1,000 at most.
             (0, ppm) => Rate::Millionths(u64::try_from(ppm.saturating_add(1_000_000)).unwrap_or(0).max(1_000)),

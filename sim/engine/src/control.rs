@@ -67,6 +67,23 @@ impl Control {
         });
     }
 
+    /// Lets faults strike the first start of a program from now on, although the plan is played later.
+    pub fn allow_early_faults(&self) {
+        if let Some(world) = self.world.upgrade() {
+            world.call_faults.begin();
+        }
+    }
+
+    /// Whether a fault has failed a call on a file in this life.
+    pub fn has_met_disk_error(&self) -> bool {
+        self.world.upgrade().is_some_and(|world| world.call_faults.has_failed_in(self.host, self.life))
+    }
+
+    /// Whether the faults of the run come from a search of its calls on files.
+    pub fn is_searched(&self) -> bool {
+        self.world.upgrade().is_some_and(|world| world.call_faults.has_search())
+    }
+
     /// Carries out a command on the host `target`, which must exist, and then calls `done`.
     pub fn command(&self, target: NonZeroU32, command: Command, done: impl FnOnce() + Send + 'static) {
         self.after_step(move |world, _| carry_out(world, target, command, Box::new(done)));
@@ -89,7 +106,7 @@ fn carry_out(world: &Arc<World>, target: NonZeroU32, command: Command, done: Cal
     match command {
         Command::Crash => {
             host.disable();
-            host.cut_power(world);
+            host.cut_power(world, None);
         }
         Command::Kill => {
             host.disable();

@@ -13,20 +13,20 @@ use std::{
 use septa_driver::runtime::{FileHandle, FileStat, FileSystem, FileWrite};
 
 use crate::{
+    call_faults::Made,
     current_host::current_host,
     disk::{Handle, Target, Tree},
     event::Event,
     host::SimHost,
-    plan::FaultKind,
-    world::World,
+    plan::{DiskError, Effect, Fault, FaultKind, Operation},
+    survey::SYNC_TIMEOUT,
+    world::{PendingStop, World},
 };
 
 /// The minimum and maximum time of a sync.
 const SYNC_TIME: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(10));
 /// The minimum and maximum time of any other operation.
 const OTHER_TIME: (Duration, Duration) = (Duration::from_micros(10), Duration::from_micros(500));
-/// How long `torn-store` waits for a sync after a write. A program that does not sync then crashes anyway.
-const SYNC_TIMEOUT: Duration = Duration::from_millis(100);
 
 thread_local! {
     static VIRTUAL_SLEEP: Cell<Option<fn(Duration)>> = const { Cell::new(None) };
@@ -98,11 +98,55 @@ impl SimFileSystem {
         result
     }
 
-    pub(crate) fn change<T>(
+    /// Counts a call, and plays the faults that wait for it. Returns the error with which it must fail.
+    pub(crate) fn meet_faults(&self, operation: Operation, path: &Path) -> Option<DiskError> {
+        let world = &self.world;
+        if operation == Operation::Sync && self.is_alive() {
+            world.strike_waiting_stop(self.host.id);
+        }
+        if !world.call_faults.is_active() || !self.is_alive() {
+            return None;
+        }
+
+        let file = &*path.to_string_lossy();
+        let call = Made { host: self.host.id, start: self.life, operation, file, at: world.schedule.now() };
+        let mut error = None;
+        for timed in world.call_faults.count(call) {
+            let Fault::AtCall { fault, .. } = timed.fault else { continue };
+            world.sink.emit(Event::FaultBegins { fault: timed.fault });
+            let pending = |stop| PendingStop {
+                id: world.next_fault_id(),
+                stop,
+                kind: fault.kind(),
+                downtime: timed.length,
+                starts_again: fault.call.is_exact(),
+            };
+            match fault.effect {
+                Effect::StopAt(stop) => world.strike_stop(self.host.id, pending(stop)),
+                Effect::StopAfter(stop) => world.stop_at_next_sync(self.host.id, pending(stop)),
+                Effect::Error(new) => {
+                    world.sink.fired(FaultKind::DiskError, self.host.id);
+                    error = Some(new);
+                }
+            }
+            world.sink.emit(Event::FaultEnding { fault: timed.fault });
+            world.sink.emit(Event::FaultEnded { fault: timed.fault });
+        }
+        error
+    }
+
+    /// Changes a name.
+    pub(crate) fn change_name<T>(
         &self,
-        operation: fmt::Arguments<'_>,
+        (operation, path): (Operation, &Path),
+        text: fmt::Arguments<'_>,
         work: impl FnOnce(&mut Tree) -> io::Result<T>,
     ) -> io::Result<T> {
+        let error = self.meet_faults(operation, path);
+        self.change(text, unless(error, work))
+    }
+
+    fn change<T>(&self, operation: fmt::Arguments<'_>, work: impl FnOnce(&mut Tree) -> io::Result<T>) -> io::Result<T> {
         let result = self.access(work);
         let error = result.as_ref().err().map(io::Error::kind);
         if self.is_alive() {
@@ -111,15 +155,32 @@ impl SimFileSystem {
         result
     }
 
-    fn read_from<'a>(&self, target: impl Into<Target<'a>>, range: Range<u64>) -> io::Result<Vec<u8>> {
-        self.access(|tree| {
+    fn read_from<'a>(&self, target: impl Into<Target<'a>>, path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let error = self.meet_faults(Operation::Read, path);
+        self.access(unless(error, |tree| {
             let bytes = tree.read(target)?;
             let [start, end] = [range.start, range.end].map(|offset| offset.min(bytes.len() as u64) as usize);
             Ok(bytes.get(start..end).unwrap_or_default().to_vec())
-        })
+        }))
     }
 
     pub(crate) fn write_with<T>(
+        &self,
+        path: &Path,
+        write: FileWrite<'_>,
+        work: impl FnOnce(&mut Tree) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let operation = match write {
+            FileWrite::Create { .. } => Operation::Create,
+            FileWrite::SetLen(_) => Operation::Resize,
+            _ => Operation::Write,
+        };
+        let error = self.meet_faults(operation, path);
+        self.write_counted(path, write, unless(error, work))
+    }
+
+    /// Makes a write that has [met its faults](Self::meet_faults).
+    pub(crate) fn write_counted<T>(
         &self,
         path: &Path,
         write: FileWrite<'_>,
@@ -143,7 +204,9 @@ impl SimFileSystem {
         self.duration(SYNC_TIME)
     }
 
-    pub(crate) fn sync_with(&self, path: &Path, sync: impl FnOnce(&mut Tree) -> io::Result<()>) -> io::Result<()> {
+    /// Syncs a node, or without one all of them.
+    pub(crate) fn sync_with(&self, path: &Path, target: Option<Target<'_>>) -> io::Result<()> {
+        let error = self.meet_faults(Operation::Sync, path);
         // Blocking work can have several syncs, and the crash must be able to fall on each of them.
         if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
             self.tear();
@@ -151,7 +214,13 @@ impl SimFileSystem {
         let now = self.host.clock.unix_time();
         self.change(format_args!("syncs {}", path.display()), |tree| {
             tree.set_time(now);
-            sync(tree)
+            match (target, error) {
+                (Some(target), None) => tree.sync(target)?,
+                (Some(target), Some(_)) => tree.fail_sync(target)?,
+                (None, None) => tree.sync_all(),
+                (None, Some(_)) => {}
+            }
+            error.map_or(Ok(()), |error| Err(error.into()))
         })
     }
 
@@ -160,6 +229,23 @@ impl SimFileSystem {
         if self.is_alive() && self.world.is_to_tear(self.host.id) {
             self.host.storage.cancel_tear();
             self.world.on_torn_store(self.host.id);
+        }
+    }
+}
+
+/// Replaces the work of a call with its error, if it has one.
+pub(crate) fn unless<T>(
+    error: Option<DiskError>,
+    work: impl FnOnce(&mut Tree) -> io::Result<T>,
+) -> impl FnOnce(&mut Tree) -> io::Result<T> {
+    move |tree| error.map_or_else(|| work(tree), |error| Err(error.into()))
+}
+
+impl From<DiskError> for io::Error {
+    fn from(error: DiskError) -> Self {
+        match error {
+            DiskError::Io => Self::other("input/output error"),
+            DiskError::NoSpace => io::ErrorKind::StorageFull.into(),
         }
     }
 }
@@ -179,7 +265,7 @@ impl FileSystem for SimFileSystem {
     }
 
     fn read(&self, path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
-        self.read_from(path, range)
+        self.read_from(path, path, range)
     }
 
     fn write(&self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
@@ -187,7 +273,7 @@ impl FileSystem for SimFileSystem {
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
-        self.sync_with(path, |tree| tree.sync(path))
+        self.sync_with(path, Some(path.into()))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
@@ -196,15 +282,23 @@ impl FileSystem for SimFileSystem {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.change(format_args!("renames {} to {}", from.display(), to.display()), |tree| tree.rename(from, to))
+        let rename = |tree: &mut Tree| tree.rename(from, to);
+        self.change_name(
+            (Operation::Rename, to),
+            format_args!("renames {} to {}", from.display(), to.display()),
+            rename,
+        )
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.change(format_args!("removes {}", path.display()), |tree| tree.remove(path))
+        self.change_name((Operation::Remove, path), format_args!("removes {}", path.display()), |tree| {
+            tree.remove(path)
+        })
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.change(format_args!("creates the folder {}", path.display()), |tree| tree.create_dir_all(path))
+        let create = |tree: &mut Tree| tree.create_dir_all(path);
+        self.change_name((Operation::Create, path), format_args!("creates the folder {}", path.display()), create)
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<OsString>> {
@@ -233,7 +327,7 @@ struct OpenFile {
 
 impl FileHandle for OpenFile {
     fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
-        self.disk.read_from(&self.handle, range)
+        self.disk.read_from(&self.handle, &self.path, range)
     }
 
     fn write(&self, write: FileWrite<'_>) -> io::Result<()> {
@@ -247,7 +341,7 @@ impl FileHandle for OpenFile {
         {
             sleep(self.disk.sync_time());
         }
-        self.disk.sync_with(&self.path, |tree| tree.sync(&self.handle))
+        self.disk.sync_with(&self.path, Some((&self.handle).into()))
     }
 
     fn stat(&self) -> io::Result<FileStat> {

@@ -18,7 +18,7 @@ use crate::{
     event::Event,
     history::{Checkable, History},
     ids::{HostId, NO_HOST, ip_of},
-    plan::Restart,
+    plan::{Keeps, Restart},
     report::Level,
     storage::SimStorage,
     world::World,
@@ -228,11 +228,11 @@ impl SimHost {
     /// Holds the host and cuts its power. Returns false if the power was off.
     pub(crate) fn crash(&self, world: &World) -> bool {
         self.hold();
-        self.cut_power(world)
+        self.cut_power(world, None)
     }
 
-    /// Ends the process and loses unsynced writes. Returns false if the power was off.
-    pub(crate) fn cut_power(&self, world: &World) -> bool {
+    /// Ends the process and loses unsynced writes, at random unless `keeps` says which. Returns false if the power was off.
+    pub(crate) fn cut_power(&self, world: &World, keeps: Option<Keeps>) -> bool {
         let before = self.lock(|state| std::mem::replace(&mut state.phase, Phase::PoweredOff));
         if before == Phase::PoweredOff {
             return false;
@@ -243,7 +243,11 @@ impl SimHost {
         if before.is_up() {
             self.end_life(world);
         }
-        for (path, how) in world.disks.crash(self.id) {
+        world.network.ports(|ports| ports.forget_closed(self.id));
+        if keeps.is_some() {
+            world.call_faults.note_unsynced(|| world.disks.unsynced(self.id));
+        }
+        for (path, how) in world.disks.crash(self.id, keeps) {
             world.sink.emit(Event::DiskLoss { host: self.id, path: &path, how });
         }
         true

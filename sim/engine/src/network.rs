@@ -341,6 +341,7 @@ impl State {
         Opening { is_reset, is_plain }: Opening,
     ) -> (Arc<Wire>, Endpoint, Endpoint) {
         self.last_connection += 2;
+        self.ports.reached.extend([from, to]);
         let is_loopback = is_plain && from == to;
         let common = if is_plain { self.plain_link(is_loopback) } else { self.common.clone() };
         let there = self.pipe(common.clone(), (from, to), is_loopback);

@@ -22,6 +22,7 @@ use crate::{
     sandbox::{Explanation, Job, Output, Played},
     scenario::transport_of,
     site::SiteKind,
+    survey::Survey,
 };
 
 /// Maximum number of characters that an export shows of the reason of a failure.
@@ -66,6 +67,8 @@ pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
     if SiteKind::Sometimes.is_used() {
         menu.aim_at_points(&mut plan, hosts);
     }
+    menu.aim_at_calls(&mut plan, &scenario.processes());
+    menu.follow_errors(&mut plan);
     menu.add_lasting_fail_points(&mut plan);
     menu.lose_minority(&mut plan, &scenario.voters(hosts));
 
@@ -89,6 +92,12 @@ pub fn play(scenario: &dyn Scenario, plan: &Plan) -> Outcome {
 pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Report) {
     let played = without_export(scenario, plan, &Job::Record { command: command.to_owned() });
     (played.outcome, played.report.expect("the job asks for it"))
+}
+
+/// Works like [`play`], and groups the calls on files.
+pub(crate) fn play_surveyed(scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Survey) {
+    let played = without_export(scenario, plan, &Job::Survey);
+    (played.outcome, played.survey.expect("the job asks for it"))
 }
 
 /// Works like [`play`], and describes the run for people. `command` is the one that replays it.
@@ -156,6 +165,7 @@ pub fn perform(
 ) -> io::Result<Played> {
     match job {
         Job::Play => {}
+        Job::Survey => simulation.call_faults().start_survey(),
         Job::Record { .. } => simulation.record(),
         Job::Explain { last_step, .. } => {
             simulation.record();
@@ -173,12 +183,13 @@ pub fn perform(
     let recording = simulation.recording();
     let transcript = simulation.take_transcript();
     let export = simulation.take_export();
+    let survey = simulation.call_faults().take_survey();
     tear_down(simulation, &mut outcome);
 
-    let mut played = Played { outcome, report: None, explanation: None, exported: None, lacks_logger: false };
+    let mut played = Played { outcome, report: None, explanation: None, exported: None, survey, lacks_logger: false };
     let report = |command| complete(recording.expect("it was started above"), scenario, &played.outcome, command);
     match job {
-        Job::Play => {}
+        Job::Play | Job::Survey => {}
         Job::Record { command } => played.report = Some(report(command)),
         Job::Explain { command, .. } => {
             let verdict = played.outcome.result.as_ref().err().map(Failed::verdict);
@@ -235,6 +246,9 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
     let mut run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.transport = transport_of(scenario, plan.seed);
     run.simulation.forbid_panics();
+    for timed in plan.faults.iter().filter(|timed| timed.fault.counts_from_start()) {
+        run.simulation.call_faults().arm(timed);
+    }
     // A plain scenario is promised all its steps, even at one instant.
     if scenario.sandbox().is_some() {
         run.simulation.stop_at_standstill();

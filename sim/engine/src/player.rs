@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::poll_fn,
+    num::NonZeroU32,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
@@ -118,6 +119,9 @@ impl Player {
             let strike = self.clone().strike(number, Timed { fault: timed.fault.unaimed(), ..timed.clone() });
             return world.executor.spawn(NO_HOST, "aimed fault".to_owned(), Box::pin(strike));
         }
+        if let Fault::AtCall { .. } = timed.fault {
+            return world.call_faults.arm(timed);
+        }
         septa_core::log!(DEBUG, "fault began", fault = timed.fault);
         world.sink.emit(Event::FaultBegins { fault: timed.fault });
         let number = world.next_fault_id();
@@ -230,6 +234,12 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
             stalls(number, fault).for_each(|stall| network.stall(stall));
         }
         Fault::Pause { host } => world.executor.pause(host.get()),
+        Fault::Sleep { host } => {
+            world.executor.pause(host.get());
+            world.host(host.get()).clock.suspend();
+            network.stall(isolation_of_sleep(number, host));
+            world.sink.fired(FaultKind::Sleep, host.get());
+        }
         Fault::UnevenLinks => network.unevenness().begin(world.draw_seed("uneven links").public_stream().next_u64()),
         Fault::Reset { one, other, after } => {
             let ways = [(one, other), (other, one)].map(|(from, to)| network.between(from.get(), to.get()));
@@ -267,7 +277,11 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
         Fault::FailPoint { points, percent } => world.fail_points.begin_fault(number, points, percent),
         Fault::Unhealed { .. } => begin(world, number, &Timed { fault: timed.fault.unaimed(), ..timed.clone() }),
-        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } | Fault::Lockstep { .. } | Fault::Named { .. } => {}
+        Fault::SpuriousWakes { .. }
+        | Fault::Aimed { .. }
+        | Fault::AtCall { .. }
+        | Fault::Lockstep { .. }
+        | Fault::Named { .. } => {}
         Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.begin_fault(number, timed.fault),
     }
 }
@@ -279,6 +293,12 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
             stalls(number, fault).for_each(|stall| network.resume(stall));
         }
         Fault::Pause { host } => world.executor.resume(host.get()),
+        Fault::Sleep { host } => {
+            network.resume(isolation_of_sleep(number, host));
+            network.topology(|topology| topology.addresses.touch(network.now(), host.get()));
+            world.host(host.get()).clock.wake();
+            world.executor.resume(host.get());
+        }
         Fault::UnevenLinks => network.unevenness().end(),
         Fault::Dial { to, how } => network.heal_dials(to.get(), how),
         Fault::Path { host, how } => network.end_path_fault(number, host, how),
@@ -298,9 +318,14 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         | Fault::Tamper { .. }
         | Fault::CalendarJump { .. }
         | Fault::Aimed { .. }
+        | Fault::AtCall { .. }
         | Fault::Named { .. }
         | Fault::SpuriousWakes { .. } => {}
     }
+}
+
+fn isolation_of_sleep(number: u64, host: NonZeroU32) -> Stall {
+    Stall { fault: Fault::Isolate { host }, sender: None, why: StallId { number, kind: FaultKind::Sleep } }
 }
 
 /// The stalls of a fault. A partition has one for each direction: the order of their wake-ups is part of a replay.

@@ -2,7 +2,7 @@
 
 use std::{
     ffi::OsString,
-    io, mem,
+    io,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -10,7 +10,12 @@ use std::{
 use septa_driver::runtime::FileWrite;
 
 pub use crate::disk::{Attributes, Handle, Kind, Metadata, MissingFolderSync, NewNode, Target};
-use crate::{blocking_files::current_file_system, disk::Tree, file_system::SimFileSystem};
+use crate::{
+    blocking_files::current_file_system,
+    disk::Tree,
+    file_system::{SimFileSystem, unless},
+    plan::{DiskError, Operation},
+};
 
 /// The time that a process has from a new name to the sync of its folder. The end of a run can come between them.
 const FOLDER_SYNC_GRACE: Duration = Duration::from_secs(5);
@@ -47,15 +52,16 @@ impl ProcessDisk {
         self.0.is_alive()
     }
 
-    /// Whether `disk-full` is active.
+    /// Whether `disk-full` is active, or a fault has failed a call of this process.
     pub fn is_full_by_fault(&self) -> bool {
-        self.0.access(|tree| Ok(tree.is_full)).unwrap_or(false)
+        self.0.world.call_faults.has_failed_in(self.0.host.id, self.0.life)
+            || self.0.access(|tree| Ok(tree.is_full)).unwrap_or(false)
     }
 
     /// Calls `install` if no earlier process has used this disk, and makes its files durable.
     pub fn install(&self, install: impl FnOnce(&mut Installer<'_>) -> io::Result<()>) -> io::Result<()> {
         self.0.access(self.stamped(|tree| {
-            if !mem::replace(&mut tree.is_installed, true) {
+            if tree.start_process() {
                 tree.is_full = false;
                 install(&mut Installer(tree))?;
                 tree.sync_all();
@@ -107,17 +113,28 @@ impl ProcessDisk {
         self.0.access(|tree| Ok(tree.available()))
     }
 
-    pub fn read_at(&self, handle: &Handle, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.access(|tree| {
+    pub fn read_at(&self, handle: &Handle, label: &Path, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let error = self.0.meet_faults(Operation::Read, label);
+        self.0.access(unless(error, |tree| {
             let mut rest = tree.read(handle)?.get(offset.try_into().unwrap_or(usize::MAX)..).unwrap_or_default();
             io::Read::read(&mut rest, buffer)
-        })
+        }))
     }
 
     /// Writes as many bytes as fit, and returns their number. Fails if none fits.
-    pub fn write_at(&self, handle: &Handle, label: &Path, offset: u64, bytes: &[u8]) -> io::Result<usize> {
+    pub fn write_at(&self, handle: &Handle, label: &Path, offset: u64, mut bytes: &[u8]) -> io::Result<usize> {
+        let mut error = self.0.meet_faults(Operation::Write, label);
+        // A disk that fills up takes a part of one write, and refuses the next.
+        let faults = &self.0.world.call_faults;
+        if faults.is_refused(self.0.host.id, self.0.life, label) {
+            error = Some(DiskError::NoSpace);
+        } else if error == Some(DiskError::NoSpace) && bytes.len() > 1 {
+            faults.fill(self.0.host.id, self.0.life, label);
+            bytes = &bytes[..bytes.len() / 2];
+            error = None;
+        }
         let write = self.stamped(|tree| tree.write_at(handle, offset, bytes));
-        self.0.write_with(label, FileWrite::At(offset, bytes), write)
+        self.0.write_counted(label, FileWrite::At(offset, bytes), unless(error, write))
     }
 
     pub fn resize(&self, handle: &Handle, label: &Path, len: u64) -> io::Result<()> {
@@ -130,14 +147,11 @@ impl ProcessDisk {
     }
 
     pub fn sync(&self, handle: &Handle, label: &Path) -> io::Result<()> {
-        self.0.sync_with(label, |tree| tree.sync(handle))
+        self.0.sync_with(label, Some(handle.into()))
     }
 
     pub fn sync_all(&self) -> io::Result<()> {
-        self.0.sync_with(Path::new("all files"), |tree| {
-            tree.sync_all();
-            Ok(())
-        })
+        self.0.sync_with(Path::new("all files"), None)
     }
 
     /// Looks for a synced file that a power loss can remove on other file systems. Also works after an exit.
@@ -151,7 +165,8 @@ impl ProcessDisk {
 
     pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {
         let create = self.stamped(|tree| tree.create(target, new));
-        self.0.change(format_args!("creates {}", label_of(target)), create)
+        let path = label_of(target);
+        self.0.change_name((Operation::Create, path), format_args!("creates {}", path.display()), create)
     }
 
     pub fn create_unnamed(&self, new: NewNode) -> io::Result<Handle> {
@@ -160,16 +175,24 @@ impl ProcessDisk {
 
     pub fn link(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
         let link = self.stamped(|tree| tree.link(from, to));
-        self.0.change(format_args!("links {} as {}", label_of(from), label_of(to)), link)
+        let [from, to] = [from, to].map(label_of);
+        self.0.change_name((Operation::Link, to), format_args!("links {} as {}", from.display(), to.display()), link)
     }
 
     pub fn rename(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
         let rename = self.stamped(|tree| tree.rename(from, to));
-        self.0.change(format_args!("renames {} to {}", label_of(from), label_of(to)), rename)
+        let [from, to] = [from, to].map(label_of);
+        self.0.change_name(
+            (Operation::Rename, to),
+            format_args!("renames {} to {}", from.display(), to.display()),
+            rename,
+        )
     }
 
     pub fn remove(&self, target: Target<'_>) -> io::Result<()> {
-        self.0.change(format_args!("removes {}", label_of(target)), self.stamped(|tree| tree.remove(target)))
+        let remove = self.stamped(|tree| tree.remove(target));
+        let path = label_of(target);
+        self.0.change_name((Operation::Remove, path), format_args!("removes {}", path.display()), remove)
     }
 
     /// Gives the host's time to the changes of `work`.
@@ -182,9 +205,9 @@ impl ProcessDisk {
     }
 }
 
-fn label_of(target: Target<'_>) -> std::path::Display<'_> {
+fn label_of(target: Target<'_>) -> &Path {
     match target {
-        Target::Open(_) => Path::new("an open file").display(),
-        Target::Path { path, .. } => path.display(),
+        Target::Open(_) => Path::new("an open file"),
+        Target::Path { path, .. } => path,
     }
 }

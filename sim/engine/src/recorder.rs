@@ -296,7 +296,7 @@ impl RecordedFault {
 fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
     let mut hosts = fault.hosts().map(std::num::NonZeroU32::get);
     match (fault, hosts.next(), hosts.next()) {
-        (Fault::Isolate { .. } | Fault::Split { .. }, ..) => fault.cuts(from, to),
+        (Fault::Isolate { .. } | Fault::Split { .. } | Fault::Sleep { .. }, ..) => fault.cuts(from, to),
         (Fault::UnevenLinks | Fault::FailPoint { .. }, ..) => true,
         (Fault::Lockstep { hosts, .. }, ..) => hosts.contains(to),
         (Fault::Udp { host, .. } | Fault::Path { host, .. }, ..) => [from, to].contains(&host.get()),

@@ -5,7 +5,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 pub use crate::explain::Explanation;
-use crate::{Exported, Outcome, Scenario, plan::Plan, report::Report};
+use crate::{Exported, Outcome, Scenario, plan::Plan, report::Report, survey::Survey};
 
 /// The destination of an export.
 pub type Output = Box<dyn io::Write + Send>;
@@ -46,6 +46,8 @@ pub enum Job {
     },
     /// Every event, written to an [`Output`].
     Export,
+    /// The groups of its calls on files.
+    Survey,
 }
 
 /// The result of a [`Job`].
@@ -55,6 +57,7 @@ pub struct Played {
     pub(crate) report: Option<Report>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) exported: Option<Exported>,
+    pub(crate) survey: Option<Survey>,
     /// The run has installed no logger for the crate `log`, and its sandbox could add one.
     pub lacks_logger: bool,
 }

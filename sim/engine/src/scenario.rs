@@ -1,6 +1,6 @@
 //! Scenarios, the context that they run in, and the ways in which they fail.
 
-use std::{collections::BTreeMap, fmt, sync::OnceLock, time::Duration};
+use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::OnceLock, time::Duration};
 
 use septa_core::{Instant, multiaddr::Transport};
 use serde::{Deserialize, Serialize};
@@ -100,6 +100,12 @@ pub trait Scenario: Sync {
     #[doc(hidden)]
     fn sandbox(&self) -> Option<&dyn Sandbox> {
         None
+    }
+
+    /// The numbers of the hosts that are whole programs. Default: none.
+    #[doc(hidden)]
+    fn processes(&self) -> Vec<NonZeroU32> {
+        Vec::new()
     }
 
     /// Runs once: creates the hosts, lets [faults](Run::chaos) occur, and checks that everything recovers.
@@ -295,9 +301,10 @@ impl<'p> Run<'p> {
         if has_faults && self.healed.get().is_some_and(|healed| !self.simulation.are_histories_read_since(*healed)) {
             self.coverage.note(UNREAD);
         }
+        let needs_chaos = has_faults && !self.plan.faults.iter().all(|timed| timed.fault.counts_from_start());
         match self.failed.get() {
             Some(failed) => Err(failed.clone()),
-            None if has_faults && !self.simulation.has_played() => Err(Failed::Unmet {
+            None if needs_chaos && !self.simulation.has_played() => Err(Failed::Unmet {
                 wish: "the faults are played".to_owned(),
                 why: "`play` must call `run.chaos()`, or the menu must be `Menu::calm()`".to_owned(),
             }),

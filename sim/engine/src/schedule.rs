@@ -9,6 +9,7 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     task::Waker,
+    time::Duration,
 };
 
 use septa_core::{Instant, Seed, SeedStream};
@@ -18,6 +19,9 @@ use crate::{
     growth,
     ids::{HostId, TaskId},
 };
+
+/// The seconds since 1970 at which a simulation starts: 2020, so that clocks can be set back.
+const DEFAULT_DATE: u64 = 1_577_836_800;
 
 /// The order of tasks and timers that are due at the same instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,6 +46,8 @@ const MAX_STALE: usize = 1024;
 pub(crate) struct Schedule {
     /// In nanoseconds. Outside the lock, because it is read far more often than the rest.
     now: AtomicU64,
+    /// The seconds since 1970 at the start.
+    date: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -131,7 +137,20 @@ impl Schedule {
     pub(crate) fn new(order: Order, mut seed: Seed) -> Self {
         let rng = (order == Order::Seeded).then(|| seed.public_stream());
         let state = State { heap: BinaryHeap::new(), sequence: 0, rng, stale: 0, alarms: Vec::new(), free: Vec::new() };
-        Self { now: AtomicU64::new(Instant::EPOCH.as_nanos()), state: Mutex::new(state) }
+        Self {
+            now: AtomicU64::new(Instant::EPOCH.as_nanos()),
+            date: AtomicU64::new(DEFAULT_DATE),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// The time since 1970 at the start.
+    pub(crate) fn date(&self) -> Duration {
+        Duration::from_secs(self.date.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_date(&self, since_epoch: Duration) {
+        self.date.store(since_epoch.as_secs(), Ordering::Relaxed);
     }
 
     /// True time.

@@ -19,6 +19,7 @@ use septa_driver::runtime::Runtime;
 
 use crate::{
     blocking_files::current_disk,
+    call_faults::CallFaults,
     coverage::Coverage,
     current::{Current, CurrentGuard},
     environment::Environment,
@@ -189,6 +190,16 @@ impl Simulation {
         self.world.coverage.clone()
     }
 
+    pub(crate) fn call_faults(&self) -> &CallFaults {
+        &self.world.call_faults
+    }
+
+    /// Sets the time since 1970 at which the simulation has begun.
+    #[doc(hidden)]
+    pub fn set_date(&self, since_epoch: Duration) {
+        self.world.schedule.set_date(since_epoch);
+    }
+
     pub(crate) fn network(&self) -> &crate::network::Network {
         &self.world.network
     }
@@ -308,6 +319,8 @@ impl Simulation {
     /// A fault names a host that does not exist. No fault is scheduled then.
     pub fn play(&self, faults: &[Timed]) -> Result<(), Unplayable> {
         let player = Player::new(&self.world, faults)?;
+        self.world.call_faults.begin();
+        self.world.call_faults.note_chaos(self.now());
         self.spawn("faults", player.clone().run());
         self.lock(|state| {
             state.players.push(player);

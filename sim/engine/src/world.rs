@@ -14,6 +14,7 @@ use septa_core::{
 use septa_driver::runtime::Timer as _;
 
 use crate::{
+    call_faults::CallFaults,
     clock::Clock,
     coverage::Coverage,
     disk::Disks,
@@ -24,11 +25,12 @@ use crate::{
     host::SimHost,
     ids::{HostId, MAX_HOSTS, NO_HOST, TaskId},
     network::Network,
-    plan::{FaultKind, Restart},
+    plan::{FaultKind, Restart, Stop},
     rng::LazyRng,
     schedule::{Order, Schedule},
     sink::Sink,
     storage::SimStorage,
+    survey::SYNC_TIMEOUT,
     timer::SimTimer,
     udp::Udp,
 };
@@ -44,6 +46,7 @@ pub(crate) struct World {
     pub(crate) udp: Arc<Udp>,
     pub(crate) executor: Executor,
     pub(crate) disks: Disks,
+    pub(crate) call_faults: CallFaults,
     pub(crate) histories: Histories,
     pub(crate) coverage: Coverage,
     pub(crate) fail_points: FailPoints,
@@ -56,8 +59,10 @@ struct State {
     provider: Arc<dyn Provider>,
     /// The downtime and the kind of restart of each host whose next store will be torn.
     tears: BTreeMap<HostId, (Duration, Restart)>,
-    /// Hosts whose store was torn in the current step.
-    pending_crashes: Vec<HostId>,
+    /// The stop that waits for the next sync of each host, after a fault has found its call.
+    stops: BTreeMap<HostId, PendingStop>,
+    /// Hosts whose store was torn in the current step, or that a stop has struck.
+    pending_crashes: Vec<(HostId, Option<PendingStop>)>,
     /// The exits and commands of the current step, after which it is empty again.
     deferred: VecDeque<Deferred>,
     /// Hosts that are down after a torn store or an exit. The code that removes an entry restarts its host.
@@ -67,6 +72,17 @@ struct State {
     excused_step: Option<u64>,
     /// The first reported violation of an invariant.
     broken: Option<(String, String)>,
+}
+
+/// A stop of a fault at a call.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingStop {
+    pub(crate) id: u64,
+    pub(crate) stop: Stop,
+    pub(crate) kind: FaultKind,
+    pub(crate) downtime: Duration,
+    /// A reboot also starts a program that has exited.
+    pub(crate) starts_again: bool,
 }
 
 impl World {
@@ -85,6 +101,7 @@ impl World {
             hosts: BTreeMap::new(),
             provider: Arc::new(RustCrypto),
             tears: BTreeMap::new(),
+            stops: BTreeMap::new(),
             pending_crashes: Vec::new(),
             deferred: VecDeque::new(),
             restarts: BTreeMap::new(),
@@ -104,6 +121,7 @@ impl World {
             udp,
             executor,
             disks: Disks::default(),
+            call_faults: CallFaults::default(),
             histories: Histories::default(),
             coverage: Coverage::default(),
             fail_points: FailPoints::new(seed),
@@ -210,6 +228,8 @@ impl World {
     pub(crate) fn cancel_faults(self: &Arc<Self>) {
         self.network.cancel_faults();
         self.sink.traffic.cancel_watches();
+        self.call_faults.cancel();
+        self.lock(|state| state.stops.clear());
         let (waiting, down) =
             self.lock(|state| (std::mem::take(&mut state.tears), std::mem::take(&mut state.restarts)));
         for host in waiting.keys().filter_map(|host| self.find_host(*host)) {
@@ -225,24 +245,64 @@ impl World {
 
     /// Whether a torn store crashes a host at the end of this step.
     pub(crate) fn is_crashing(&self, host: HostId) -> bool {
-        self.lock(|state| state.pending_crashes.contains(&host))
+        self.lock(|state| state.pending_crashes.iter().any(|(crashing, _)| *crashing == host))
     }
 
     pub(crate) fn on_torn_store(&self, host: HostId) {
         self.sink.fired(FaultKind::TornStore, host);
-        self.lock(|state| state.pending_crashes.push(host));
+        self.lock(|state| state.pending_crashes.push((host, None)));
     }
 
-    /// Crashes the hosts whose store was torn. Must not be called while a task runs.
+    /// Lets a stop wait for the next sync of a host, at most for [`SYNC_TIMEOUT`].
+    pub(crate) fn stop_at_next_sync(self: &Arc<Self>, host: HostId, stop: PendingStop) {
+        self.lock(|state| state.stops.insert(host, stop));
+        let world = Arc::downgrade(self);
+        let timeout = self.sleep(SYNC_TIMEOUT);
+        let strike = async move {
+            timeout.await;
+            let Some(world) = Weak::upgrade(&world) else { return };
+            if world.lock(|state| state.stops.get(&host).is_some_and(|waiting| waiting.id == stop.id)) {
+                world.strike_waiting_stop(host);
+            }
+        };
+        self.executor.spawn(NO_HOST, "stop at a call".to_owned(), Box::pin(strike));
+    }
+
+    pub(crate) fn strike_waiting_stop(&self, host: HostId) {
+        if let Some(stop) = self.lock(|state| state.stops.remove(&host)) {
+            self.strike_stop(host, stop);
+        }
+    }
+
+    /// Stops a host at the end of this step.
+    pub(crate) fn strike_stop(&self, host: HostId, stop: PendingStop) {
+        if !self.is_crashing(host) {
+            self.sink.fired(stop.kind, host);
+            self.lock(|state| state.pending_crashes.push((host, Some(stop))));
+        }
+    }
+
+    /// Crashes the hosts whose store was torn, or that a stop has struck. Must not be called while a task runs.
     pub(crate) fn run_pending_crashes(self: &Arc<Self>) {
-        loop {
-            let next = self.lock(|state| {
-                let host = state.pending_crashes.pop()?;
-                Some((host, state.tears.remove(&host).unwrap_or((Duration::ZERO, Restart::Same))))
-            });
-            let Some((host, (length, restart))) = next else { return };
-            self.host(host).crash(self);
-            self.start_after(length, host, restart);
+        while let Some((id, stop)) = self.lock(|state| state.pending_crashes.pop()) {
+            let host = self.host(id);
+            let Some(PendingStop { stop, downtime, starts_again, .. }) = stop else {
+                let tear = self.lock(|state| state.tears.remove(&id));
+                let (length, restart) = tear.unwrap_or((Duration::ZERO, Restart::Same));
+                host.crash(self);
+                self.start_after(length, id, restart);
+                continue;
+            };
+
+            host.hold();
+            match stop {
+                Stop::PowerLoss(keeps) => host.cut_power(self, Some(keeps)),
+                Stop::Kill => host.kill(self),
+            };
+            if starts_again {
+                host.enable(self);
+            }
+            self.start_after(downtime, id, Restart::Same);
         }
     }
 

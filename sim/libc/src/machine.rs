@@ -4,11 +4,10 @@ use std::{ffi::c_char, mem};
 
 use crate::{
     abi::{Answer, Clock, Errno, Syscall, slice_at},
+    cores::cores,
     kernel::{Kernel, Machine},
 };
 
-/// The cores of each host. With two, a pool has threads that can race, and few turns are spent on idle ones.
-pub(crate) const CORES: u8 = 2;
 /// The memory of each host, in bytes. Half of it is reported as free.
 const MEMORY: u64 = 8 << 30;
 
@@ -23,6 +22,11 @@ pub(crate) unsafe fn decode(kernel: &dyn Kernel, machine: &dyn Machine, call: &S
             #[cfg(target_arch = "x86_64")]
             libc::SYS_getpgrp => Ok(machine.process_id() as usize),
             libc::SYS_getppid => Ok(1),
+            // This checks whether the owner of a PID file lives. A host has only this process, its group and its parent.
+            libc::SYS_kill if call.int(1) == 0 => match call.int(0).unsigned_abs() {
+                id if id <= 1 || id == machine.process_id() => Ok(0),
+                _ => Err(Errno(libc::ESRCH)),
+            },
             libc::SYS_gettid => Ok(machine.thread_id() as usize),
             // smol probes for pidfds like this when it starts, and does without them.
             libc::SYS_pidfd_open if call.int(0).cast_unsigned() == machine.process_id() => Err(Errno(libc::ENOSYS)),
@@ -64,7 +68,7 @@ pub(crate) unsafe fn fill_random(kernel: &dyn Kernel, out: *mut u8, len: usize) 
 }
 
 fn affinity(mask: &mut [u8]) -> Answer {
-    let cores = ((1_u64 << CORES) - 1).to_ne_bytes();
+    let cores = (u64::MAX >> (64 - cores().count)).to_ne_bytes();
     mask.fill(0);
     *mask.first_chunk_mut().ok_or(Errno(libc::EINVAL))? = cores;
     Ok(cores.len())

@@ -9,19 +9,24 @@ use std::{
 /// A function of libc. The cache is no `OnceLock`, because that waits with `syscall`.
 pub(crate) struct Original {
     name: &'static CStr,
+    /// Returns the address of a sanitizer's function, which must see the call first, or null.
+    interceptor: fn() -> *mut c_void,
     address: AtomicPtr<c_void>,
 }
 
 impl Original {
-    pub(crate) const fn new(name: &'static str) -> Self {
+    pub(crate) const fn new(name: &'static str, interceptor: fn() -> *mut c_void) -> Self {
         let Ok(name) = CStr::from_bytes_with_nul(name.as_bytes()) else { panic!("the name must end with a zero") };
-        Self { name, address: AtomicPtr::new(ptr::null_mut()) }
+        Self { name, interceptor, address: AtomicPtr::new(ptr::null_mut()) }
     }
 
     /// Returns null if this version of glibc lacks the function.
     pub(crate) fn look_up(&self) -> *mut c_void {
-        // SAFETY: the name is a C string.
-        let address = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
+        let mut address = (self.interceptor)();
+        if address.is_null() {
+            // SAFETY: the name is a C string.
+            address = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
+        }
         self.address.store(address, Ordering::Relaxed);
         address
     }
@@ -46,10 +51,13 @@ impl Original {
 /// could deadlock.
 macro_rules! original {
     ($name:ident) => {{
-        static ORIGINAL: $crate::original::Original = $crate::original::Original::new(concat!(stringify!($name), "\0"));
+        static ORIGINAL: $crate::original::Original =
+            $crate::original::Original::new(concat!(stringify!($name), "\0"), || {
+                $crate::original::weak!(concat!("__interceptor_", stringify!($name)))
+            });
 
         #[used]
-        #[unsafe(link_section = ".init_array")]
+        #[cfg_attr(not(keeps_libc), unsafe(link_section = ".init_array"))]
         static LOOK_UP: extern "C" fn() = look_up;
 
         extern "C" fn look_up() {
@@ -59,3 +67,36 @@ macro_rules! original {
     }};
 }
 pub(crate) use original;
+
+/// Returns the address of a function that the program may have linked, or null. `dlsym` finds only exported ones.
+macro_rules! weak {
+    ($name:expr) => {{
+        #[allow(unused_mut, unused_assignments, reason = "only some processors set it")]
+        let mut address = std::ptr::null_mut::<std::ffi::c_void>();
+        // SAFETY: it only reads the linker's table of addresses.
+        #[cfg(all(target_arch = "x86_64", not(miri)))]
+        #[allow(unused_unsafe, reason = "some callers are within an unsafe block")]
+        unsafe {
+            std::arch::asm!(
+                concat!(".weak ", $name),
+                concat!("mov {}, qword ptr [rip + ", $name, "@GOTPCREL]"),
+                out(reg) address,
+                options(nostack, readonly, preserves_flags),
+            );
+        }
+        // SAFETY: the same.
+        #[cfg(all(target_arch = "aarch64", not(miri)))]
+        #[allow(unused_unsafe, reason = "some callers are within an unsafe block")]
+        unsafe {
+            std::arch::asm!(
+                concat!(".weak ", $name),
+                concat!("adrp {0}, :got:", $name),
+                concat!("ldr {0}, [{0}, :got_lo12:", $name, "]"),
+                out(reg) address,
+                options(nostack, readonly, preserves_flags),
+            );
+        }
+        address
+    }};
+}
+pub(crate) use weak;

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{abi::duration_of, machine::CORES};
+use crate::{abi::duration_of, cores::DEFAULT_COUNT};
 
 /// The exit code of a Rust program that panics.
 const PANICKED: i32 = 101;
@@ -94,5 +94,5 @@ pub fn buffer_c_output_by_line() {
 pub fn fix_malloc_arenas() {
     const ARENAS_PER_CORE: i32 = 8;
     // SAFETY: it takes no pointers.
-    unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS_PER_CORE * i32::from(CORES)) };
+    unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS_PER_CORE * i32::from(DEFAULT_COUNT)) };
 }

@@ -7,9 +7,13 @@
 //! Exchanging statics is unsound in general, since one host could hold a reference into the copy of another. These are
 //! private, and their crates hand out no such references. So the list is fixed.
 
-use std::{io, ptr, slice, sync::OnceLock};
+use std::{env, ffi::OsString, io, ptr, slice, sync::OnceLock};
 
-use crate::{symbols::find_statics, worker::is_worker};
+use crate::{
+    environment::{Environment, leak_array, leak_text},
+    symbols::find_statics,
+    worker::is_worker,
+};
 
 /// The start of each mangled path, and a part of the rest.
 const PATHS: [(&str, &str); 7] = [
@@ -21,25 +25,31 @@ const PATHS: [(&str, &str); 7] = [
     ("12tracing_core10dispatcher", "11GLOBAL_INIT"),
     ("12tracing_core10dispatcher", "15GLOBAL_DISPATCH"),
 ];
+/// std keeps the arguments of the program in these.
+const ARGUMENT_COUNT: (&str, &str) = ("3std3sys", "4ARGC");
+const ARGUMENTS: (&str, &str) = ("3std3sys", "4ARGV");
 const PATHS_OF_LOG: [(&str, &str); 3] = [("3log5STATE", ""), ("3log6LOGGER", ""), ("3log20MAX_LOG_LEVEL_FILTER", "")];
 
 static INITIAL: OnceLock<io::Result<Vec<Static>>> = OnceLock::new();
 
 /// Runs before `main`, since the test function can change the statics.
 #[used]
-#[unsafe(link_section = ".init_array")]
+#[cfg_attr(not(keeps_libc), unsafe(link_section = ".init_array"))]
 static SAVE_INITIAL: extern "C" fn() = save_initial;
 
 #[derive(Clone, Debug)]
 struct Static {
     address: usize,
     bytes: Vec<u8>,
-    is_of_log: bool,
+    symbol: String,
 }
 
 /// One copy of the statics.
 #[derive(Debug)]
-pub struct Registries(Vec<Static>);
+pub struct Registries {
+    statics: Vec<Static>,
+    environment: Environment,
+}
 
 impl Registries {
     /// Returns the values with which the program has started. `shares_logger` leaves out those of the crate `log`.
@@ -49,10 +59,26 @@ impl Registries {
     pub fn initial(shares_logger: bool) -> Result<Self, String> {
         match INITIAL.get() {
             Some(Ok(statics)) => {
-                Ok(Self(statics.iter().filter(|it| !(shares_logger && it.is_of_log)).cloned().collect()))
+                let own = statics.iter().filter(|it| !(shares_logger && is_among(&it.symbol, &PATHS_OF_LOG)));
+                Ok(Self { statics: own.cloned().collect(), environment: Environment::new(&[]) })
             }
             Some(Err(error)) => Err(error.to_string()),
             None => Err("this is not the process of a run".to_owned()),
+        }
+    }
+
+    /// Sets the arguments after the program's name, and further environment variables.
+    pub fn set_command(&mut self, arguments: &[OsString], variables: &[(OsString, OsString)]) {
+        self.environment = Environment::new(variables);
+        let program = env::args_os().next().unwrap_or_default();
+        let texts = Vec::from_iter([&program].into_iter().chain(arguments).map(|text| leak_text(text)));
+        for (path, value) in [(ARGUMENT_COUNT, texts.len()), (ARGUMENTS, leak_array(texts))] {
+            for found in self.statics.iter_mut().filter(|it| is_among(&it.symbol, &[path])) {
+                // A word is all that `swap` may write, whatever a later std keeps there.
+                if found.bytes.len() == size_of::<usize>() {
+                    found.bytes = value.to_ne_bytes().to_vec();
+                }
+            }
         }
     }
 
@@ -62,16 +88,18 @@ impl Registries {
         impl Drop for InPlace<'_> {
             fn drop(&mut self) {
                 self.0.swap();
+                self.0.environment.leave();
             }
         }
 
         self.swap();
+        self.environment.enter();
         let _in_place = InPlace(self);
         work();
     }
 
     fn swap(&mut self) {
-        for Static { address, bytes, .. } in &mut self.0 {
+        for Static { address, bytes, .. } in &mut self.statics {
             let in_place = ptr::with_exposed_provenance_mut(*address);
             // SAFETY: the static is writable and has this size, and the bytes are a value that it has had at this address.
             // Only one thread of a run runs at a time, and each always sees the same copy.
@@ -91,17 +119,13 @@ fn read_statics() -> io::Result<Vec<Static>> {
     for (symbol, place) in find_statics(is_registry)? {
         // SAFETY: the loader has filled the static, and no other thread exists yet.
         let bytes = unsafe { slice::from_raw_parts(ptr::with_exposed_provenance(place.start), place.len()) };
-        statics.push(Static {
-            address: place.start,
-            bytes: bytes.to_vec(),
-            is_of_log: is_among(&symbol, &PATHS_OF_LOG),
-        });
+        statics.push(Static { address: place.start, bytes: bytes.to_vec(), symbol });
     }
     Ok(statics)
 }
 
 fn is_registry(symbol: &str) -> bool {
-    is_among(symbol, &PATHS) || is_among(symbol, &PATHS_OF_LOG)
+    is_among(symbol, &PATHS) || is_among(symbol, &PATHS_OF_LOG) || is_among(symbol, &[ARGUMENT_COUNT, ARGUMENTS])
 }
 
 fn is_among(symbol: &str, paths: &[(&str, &str)]) -> bool {

@@ -4,17 +4,14 @@ use std::{ffi::c_int, path::Path};
 
 use crate::{
     abi::{Answer, Clock, Errno, Syscall, is_virtual, memory_file},
+    cores::cores,
     files::{self, calls::Location},
     kernel::{Kernel, Machine},
     real_files,
     topology::{self, Topology},
 };
 
-// These texts agree with the cores and the memory in `machine.rs`. They are constants because allocators read them.
-const CPU_INFO: &str = "processor\t: 0\nphysical id\t: 0\ncore id\t\t: 0\ncpu cores\t: 2\n\n\
-                        processor\t: 1\nphysical id\t: 0\ncore id\t\t: 1\ncpu cores\t: 2\n\n";
-const CPU_TIMES: &str = "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\ncpu1 0 0 0 0 0 0 0 0 0 0\n\
-                         ctxt 0\nbtime 0\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n";
+// It agrees with the memory in `machine.rs`. It is a constant because allocators read it.
 const MEMORY_INFO: &str = "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nBuffers: 0 kB\n\
                            Cached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n";
 
@@ -85,8 +82,8 @@ fn open_device(machine: &dyn Machine, path: &str, flags: c_int) -> Option<Answer
 
 fn open_text(kernel: &dyn Kernel, machine: &dyn Machine, path: &str) -> Option<Answer> {
     let text = match path {
-        "/proc/cpuinfo" => CPU_INFO,
-        "/proc/stat" => CPU_TIMES,
+        "/proc/cpuinfo" => cores().info,
+        "/proc/stat" => cores().times,
         "/proc/meminfo" => MEMORY_INFO,
         "/proc/loadavg" => "0.00 0.00 0.00 1/1 1\n",
         // A process in no control group has no quota to look up.

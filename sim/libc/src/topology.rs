@@ -9,14 +9,12 @@ use std::{
 
 use crate::{
     abi::{Answer, Errno, is_virtual},
+    cores::cores,
     files::calls::{FileCalls, Location, NodeCall, OpenFileCall, ProcessCall, Space, Stat},
 };
 
 const CPU_FOLDER: &str = "/sys/devices/system/cpu";
-// These three agree with the cores in `machine.rs`.
-const CORE_FOLDERS: [&str; 2] = ["cpu0", "cpu1"];
 const RANGE_FILES: [&str; 3] = ["online", "possible", "present"];
-const CORE_RANGE: &str = "0-1\n";
 
 /// The folders that hold the limits and the layout of the real cores, or an entry for each of them.
 const HIDDEN: [&str; 11] = [
@@ -36,7 +34,7 @@ const HIDDEN: [&str; 11] = [
 /// Returns the content of a file in a hidden folder, or `ENOENT`. Returns `None` for any other path.
 pub(crate) fn read(location: Location<'_>) -> Option<Answer<&'static str>> {
     let path = hidden_path(location)?;
-    Some(if is_among(&path, &RANGE_FILES) { Ok(CORE_RANGE) } else { Err(Errno(libc::ENOENT)) })
+    Some(if is_among(&path, &RANGE_FILES) { Ok(cores().range) } else { Err(Errno(libc::ENOENT)) })
 }
 
 /// Answers the calls that read the metadata of a path in a hidden folder.
@@ -50,7 +48,7 @@ impl FileCalls for Topology {
         let path = hidden_path(location)?;
         let mode = if is_among(&path, &RANGE_FILES) {
             libc::S_IFREG | 0o444
-        } else if path == Path::new(CPU_FOLDER) || is_among(&path, &CORE_FOLDERS) {
+        } else if path == Path::new(CPU_FOLDER) || is_core_folder(&path) {
             libc::S_IFDIR | 0o555
         } else {
             return Some(Err(Errno(libc::ENOENT)));
@@ -73,6 +71,11 @@ impl FileCalls for Topology {
     fn on_process(&self, _call: ProcessCall<'_>) -> Option<Answer> {
         None
     }
+}
+
+fn is_core_folder(path: &Path) -> bool {
+    let number = || path.strip_prefix(CPU_FOLDER).ok()?.to_str()?.strip_prefix("cpu")?.parse::<u8>().ok();
+    number().is_some_and(|number| number < cores().count)
 }
 
 fn is_among(path: &Path, names: &[&str]) -> bool {

@@ -16,16 +16,22 @@ use septa_driver::{
     Runtime, Storage,
     adapter::{SimulatedHost, replace_simulated_host},
 };
-use septa_sim_engine::{Boot, Journal, NO_PANICS, Referee, describe_panic, report::Level};
+use septa_sim_engine::{Boot, Control, Journal, NO_PANICS, Referee, describe_panic, report::Level};
 use tokio::runtime::Handle;
 
 use crate::{
     hints::{self, STATICS},
+    platform,
     profile::Profile,
 };
 
 /// A failure this early in a life is taken for one of the program's setup.
 const SETUP_TIME: Duration = Duration::from_secs(1);
+/// Libraries say these when they are set up a second time.
+const WORDS_OF_SECOND_SETUP: [&str; 5] =
+    ["already been", "already init", "already set", "alreadyinit", "setloggererror"];
+/// The usual texts of the errors that a fault gives to a call on a file.
+const WORDS_OF_DISK_ERROR: [&str; 5] = ["input/output", "i/o error", "no space", "storagefull", "disk is full"];
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Host>>> = const { RefCell::new(None) };
@@ -43,6 +49,7 @@ pub(crate) struct Host {
     /// The runtime of tokio that the host's other tasks can use. A process has none until it lends its own.
     pub(crate) tokio: OnceLock<Handle>,
     journal: Journal,
+    control: Control,
     pub(crate) referee: Referee,
     /// The encoded identity, since an `Identity` cannot be cloned.
     key: Mutex<Vec<u8>>,
@@ -74,6 +81,7 @@ impl Host {
             restarts: boot.restarts,
             tokio: OnceLock::new(),
             journal: boot.journal.clone(),
+            control: boot.control(),
             referee,
             key: Mutex::new(boot.identity.to_protobuf().to_vec()),
             key_file: OnceLock::new(),
@@ -135,15 +143,24 @@ impl Host {
         }
     }
 
-    /// Names statics as a possible cause, if the program fails in a setup that has run before.
-    pub(crate) fn suspect_statics(&self) {
+    /// The time since this life has begun.
+    pub(crate) fn age(&self) -> Duration {
+        self.runtime.now().saturating_duration_since(self.started)
+    }
+
+    /// Names statics as a possible cause, if the program fails in a setup that has run before and there is a sign of one.
+    pub(crate) fn suspect_statics(&self, failure: &str) {
         let has_run_before = self.restarts > 0 || self.profile.has_siblings;
-        let is_in_setup = self.runtime.now().saturating_duration_since(self.started) <= SETUP_TIME;
-        if !has_run_before || !is_in_setup || self.was_refused.load(Ordering::Relaxed) {
+        if !has_run_before || self.age() > SETUP_TIME || self.was_refused.load(Ordering::Relaxed) {
             return;
         }
-        let hint =
-            format!("{STATICS}. If it keeps settings or a node in one, as with `OnceLock::set`, that is the cause.");
+        let hint = match platform::changed_statics() {
+            Some(names) => format!("{STATICS}. This run has changed {names}."),
+            None if has_any(failure, &WORDS_OF_SECOND_SETUP) => {
+                format!("{STATICS}. A library may keep its setup in one.")
+            }
+            None => return,
+        };
         if self.is_process {
             hints::add(format!("'{}' failed as it started. {hint}", self.name));
         } else {
@@ -225,7 +242,19 @@ pub(crate) fn blame_panic(panic: &PanicHookInfo<'_>) {
         if host.profile.allows_panics {
             return host.log(Level::Warning, &format!("an allowed panic: {}", describe_panic(panic)));
         }
-        host.suspect_statics();
-        host.referee.blame(NO_PANICS, format!("{}: {}", host.name, describe_panic(panic)));
+        let description = describe_panic(panic);
+        host.suspect_statics(&description);
+        if host.control.has_met_disk_error() && has_any(&description, &WORDS_OF_DISK_ERROR) {
+            hints::add(
+                "a program can exit after an error of its disk, but a panic fails the run. Pass it on with `?`."
+                    .to_owned(),
+            );
+        }
+        host.referee.blame(NO_PANICS, format!("{}: {description}", host.name));
     }
+}
+
+fn has_any(text: &str, words: &[&str]) -> bool {
+    let text = text.to_lowercase();
+    words.iter().any(|word| text.contains(word))
 }

@@ -1,6 +1,6 @@
 //! Gives a scenario the surroundings that the hosts of a test have.
 
-use std::{fmt, time::Duration};
+use std::{fmt, num::NonZeroU32, time::Duration};
 
 use septa_core::multiaddr::Transport;
 use septa_sim_engine::{Failed, Menu, Run, Scenario, plan::FaultKind, sandbox::Sandbox};
@@ -77,6 +77,10 @@ impl<S: Scenario> Scenario for Isolated<S> {
 
     fn sights(&self) -> &'static [&'static str] {
         self.coverage()
+    }
+
+    fn processes(&self) -> Vec<NonZeroU32> {
+        self.scenario.processes()
     }
 
     fn sandbox(&self) -> Option<&dyn Sandbox> {

@@ -54,6 +54,12 @@ pub(crate) fn suspect_abandoned_locks() {}
 
 pub(crate) fn review_disks() {}
 
+pub(crate) fn changed_statics() -> Option<String> {
+    None
+}
+
+pub(crate) fn set_cores(_count: u8) {}
+
 pub(crate) struct Isolation {
     self_check: OnceLock<Result<(), String>>,
 }

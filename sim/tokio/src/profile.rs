@@ -3,6 +3,7 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    ffi::OsString,
     path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
 };
@@ -19,6 +20,8 @@ pub(crate) struct Profile {
     /// The real files and folders of which a process gets a copy.
     #[allow(dead_code, reason = "only Linux has processes")]
     pub(crate) real_files: Vec<PathBuf>,
+    #[allow(dead_code, reason = "only Linux has processes")]
+    pub(crate) command: CommandLine,
     /// The test has other processes.
     pub(crate) has_siblings: bool,
     /// A key file of the process has held the key by which the test knows it.
@@ -31,6 +34,15 @@ pub(crate) struct Profile {
     pub(crate) has_returned_with_node: AtomicBool,
     /// It is no process, and its function has returned while it had tasks of tokio.
     pub(crate) has_left_tasks: AtomicBool,
+    /// It is a process whose first start has ended with the code 0 before any time had passed.
+    pub(crate) has_exited_at_once: AtomicBool,
+}
+
+/// The arguments of a process after its name, and the variables that it has beside those of the test.
+#[derive(Clone, Default)]
+pub(crate) struct CommandLine {
+    pub(crate) arguments: Vec<OsString>,
+    pub(crate) variables: Vec<(OsString, OsString)>,
 }
 
 impl Profile {

@@ -8,6 +8,7 @@ mod options;
 mod points;
 mod progress;
 mod session;
+mod storage;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use std::{
     ops::Range,
     process::ExitCode,
     thread,
+    time::Duration,
 };
 
 use self::{
@@ -84,6 +86,20 @@ pub fn check_with(
     let options = &Options::of_environment(environment)?;
     files::check(options)?;
     Session { scenario, options, caller: &Caller::Test(test_command()), tell, progress: Progress::default() }.run(seeds)
+}
+
+/// Works like [`check_with`], but searches the calls on files that the hosts make within `length`.
+pub fn check_storage_with(
+    length: Duration,
+    scenario: &dyn Scenario,
+    environment: impl Fn(&str) -> Option<String>,
+    tell: Option<&dyn Fn(&str)>,
+) -> Result<(), String> {
+    let options = &Options::of_environment(environment)?;
+    files::check(options)?;
+    let caller = &Caller::Test(test_command());
+    let tell = tell.unwrap_or(&session::tell);
+    Session { scenario, options, caller, tell, progress: Progress::default() }.search_storage(length)
 }
 
 /// The command that runs the test of the current thread, as far as it is known.

@@ -16,9 +16,10 @@ use super::{
     difference, files,
     options::{Options, variable},
     progress::{FIRST_INTERVAL, Progress},
+    storage::{Search, Searched},
 };
 use crate::{
-    Campaign, Failed, Failure, Findings, Outcome, Scenario,
+    Campaign, Crypto, Failed, Failure, Findings, Outcome, Scenario,
     failure::WithNames,
     output_file::quoted,
     plan::{FaultKind, Plan},
@@ -30,6 +31,10 @@ const REPLAY_ONE_IN: u64 = 5;
 const MAX_REPLAYS: usize = 20;
 /// The default for the real time of shrinking. At 10 s a run, all its plays would take almost an hour.
 const SHRINK_TIME: Duration = Duration::from_secs(120);
+
+const NO_CALLS: &str = "\
+no host has used its disk, so there is nothing to search. `std::fs` reaches that disk only in a `Test::process`; a \
+`.host` needs `septa::fs` or `cx.disk()`";
 
 /// How the user has started the check, and so how a run is replayed.
 pub(super) enum Caller {
@@ -51,9 +56,53 @@ pub(super) struct Session<'s> {
 impl Session<'_> {
     /// Plays what the options say, or else `seeds`. The error explains the failure.
     pub(super) fn run(&self, seeds: Range<u64>) -> Result<(), String> {
+        self.supervise(|| self.run_chosen(seeds.clone()))
+    }
+
+    /// Plays the plan of the options, or else searches the calls on files of their seeds.
+    pub(super) fn search_storage(&self, length: Duration) -> Result<(), String> {
+        let options = self.options;
+        if options.plan.is_some() {
+            return self.run(0..0);
+        }
+        self.supervise(|| {
+            let deadline = options.budget.and_then(|budget| Instant::now().checked_add(budget));
+            let has_time = |_: &u64| deadline.is_none_or(|deadline| Instant::now() < deadline);
+            let mut seeds =
+                options.seed.map(|seed| seed..seed.saturating_add(1)).or(options.seeds.clone()).unwrap_or(0..1);
+            self.search_seed(seeds.next().ok_or("there are no seeds to search")?, length, deadline)?;
+            seeds.take_while(has_time).try_for_each(|seed| self.search_seed(seed, length, deadline))
+        })
+    }
+
+    fn search_seed(&self, seed: u64, length: Duration, deadline: Option<Instant>) -> Result<(), String> {
+        let scenario = self.scenario;
+        let name = scenario.name();
+        let crypto = scenario.menu(scenario.nodes()).crypto.unwrap_or(Crypto::Fast);
+        let plan = Plan { scenario: Some(name.to_owned()), crypto, heal: length, ..Plan::calm(seed) };
+        let usual = Campaign::new(0..0);
+        let search = Search {
+            scenario,
+            shard: self.options.shard.unwrap_or(usual.shard),
+            threads: self.options.threads.unwrap_or(usual.threads),
+            deadline,
+            progress: &self.progress,
+        };
+
+        let Searched { calm, summary } = match search.run(&plan) {
+            Ok(searched) => searched,
+            Err(failed) => return self.judge(*failed),
+        };
+        self.judge(calm)?;
+        let summary = summary.ok_or_else(|| format!("{name}: {NO_CALLS}"))?;
+        (self.tell)(&format!("{name}: seed {seed} passed; {summary}"));
+        self.show(&plan)
+    }
+
+    /// Runs a check in the scenario's sandbox, and shows its progress.
+    fn supervise(&self, check: impl Fn() -> Result<(), String>) -> Result<(), String> {
         self.progress.set("playing the first run");
-        let name = self.scenario.name();
-        let check = || self.progress.show_during(name, FIRST_INTERVAL, &tell, || self.run_chosen(seeds.clone()));
+        let check = || self.progress.show_during(self.scenario.name(), FIRST_INTERVAL, &tell, &check);
         match self.scenario.sandbox() {
             Some(sandbox) => sandbox.check(self.scenario, &check),
             None => check(),

@@ -2,7 +2,9 @@
 
 #[cfg(test)]
 mod blocking_tests;
+mod fate;
 mod file;
+mod journal;
 mod namespace;
 mod node;
 #[cfg(test)]
@@ -17,13 +19,18 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use fate::Shape;
 pub use namespace::{Handle, Target};
 pub use node::{Attributes, Kind, Metadata, NewNode};
 use septa_core::Seed;
 pub(crate) use tree::Tree;
 pub use volume::{DISK_SIZE, MissingFolderSync};
 
-use crate::{ids::HostId, plan::Fault, rng::LazyRng};
+use crate::{
+    ids::HostId,
+    plan::{Fault, Keeps},
+    rng::LazyRng,
+};
 
 /// A host has a disk, and draws a seed for it, only once it uses one.
 #[derive(Default)]
@@ -65,8 +72,17 @@ impl Disks {
     }
 
     /// Returns each path that the crash has changed, and how.
-    pub(crate) fn crash(&self, host: HostId) -> Vec<(PathBuf, &'static str)> {
-        lock(&self.trees).get_mut(&host).map(Tree::crash).unwrap_or_default()
+    pub(crate) fn crash(&self, host: HostId, keeps: Option<Keeps>) -> Vec<(PathBuf, &'static str)> {
+        let crash = |tree: &mut Tree| match keeps {
+            Some(keeps) => tree.crash_keeping(keeps),
+            None => tree.crash(),
+        };
+        lock(&self.trees).get_mut(&host).map(crash).unwrap_or_default()
+    }
+
+    /// Describes the changes that a crash can lose, the oldest first.
+    pub(crate) fn unsynced(&self, host: HostId) -> Vec<Shape> {
+        lock(&self.trees).get(&host).map(Tree::unsynced).unwrap_or_default()
     }
 
     /// Handles the end of a host's process. Its unsynced changes stay, and a later crash can still lose them.

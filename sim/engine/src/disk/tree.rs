@@ -8,28 +8,41 @@ use std::{
     time::Duration,
 };
 
+use septa_core::Seed;
 use septa_driver::runtime::{FileStat, FileWrite};
 
 use super::{
+    fate::Shape,
     file::{Change, Tearing},
     namespace::{Handle, Place, Target},
     node::{Attributes, Content, FOLDER_MODE, Inode, Kind, Metadata, Name, NewNode},
-    volume::{Entry, MissingFolderSync, Volume},
+    volume::{MissingFolderSync, Volume},
 };
-use crate::rng::LazyRng;
+use crate::{plan::Keeps, rng::LazyRng};
 
 pub(crate) struct Tree {
     pub(crate) rng: LazyRng,
     /// Whether no more space can be taken.
     pub(crate) is_full: bool,
-    /// Whether it has received the files that a process finds on a new machine.
-    pub(crate) is_installed: bool,
+    /// The seed of a disk on which a process has started.
+    process_seed: Option<u64>,
     volume: Volume,
 }
 
 impl Tree {
     pub(super) fn new(rng: LazyRng) -> Self {
-        Self { rng, is_full: false, is_installed: false, volume: Volume::new() }
+        Self { rng, is_full: false, process_seed: None, volume: Volume::new() }
+    }
+
+    /// Prepares the disk for a process. Returns true for its first one.
+    ///
+    /// Each start draws the same numbers, so that a plan still fails after its earlier faults were removed.
+    pub(crate) fn start_process(&mut self) -> bool {
+        let is_first = self.process_seed.is_none();
+        let seed = *self.process_seed.get_or_insert_with(|| self.rng.next_u64());
+        self.rng = rng_of(seed, 0);
+        self.volume.syncs_few_names = true;
+        is_first
     }
 
     /// Sets the time that the following changes are stamped with.
@@ -163,6 +176,11 @@ impl Tree {
         Ok(())
     }
 
+    pub(crate) fn fail_sync<'a>(&mut self, target: impl Into<Target<'a>>) -> io::Result<()> {
+        self.volume.fail_sync(self.inode(target)?);
+        Ok(())
+    }
+
     pub(crate) fn sync_all(&mut self) {
         self.volume.sync_all();
     }
@@ -220,7 +238,7 @@ impl Tree {
             Some(old) if names.is_folder(inode) && !names.is_folder(old) => ErrorKind::NotADirectory,
             Some(old) if names.entries(old).next().is_some() => ErrorKind::DirectoryNotEmpty,
             replaced => {
-                self.volume.record(Entry { inode, from: from.name, to: to.name, replaced });
+                self.volume.record(inode, from.name, to.name, replaced);
                 return Ok(());
             }
         };
@@ -234,7 +252,7 @@ impl Tree {
             return Err(ErrorKind::DirectoryNotEmpty.into());
         }
         let name = place.name.ok_or(ErrorKind::ResourceBusy)?;
-        self.volume.record(Entry { inode, from: Some(name), to: None, replaced: None });
+        self.volume.record(inode, Some(name), None, None);
         Ok(())
     }
 
@@ -281,8 +299,18 @@ impl Tree {
     /// Returns each path that the crash has changed, and how.
     pub(super) fn crash(&mut self) -> Vec<(PathBuf, &'static str)> {
         // Stored plans depend on the damage to the disks of other hosts than processes.
-        let tearing = if self.is_installed { Tearing::BetweenSectors } else { Tearing::AtAnyByte };
-        self.volume.crash(tearing, &mut self.rng)
+        let Some(seed) = self.process_seed else { return self.volume.crash(Tearing::AtAnyByte, &mut self.rng) };
+        // The damage depends only on what can be lost, and so not on earlier faults.
+        let size = self.unsynced().iter().map(|shape| shape.len as u64 + 1).sum();
+        self.volume.crash(Tearing::BetweenSectors, &mut rng_of(seed, size))
+    }
+
+    pub(super) fn crash_keeping(&mut self, keeps: Keeps) -> Vec<(PathBuf, &'static str)> {
+        self.volume.crash_keeping(keeps)
+    }
+
+    pub(super) fn unsynced(&self) -> Vec<Shape> {
+        self.volume.unsynced().into_values().collect()
     }
 
     fn inode<'a>(&self, target: impl Into<Target<'a>>) -> io::Result<Inode> {
@@ -300,4 +328,11 @@ impl Tree {
             _ => Err(ErrorKind::AlreadyExists.into()),
         }
     }
+}
+
+fn rng_of(seed: u64, purpose: u64) -> LazyRng {
+    let mut bytes = [0; 32];
+    bytes[..8].copy_from_slice(&seed.to_be_bytes());
+    bytes[8..16].copy_from_slice(&purpose.to_be_bytes());
+    LazyRng::new(Seed::from_bytes(bytes))
 }

@@ -1,7 +1,7 @@
 //! The space and the durability of a disk. It has a journal of names, as ext4 has.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     io::{self, ErrorKind},
     mem,
     path::{Path, PathBuf},
@@ -10,11 +10,13 @@ use std::{
 };
 
 use super::{
-    file::{Change, Tearing},
+    fate::{Fate, Shape},
+    file::{Change, File, Tearing},
+    journal::{self, Entry},
     namespace::Namespace,
     node::{Inode, Name, NewNode, Node},
 };
-use crate::rng::LazyRng;
+use crate::{plan::Keeps, rng::LazyRng};
 
 /// The size of a host's disk: 256 MiB. Each file and folder takes 256 bytes more than its content.
 ///
@@ -24,11 +26,16 @@ pub const DISK_SIZE: usize = 256 << 20;
 pub(super) const OVERHEAD: usize = 256;
 /// After changes of this many bytes everything is synced, as a kernel would. It bounds the memory for undoing them.
 pub(super) const MAX_UNSYNCED: usize = 64 << 20;
+/// Beyond this many unsynced names, a sync keeps them all. Finding those that it needs takes time for each.
+const MAX_SORTED_NAMES: usize = 1024;
 
 pub(super) struct Volume {
     pub(super) names: Namespace,
     /// The time that changes are stamped with.
     pub(super) now: Duration,
+    /// A sync keeps only the names that it needs, as on XFS. Otherwise it keeps all earlier ones, as on ext4.
+    pub(super) syncs_few_names: bool,
+    last_serial: u64,
     /// The changes of names that a crash can undo, oldest first.
     journal: VecDeque<Entry>,
     /// The position of the oldest entry of the journal.
@@ -39,15 +46,6 @@ pub(super) struct Volume {
     /// Includes deleted files until their deletion is synced.
     used: usize,
     unsynced: usize,
-}
-
-/// A new name, a removal or a rename.
-pub(super) struct Entry {
-    pub(super) inode: Inode,
-    pub(super) from: Option<Name>,
-    pub(super) to: Option<Name>,
-    /// The previous owner of `to`.
-    pub(super) replaced: Option<Inode>,
 }
 
 /// A synced file whose path is durable only because this disk, like ext4, syncs new names with the file.
@@ -64,6 +62,8 @@ impl Volume {
         Self {
             names: Namespace::new(),
             now: Duration::ZERO,
+            syncs_few_names: false,
+            last_serial: 0,
             journal: VecDeque::new(),
             committed: 0,
             orphans: BTreeSet::new(),
@@ -90,11 +90,15 @@ impl Volume {
             self.take_space(OVERHEAD)?;
         }
         self.names.node_mut(inode).references += 1;
-        self.record(Entry { inode, from: None, to: Some(name), replaced: None });
+        self.record(inode, None, Some(name), None);
         Ok(())
     }
 
-    pub(super) fn record(&mut self, entry: Entry) {
+    /// Changes a name. `replaced` is the previous owner of `to`.
+    pub(super) fn record(&mut self, inode: Inode, from: Option<Name>, to: Option<Name>, replaced: Option<Inode>) {
+        self.last_serial += 1;
+        let moves_folder = from.is_some() && to.is_some() && self.names.is_folder(inode);
+        let entry = Entry { serial: self.last_serial, inode, from, to, replaced, moves_folder };
         let position = self.journal_end() + 1;
         for (name, owner) in [(&entry.from, None), (&entry.to, Some(entry.inode))] {
             let Some(name) = name else { continue };
@@ -120,7 +124,8 @@ impl Volume {
         let size = if let Change::Write { bytes, .. } = &change { bytes.len() } else { 0 };
         let node = self.names.node_mut(inode);
         let len_before = node.len();
-        node.file_mut()?.change(change);
+        self.last_serial += 1;
+        node.file_mut()?.change(self.last_serial, change);
         node.touch(self.now);
 
         self.used = self.used + node.len() - len_before;
@@ -155,9 +160,31 @@ impl Volume {
             file.sync();
         }
         node.was_synced = true;
-        node.synced_position = end;
+        let has_new_names = mem::replace(&mut node.synced_position, end) < node.journal_position;
         let position = node.journal_position;
-        self.commit(position);
+        if !self.syncs_few_names {
+            self.commit(position);
+        } else if has_new_names && self.journal.len() > MAX_SORTED_NAMES {
+            self.commit(end);
+        } else if has_new_names {
+            let needed = journal::put_first(&mut self.journal, |entry| entry.is_synced_by(inode));
+            self.commit(self.committed + needed as u64);
+        }
+    }
+
+    pub(super) fn fail_sync(&mut self, inode: Inode) {
+        if let Ok(file) = self.names.node_mut(inode).file_mut() {
+            file.fail_sync();
+        }
+    }
+
+    /// Describes the changes that a crash can lose, by their serial numbers.
+    pub(super) fn unsynced(&self) -> BTreeMap<u64, Shape> {
+        let of_name = |inode| Shape { inode, len: 0, is_of_name: true, spans_sectors: false, extends: false };
+        let names = self.journal.iter().map(|entry| (entry.serial, of_name(entry.inode)));
+        let named = self.names.nodes.iter().filter(|(_, node)| node.references > 0);
+        let files = named.filter_map(|(inode, node)| Some(node.file().ok()?.shapes(*inode)));
+        names.chain(files.flatten()).collect()
     }
 
     pub(super) fn sync_all(&mut self) {
@@ -195,21 +222,47 @@ impl Volume {
             node.handles = Arc::default();
             if let Ok(file) = node.file_mut() {
                 file.lock = Weak::new();
+                file.evict();
             }
         }
         self.free_orphans();
     }
 
-    /// Undoes the newest changes of names, and damages unsynced content. A third of crashes lose all of that content.
+    /// Undoes the newest changes of names, and damages unsynced content. Many crashes lose all of that content.
     ///
     /// Returns each path that has changed, and how.
     pub(super) fn crash(&mut self, tearing: Tearing, rng: &mut LazyRng) -> Vec<(PathBuf, &'static str)> {
+        self.crash_with(|volume| {
+            let kept = [0, volume.journal.len(), rng.below(volume.journal.len() + 1)][rng.below(3)];
+            volume.cut_journal(kept);
+            // Stored plans depend on the damage to the disks of other hosts than processes.
+            if matches!(tearing, Tearing::BetweenSectors) && rng.below(4) == 0 {
+                return volume.damage_files(|file| file.crash_keeping(|_| Fate::LengthOnly));
+            }
+            let loses_all = rng.below(3) == 0;
+            volume.damage_files(|file| file.crash(loses_all, tearing, rng))
+        })
+    }
+
+    /// Works like [`crash`](Self::crash), with a chosen result.
+    pub(super) fn crash_keeping(&mut self, keeps: Keeps) -> Vec<(PathBuf, &'static str)> {
+        let serials = Vec::from_iter(self.unsynced().into_keys());
+        let fate = |serial| serials.binary_search(&serial).map_or(Fate::Lost, |index| keeps.fate(index, serials.len()));
+        self.crash_with(|volume| {
+            let kept = match keeps {
+                Keeps::Only(_) => journal::put_first(&mut volume.journal, |entry| fate(entry.serial) != Fate::Lost),
+                _ => journal::put_last(&mut volume.journal, |entry| fate(entry.serial) == Fate::Lost),
+            };
+            volume.cut_journal(kept);
+            volume.damage_files(|file| file.crash_keeping(fate))
+        })
+    }
+
+    /// `damage` returns the files whose content it has changed.
+    fn crash_with(&mut self, damage: impl FnOnce(&mut Self) -> BTreeSet<Inode>) -> Vec<(PathBuf, &'static str)> {
         self.close_files();
         let mut before = self.names.paths();
-
-        let kept = [0, self.journal.len(), rng.below(self.journal.len() + 1)][rng.below(3)];
-        self.cut_journal(kept);
-        let damaged = self.damage_files(tearing, rng);
+        let damaged = damage(self);
         self.used = self.needed_space();
         self.unsynced = 0;
 
@@ -228,7 +281,7 @@ impl Volume {
     /// Commits the oldest entries of the journal, and undoes the others.
     fn cut_journal(&mut self, kept: usize) {
         let end = self.journal_end();
-        for Entry { inode, from, to, replaced } in self.journal.split_off(kept).into_iter().rev() {
+        for Entry { inode, from, to, replaced, .. } in self.journal.split_off(kept).into_iter().rev() {
             if let Some(to) = to {
                 self.names.assign(&to, replaced);
             }
@@ -242,12 +295,11 @@ impl Volume {
         self.committed = end;
     }
 
-    fn damage_files(&mut self, tearing: Tearing, rng: &mut LazyRng) -> BTreeSet<Inode> {
-        let loses_all = rng.below(3) == 0;
+    fn damage_files(&mut self, mut damage: impl FnMut(&mut File) -> bool) -> BTreeSet<Inode> {
         let mut damaged = BTreeSet::new();
         for (inode, node) in &mut self.names.nodes {
             if let Ok(file) = node.file_mut()
-                && file.crash(loses_all, tearing, rng)
+                && damage(file)
             {
                 damaged.insert(*inode);
             }

@@ -1,5 +1,6 @@
 //! The faults that a scenario allows, and how a seed chooses among them.
 
+mod calls;
 mod partitions;
 mod rng;
 #[cfg(test)]
@@ -301,6 +302,8 @@ impl Menu {
             FaultKind::Nat => dial(DialFault::Nat),
             FaultKind::Crash => host.map(|host| Fault::Crash { host, restart }),
             FaultKind::TornStore => host.map(|host| Fault::TornStore { host, restart: Restart::Same }),
+            FaultKind::Sleep => host.map(|host| Fault::Sleep { host }),
+            FaultKind::DiskError => host.map(|host| Fault::AtCall { host, fault: calls::error(rng) }),
             FaultKind::ClockPause => host.map(|host| Fault::ClockPause { host }),
             FaultKind::CalendarJump => {
                 // Up to two years, but often near the timeouts of the application.

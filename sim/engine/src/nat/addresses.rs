@@ -122,6 +122,11 @@ impl Addresses {
         }
     }
 
+    /// Lets a host list its interfaces again, as a real one does each second.
+    pub(crate) fn touch(&mut self, now: Instant, host: HostId) {
+        self.change(now, Owner::Host(host));
+    }
+
     fn change(&mut self, now: Instant, owner: Owner) -> &mut Changes {
         for watcher in self.watchers.remove(&owner).unwrap_or_default() {
             watcher.wake();

@@ -5,7 +5,10 @@ use std::{
     io,
     net::SocketAddr,
     task::{Poll, Waker},
+    time::Duration,
 };
+
+use septa_core::Instant;
 
 use crate::{binding::Binding, ids::HostId, socket::Endpoint};
 
@@ -16,6 +19,8 @@ const BACKLOG: usize = 128;
 pub(crate) const PLAIN_BACKLOG: usize = 4_096;
 /// The first of the ports that are chosen when port 0 is requested.
 pub(crate) const FIRST_FREE_PORT: u16 = 49152;
+/// How long Linux keeps the port of a connection that this end has closed first.
+const TIME_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Ports {
@@ -33,6 +38,12 @@ pub(crate) struct Ports {
     pub(crate) reached_at_new_port: BTreeSet<HostId>,
     /// The port to which it has last led at each host, unless the host listens on the forwarded port itself.
     forwarded_to: BTreeMap<HostId, u16>,
+    /// The binding of the last connection that was closed at each listener's port, and the end of its TIME_WAIT.
+    closed: BTreeMap<(HostId, u16), (Binding, Instant)>,
+    /// The hosts that have listened, or have bound a UDP port of their choice.
+    pub(crate) servers: BTreeSet<HostId>,
+    /// The hosts that have had a connection or received a datagram.
+    pub(crate) reached: BTreeSet<HostId>,
 }
 
 /// Identifies a socket that has a port.
@@ -87,7 +98,21 @@ impl Ports {
         }
         drop(others);
         self.get(id).is_listening = true;
+        self.servers.insert(id.host);
         Ok(())
+    }
+
+    pub(crate) fn note_closed(&mut self, host: HostId, binding: Binding, port: u16, now: Instant) {
+        self.closed.insert((host, port), (binding, now.saturating_add(TIME_WAIT)));
+    }
+
+    /// Whether a closed connection keeps a socket from taking this port.
+    pub(crate) fn is_in_time_wait(&self, host: HostId, binding: Binding, port: u16, now: Instant) -> bool {
+        self.closed.get(&(host, port)).is_some_and(|(old, end)| now < *end && binding.conflicts_with(old, false))
+    }
+
+    pub(crate) fn forget_closed(&mut self, host: HostId) {
+        self.closed.retain(|(owner, _), _| *owner != host);
     }
 
     pub(crate) fn get(&mut self, id: PortId) -> &mut Bound {

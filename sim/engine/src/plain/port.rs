@@ -35,6 +35,10 @@ pub struct TcpPort {
 impl TcpPort {
     pub(super) fn bind(world: Arc<World>, host: HostId, binding: Binding, port: u16) -> io::Result<Self> {
         world.network.check_bindable(host, binding.ip)?;
+        let now = world.schedule.now();
+        if world.network.ports(|ports| ports.is_in_time_wait(host, binding, port, now)) {
+            return Err(io::ErrorKind::AddrInUse.into());
+        }
         let id = world.network.ports(|ports| ports.bind(host, binding, port, true))?;
         Ok(Self { world, host, id, is_ephemeral: port == 0 })
     }

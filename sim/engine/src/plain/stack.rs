@@ -36,6 +36,12 @@ impl Stack {
         TcpPort::bind(self.world.clone(), self.host.id, binding, port)
     }
 
+    /// Puts the port of an accepted connection into TIME_WAIT, because this end has closed it first.
+    pub fn note_closed(&self, binding: Binding, port: u16) {
+        let now = self.world.schedule.now();
+        self.world.network.ports(|ports| ports.note_closed(self.host.id, binding, port, now));
+    }
+
     /// Takes a UDP port, or a free one for 0.
     pub fn bind_udp(&self, filter: Filter, port: u16) -> io::Result<UdpPort> {
         self.check_up()?;

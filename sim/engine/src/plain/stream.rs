@@ -55,6 +55,8 @@ pub struct Readiness {
 pub struct Stream {
     half: Half,
     waker: Waker,
+    /// Is woken when a write may fit again. As on Linux, that is no event for a reader.
+    writer: Waker,
     received: Received,
     is_read_shut: bool,
     is_write_shut: bool,
@@ -69,7 +71,7 @@ pub struct Stream {
 
 impl Stream {
     /// Starts to use a connection.
-    pub fn new(connection: Connection, waker: Waker) -> Self {
+    pub fn new(connection: Connection, waker: Waker, writer: Waker) -> Self {
         let half = connection.endpoint.half;
         half.input(|pipe| pipe.watch_as_reader(Some(waker.clone())));
         half.output(|pipe| pipe.watch_as_sender(Some(waker.clone())));
@@ -77,6 +79,7 @@ impl Stream {
             last_heard: half.sink().now(),
             half,
             waker,
+            writer,
             received: Received::default(),
             is_read_shut: false,
             is_write_shut: false,
@@ -94,7 +97,7 @@ impl Stream {
         let is_write_closed = self.is_write_shut || self.has_failed;
         Readiness {
             unread: self.received.len,
-            is_writable: is_write_closed || self.half.output(|pipe| pipe.poll_writable(&self.waker, now)),
+            is_writable: is_write_closed || self.half.output(|pipe| pipe.poll_writable(&self.writer, now)),
             is_read_closed: self.is_read_closed(),
             is_write_closed,
             has_error: self.error.is_some(),
@@ -143,14 +146,14 @@ impl Stream {
             return Ok(0);
         }
 
-        let Poll::Ready(written) = self.half.write(&mut Context::from_waker(&self.waker), data) else {
+        let Poll::Ready(written) = self.half.write(&mut Context::from_waker(&self.writer), data) else {
             return Err(ErrorKind::WouldBlock.into());
         };
         let count = written?;
         self.await_acknowledgement(now);
         // Tokio takes a short write for a full socket, and waits for an edge.
         if count < data.len() {
-            self.waker.wake_by_ref();
+            self.writer.wake_by_ref();
         }
         Ok(count)
     }

@@ -4,7 +4,14 @@ use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{hosts::Hosts, kind::FaultKind, named::NamedText, path::PathFault, points::Points};
+use super::{
+    call::{CallFault, Effect, Stop},
+    hosts::Hosts,
+    kind::FaultKind,
+    named::NamedText,
+    path::PathFault,
+    points::Points,
+};
 use crate::site::SiteKind;
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
@@ -226,6 +233,25 @@ pub enum Fault {
     #[doc(hidden)]
     #[non_exhaustive]
     Named { text: NamedText, kind: FaultKind, lasts: bool },
+    /// Suspends a host, as when a laptop's lid is closed. Lasting.
+    ///
+    /// It runs no code and is cut off. Its monotonic clock stands still and never catches up, while its calendar goes on.
+    #[doc(alias = "suspend")]
+    #[non_exhaustive]
+    Sleep {
+        /// The affected host.
+        host: NonZeroU32,
+    },
+    /// Cuts the power of a host, kills its process, or fails one call on a file. The length is the downtime.
+    ///
+    /// If it names a start of the program, it counts the calls of that start, and its own time does not matter.
+    #[non_exhaustive]
+    AtCall {
+        /// The affected host.
+        host: NonZeroU32,
+        /// The call, and what strikes at it.
+        fault: CallFault,
+    },
 }
 
 /// A way to disturb datagrams.
@@ -304,6 +330,8 @@ impl Fault {
             Self::Crash { .. } => FaultKind::Crash,
             Self::Kill { .. } => FaultKind::Kill,
             Self::Terminate { .. } => FaultKind::Terminate,
+            Self::Sleep { .. } => FaultKind::Sleep,
+            Self::AtCall { fault, .. } => fault.kind(),
             Self::TornStore { .. } => FaultKind::TornStore,
             Self::ClockPause { .. } => FaultKind::ClockPause,
             Self::CalendarJump { .. } => FaultKind::CalendarJump,
@@ -317,15 +345,21 @@ impl Fault {
 
     /// Whether the fault is lasting rather than one-shot.
     pub fn lasts(&self) -> bool {
-        !matches!(
-            self,
-            Self::Reset { .. }
-                | Self::Fin { .. }
-                | Self::Tamper { .. }
-                | Self::CalendarJump { .. }
-                | Self::Named { lasts: false, .. }
-                | Self::Path { how: PathFault::RouterRestart, .. }
-        )
+        self.kind() != FaultKind::DiskError
+            && !matches!(
+                self,
+                Self::Reset { .. }
+                    | Self::Fin { .. }
+                    | Self::Tamper { .. }
+                    | Self::CalendarJump { .. }
+                    | Self::Named { lasts: false, .. }
+                    | Self::Path { how: PathFault::RouterRestart, .. }
+            )
+    }
+
+    /// Whether it waits for a call of one start of a program, which can come before the plan is played.
+    pub(crate) fn counts_from_start(&self) -> bool {
+        matches!(self, Self::AtCall { fault, .. } if fault.call.start.is_some())
     }
 
     /// Returns this fault [aimed](Self::Aimed) at its host's traffic, if it is one that can be.
@@ -380,7 +414,7 @@ impl Fault {
         match self {
             Self::Stall { from, to } => is_way(from, to),
             Self::Partition { one, other } => is_way(one, other) || is_way(other, one),
-            Self::Isolate { host } => from != to && [from, to].contains(&host.get()),
+            Self::Isolate { host } | Self::Sleep { host } => from != to && [from, to].contains(&host.get()),
             Self::Split { one, other, is_one_way } => {
                 (one.contains(from) && other.contains(to)) || (!is_one_way && other.contains(from) && one.contains(to))
             }
@@ -433,6 +467,8 @@ impl Fault {
             | Self::TornStore { host, .. }
             | Self::Kill { host }
             | Self::Terminate { host }
+            | Self::Sleep { host }
+            | Self::AtCall { host, .. }
             | Self::ClockPause { host }
             | Self::CalendarJump { host, .. }
             | Self::ClockDrift { host, .. }
@@ -448,6 +484,17 @@ impl Fault {
             | Self::SpuriousWakes { host } => (host, None),
         };
         pair(one, other)
+    }
+}
+
+impl CallFault {
+    pub(crate) fn kind(&self) -> FaultKind {
+        match self.effect {
+            Effect::StopAt(Stop::Kill) | Effect::StopAfter(Stop::Kill) => FaultKind::Kill,
+            Effect::StopAt(_) => FaultKind::Crash,
+            Effect::StopAfter(_) => FaultKind::TornStore,
+            Effect::Error(_) => FaultKind::DiskError,
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use super::{
+    call::{CallFault, Effect, Keeps, Stop},
     fault::{DialFault, Fault, Restart, Tamper, UdpFault},
     hosts::{self, Hosts},
     kind::FaultKind,
@@ -53,7 +54,7 @@ impl Fault {
         Ok(Self::Named { text: NamedText::new(text.to_owned()), kind: first.kind(), lasts: first.lasts() })
     }
 
-    /// Explains the `after=N` in the text of this fault, if it has one.
+    /// Explains the numbers in the text of this fault, if they need it.
     pub(crate) fn explain_after(&self) -> Option<&'static str> {
         match self {
             Self::Reset { .. } | Self::Tamper { .. } => {
@@ -62,6 +63,17 @@ impl Fault {
             Self::Aimed { after: 1.., .. } => {
                 Some("after=N: the fault strikes a host once it has read or written its sockets N more times")
             }
+            Self::AtCall {
+                fault:
+                    CallFault {
+                        effect: Effect::StopAt(Stop::PowerLoss(keeps)) | Effect::StopAfter(Stop::PowerLoss(keeps)),
+                        ..
+                    },
+                ..
+            } if !matches!(keeps, Keeps::All | Keeps::None) => {
+                Some("keeps=...:N: N counts the unsynced changes of the disk, from the oldest")
+            }
+            Self::AtCall { .. } => Some("call=KIND:N: the Nth call of that kind on the file, after start=S restarts"),
             _ => None,
         }
     }
@@ -150,9 +162,16 @@ impl Fault {
             "router-restart" => Self::Path { host: words.host()?, how: PathFault::RouterRestart },
             "slow-link" => Self::Path { host: words.host()?, how: PathFault::SlowLink(bandwidth(words)?) },
             "crash" => Self::Crash { host: words.host()?, restart: words.one_of(&RESTARTS)? },
-            "kill" => Self::Kill { host: words.host()? },
+            verb @ ("kill" | "power-loss" | "disk-error") => {
+                let host = words.host()?;
+                if verb == "kill" && !words.is_at("call") && !words.is_at("after-call") {
+                    return Ok(Self::Kill { host });
+                }
+                Self::AtCall { host, fault: CallFault::read(verb, words)? }
+            }
             "terminate" => Self::Terminate { host: words.host()? },
             "torn-store" => Self::TornStore { host: words.host()?, restart: words.one_of(&RESTARTS)? },
+            "sleep" => Self::Sleep { host: words.host()? },
             "clock-pause" => Self::ClockPause { host: words.host()? },
             "calendar-jump" => Self::CalendarJump { host: words.host()?, seconds: signed(words.named("seconds")?)? },
             "clock-drift" => {
@@ -263,6 +282,8 @@ impl fmt::Display for FaultKind {
             Self::SlowLink => "slow-link",
             Self::Kill => "kill",
             Self::Terminate => "terminate",
+            Self::Sleep => "sleep",
+            Self::DiskError => "disk-error",
         })
     }
 }
@@ -280,6 +301,8 @@ impl fmt::Display for Fault {
             Self::TornStore { host, restart } => write!(f, "torn-store {host} {}", name_of(&RESTARTS, restart)),
             Self::Kill { host } => write!(f, "kill {host}"),
             Self::Terminate { host } => write!(f, "terminate {host}"),
+            Self::Sleep { host } => write!(f, "sleep {host}"),
+            Self::AtCall { host, fault } => fault.write(host, f),
             Self::ClockPause { host } => write!(f, "clock-pause {host}"),
             Self::CalendarJump { host, seconds } => write!(f, "calendar-jump {host} seconds={seconds}"),
             Self::ClockDrift { host, ppm } => write!(f, "clock-drift {host} ppm={ppm}"),

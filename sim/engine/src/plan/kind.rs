@@ -87,6 +87,10 @@ pub enum FaultKind {
     Kill,
     /// [`Fault::Terminate`].
     Terminate,
+    /// [`Fault::Sleep`].
+    Sleep,
+    /// An error of a read, a write or a sync; see [`Fault::AtCall`]. No default menu has it.
+    DiskError,
 }
 
 impl FaultKind {

@@ -36,6 +36,7 @@
 //! In place of a point's name, `point=1/4` selects the second of four shares of all points, by the hash of their names.
 //! A plan that names a point which the program lacks is refused.
 
+mod call;
 mod fault;
 mod fault_text;
 mod hosts;
@@ -51,6 +52,8 @@ mod tests;
 
 use std::{fmt, str::FromStr, time::Duration};
 
+pub use call::CallFault;
+pub(crate) use call::{Call, DiskError, Effect, Keeps, Operation, Stop};
 pub use fault::{DialFault, Fault, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
 pub use kind::FaultKind;

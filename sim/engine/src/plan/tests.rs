@@ -77,6 +77,7 @@ fn fault() -> impl Strategy<Value = Fault> {
         (host(), restart()).prop_map(|(host, restart)| Fault::Crash { host, restart }),
         (host(), restart()).prop_map(|(host, restart)| Fault::TornStore { host, restart }),
         host().prop_map(|host| Fault::ClockPause { host }),
+        host().prop_map(|host| Fault::Sleep { host }),
         (host(), any::<i64>()).prop_map(|(host, seconds)| Fault::CalendarJump { host, seconds }),
         (host(), any::<i32>()).prop_map(|(host, ppm)| Fault::ClockDrift { host, ppm }),
         (host(), duration()).prop_map(|(host, by)| Fault::LateTimers { host, by }),
@@ -204,5 +205,28 @@ fn what_is_wrong_is_said_with_its_line() {
         ("at 1s explode", "line 1 of the plan: unknown fault 'explode'"),
     ] {
         assert_eq!(text.parse::<Plan>().unwrap_err().to_string(), expected);
+    }
+}
+
+#[test]
+fn faults_at_calls_are_read_and_written() {
+    for fault in [
+        r#"for 10ms power-loss 1 call=sync:3 start=0 keeps=all-but:2 file="my \u{20}db""#,
+        "power-loss 2 after-call=resize:1 keeps=zeros-from:1",
+        "kill 1 call=sync:1 start=2",
+        r#"disk-error 1 enospc call=write:7 file="log""#,
+    ] {
+        let line = format!("at 0s {fault}");
+        assert_eq!(line.parse::<Plan>().unwrap().faults[0].to_string(), line);
+    }
+    for (fault, why) in [
+        ("power-loss 1 call=write:1 keeps=all", "only within a sync"),
+        ("power-loss 1 call=sync:0 keeps=all", "from 1 on"),
+        ("power-loss 1 call=sync:1 keeps=only", "from 1 on"),
+        ("power-loss 1 call=sync:1 keeps=all:1", "is not one of"),
+        ("disk-error 1 eio call=read:1 file=db", "in quotes"),
+    ] {
+        let error = format!("at 0s {fault}").parse::<Plan>().unwrap_err();
+        assert!(error.why.contains(why), "{error}");
     }
 }

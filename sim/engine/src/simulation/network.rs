@@ -42,6 +42,12 @@ impl Simulation {
         self.world.network.ports(|ports| ports.reached_at_new_port.contains(&host))
     }
 
+    /// Whether a host has waited for peers, but has had no connection and no datagram.
+    #[doc(hidden)]
+    pub fn was_never_reached(&self, host: u32) -> bool {
+        self.world.network.ports(|ports| ports.servers.contains(&host) && !ports.reached.contains(&host))
+    }
+
     /// Keeps back the datagrams of plain sockets, or sends them. Unlike QUIC, a program need not repeat its first one.
     #[doc(hidden)]
     pub fn hold_plain_datagrams(&self, is_holding: bool) {

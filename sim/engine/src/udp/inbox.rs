@@ -3,8 +3,12 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
-    task::{Context, Waker},
+    ops::Bound,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Wake, Waker},
 };
 
 use septa_core::Instant;
@@ -71,11 +75,42 @@ pub(super) struct Inbox {
     pub(super) refusal: Option<Instant>,
     timer: SimTimer,
     pub(super) waker: Option<Waker>,
+    /// Only a plain socket has one.
+    edge: Option<Edge>,
+}
+
+/// Wakes a plain socket at its next arrival. Linux raises an edge for each one, also behind unread datagrams.
+struct Edge {
+    at: Option<Instant>,
+    signal: Arc<Signal>,
+}
+
+struct Signal {
+    waker: Waker,
+    is_raised: AtomicBool,
+}
+
+impl Wake for Signal {
+    fn wake(self: Arc<Self>) {
+        self.is_raised.store(true, Ordering::Relaxed);
+        self.waker.wake_by_ref();
+    }
+}
+
+impl Edge {
+    /// Returns a waker that the caller must wake, if `at` has come.
+    fn set(&mut self, at: Option<Instant>, timer: &mut SimTimer) -> Option<Waker> {
+        self.at = at;
+        self.signal.is_raised.store(false, Ordering::Relaxed);
+        let waker = Waker::from(self.signal.clone());
+        timer.reset(at);
+        timer.poll_expired(&mut Context::from_waker(&waker)).is_ready().then_some(waker)
+    }
 }
 
 impl Inbox {
     pub(super) fn new(filter: Filter, timer: SimTimer) -> Self {
-        Self { filter, queue: BTreeMap::new(), bytes: 0, refusal: None, timer, waker: None }
+        Self { filter, queue: BTreeMap::new(), bytes: 0, refusal: None, timer, waker: None, edge: None }
     }
 
     /// `on_line` is the number of bytes that the line holds. They get room in addition, in datagrams of 1 KiB.
@@ -89,7 +124,26 @@ impl Inbox {
         let is_first = self.next_arrival().is_none_or(|first| arrival < first);
         self.bytes += datagram.data.len();
         self.queue.insert((arrival, serial), datagram);
-        self.waker.take_if(|_| is_first)
+        match &mut self.edge {
+            Some(edge) if edge.at.is_none_or(|at| arrival < at) => edge.set(Some(arrival), &mut self.timer),
+            // The socket looks for later arrivals when it handles that edge.
+            Some(_) => None,
+            None => self.waker.take_if(|_| is_first),
+        }
+    }
+
+    /// Lets `waker` be woken at the next arrival of a datagram or a refusal, whatever is unread.
+    pub(super) fn watch_arrivals(&mut self, waker: &Waker, now: Instant) {
+        let signal = || Arc::new(Signal { waker: waker.clone(), is_raised: AtomicBool::new(false) });
+        let edge = self.edge.get_or_insert_with(|| Edge { at: None, signal: signal() });
+        if edge.at.is_some_and(|at| at <= now) && !edge.signal.is_raised.load(Ordering::Relaxed) {
+            waker.wake_by_ref();
+        }
+
+        let mut later = self.queue.range((Bound::Excluded((now, u64::MAX)), Bound::Unbounded));
+        let next = later.next().map(|((arrival, _), _)| *arrival);
+        edge.set(next.into_iter().chain(self.refusal.filter(|at| *at > now)).min(), &mut self.timer);
+        self.waker = Some(waker.clone());
     }
 
     /// Returns whether a datagram or a refusal has arrived. Otherwise `waker` is woken when one does.

@@ -34,6 +34,9 @@ impl UdpPort {
         }
         let ephemeral = (FIRST_FREE_PORT..=u16::MAX).map(|_| udp.network.ports(|ports| ports.next_ephemeral(owner.id)));
         let key = udp.bind(owner.id, filter, port, ephemeral)?;
+        if port != 0 {
+            udp.network.ports(|ports| ports.servers.insert(owner.id));
+        }
         Ok(Self { udp, key, life: owner.life(), owner, is_plain: true })
     }
 
@@ -82,7 +85,11 @@ impl UdpPort {
     /// Returns the next datagram that has arrived, and leaves it in the socket.
     pub fn peek(&self, waker: &Waker) -> Option<Datagram> {
         self.udp.inbox(self.key, |inbox| {
-            inbox.poll_arrival(waker);
+            if self.is_plain {
+                inbox.watch_arrivals(waker, self.udp.network.now());
+            } else {
+                inbox.poll_arrival(waker);
+            }
             inbox.peek(self.udp.network.now()).cloned()
         })
     }
@@ -90,6 +97,7 @@ impl UdpPort {
     /// Removes the datagram that [`peek`](Self::peek) has returned, of which `len` bytes were read.
     pub fn consume(&self, len: usize) {
         self.udp.inbox(self.key, |inbox| inbox.pop());
+        self.udp.network.ports(|ports| ports.reached.insert(self.owner.id));
         self.udp.network.sink.count_datagram(self.owner.id, len);
     }
 

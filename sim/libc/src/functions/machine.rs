@@ -7,8 +7,9 @@ use libc::pid_t;
 use super::macros::Opaque;
 use crate::{
     abi::{Syscall, c_result, fail, slice_at},
+    cores::cores,
     dispatch::dispatch,
-    machine::{CORES, fill_random},
+    machine::fill_random,
     worker,
 };
 
@@ -74,7 +75,7 @@ replace! {
 
     fn sysconf(kernel, name: c_int) -> c_long {
         kernel.machine()?;
-        matches!(name, libc::_SC_NPROCESSORS_CONF | libc::_SC_NPROCESSORS_ONLN).then_some(CORES.into())
+        matches!(name, libc::_SC_NPROCESSORS_CONF | libc::_SC_NPROCESSORS_ONLN).then_some(cores().count.into())
     }
 }
 

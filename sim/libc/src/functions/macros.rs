@@ -14,7 +14,8 @@ pub(super) extern "C" fn abort_on_panic<T>(work: impl FnOnce() -> T) -> T {
 /// Only the original can unwind, which it does when `pthread_cancel` ends a thread outside a run.
 macro_rules! replace {
     ($(fn $name:ident($kernel:ident $(, $argument:ident: $type:ty)* $(,)?) -> $result:ty $body:block $(otherwise $real:block)?)*) => {$(
-        #[unsafe(no_mangle)]
+        #[cfg_attr(not(keeps_libc), unsafe(no_mangle))]
+        #[cfg_attr(keeps_libc, allow(dead_code, reason = "the function replaces nothing"))]
         unsafe extern "C-unwind" fn $name($($argument: $type),*) -> $result {
             type Function = unsafe extern "C-unwind" fn($($type),*) -> $result;
 

@@ -18,6 +18,7 @@ use septa_sim_engine::{
 };
 
 use super::{
+    debugger, hang,
     origin::Origin,
     statics,
     system_check::Draws,
@@ -46,6 +47,8 @@ pub(crate) struct Isolation {
     step_timeout: Duration,
     /// A shorter timeout, once a run has hung. Shrinking plays that hang dozens of times.
     replay_timeout: OnceLock<Duration>,
+    /// The busy thread of the first run that has hung. Its replays are not asked again.
+    busy_thread: Mutex<Option<String>>,
     checks: AtomicU64,
     is_checking: AtomicBool,
     has_shown: AtomicBool,
@@ -61,6 +64,7 @@ impl Isolation {
             worker: OnceLock::new(),
             step_timeout,
             replay_timeout: OnceLock::new(),
+            busy_thread: Mutex::default(),
             checks: AtomicU64::new(0),
             is_checking: AtomicBool::new(false),
             has_shown: AtomicBool::new(false),
@@ -83,25 +87,38 @@ impl Isolation {
     fn play_in(&self, worker: &Worker, name: &str, plan: &Plan, job: &Job) -> io::Result<(Played, String)> {
         let is_quiet = is_quiet();
         let step_timeout = self.replay_timeout.get().filter(|_| is_quiet).copied().unwrap_or(self.step_timeout);
-        let request =
-            Request { plan: plan.clone(), job: job.clone(), is_quiet, step_timeout, stop: None, is_self_check: false };
+        let request = Request {
+            plan: plan.clone(),
+            job: job.clone(),
+            is_quiet,
+            step_timeout,
+            stop: None,
+            is_self_check: false,
+            debugger: debugger::take_command(),
+            wants_stack: !is_quiet || lock(&self.busy_thread).is_none(),
+        };
         let (files, death) = worker.run(&request)?;
         let printed = wire::text_of(&files.printed)?;
+        let (printed, busy_thread) = hang::split_stack(&printed);
+        if busy_thread.is_some() {
+            *lock(&self.busy_thread) = busy_thread;
+        }
         let Some(death) = death else {
             let (played, export) = self.read_answer(name, &files)?;
-            self.show(plan, &printed, played.has_failed());
+            self.show(plan, printed, played.has_failed());
             return Ok((played, export));
         };
-        self.show(plan, &printed, true);
+        self.show(plan, printed, true);
 
         if let Cause::Timeout { longest_earlier_step } = death.cause {
             self.replay_timeout.get_or_init(|| self.step_timeout.min(2 * longest_earlier_step + REPLAY_MARGIN));
         }
-        let (invariant, why) = self.describe(death.cause, &printed);
+        let (invariant, why) = self.describe(death.cause, printed);
         let stop = Stop { progress: death.progress, invariant: invariant.to_owned(), why };
         let is_in_host = death.progress % 2 == 1;
         if is_in_host {
-            let again = Request { stop: Some(stop.clone()), step_timeout: self.step_timeout, ..request };
+            let again =
+                Request { stop: Some(stop.clone()), step_timeout: self.step_timeout, debugger: None, ..request };
             if let (files, None) = worker.run(&again)? {
                 return self.read_answer(name, &files);
             }
@@ -150,11 +167,9 @@ impl Isolation {
     fn describe(&self, cause: Cause, printed: &str) -> (&'static str, String) {
         match cause {
             Cause::Timeout { .. } => {
-                let advice = "The clocks stand still meanwhile, so a loop that watches them, as the crate quanta has, \
-                              never ends. A loop of tokio's `yield_now` in the `block_on` of a runtime with several \
-                              threads, as in `#[tokio::main]`, lets no other thread run; use `tokio::time::sleep` \
-                              there. If it is only slow, raise `step_timeout`";
-                (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}", self.step_timeout))
+                let thread = lock(&self.busy_thread).clone().map(|thread| format!(". {thread}")).unwrap_or_default();
+                let advice = advice_on_hang(&thread);
+                (NO_HANG, format!("ran for {:?} of real time without waiting. {advice}{thread}", self.step_timeout))
             }
             Cause::Deadlock => {
                 let advice = "Look for `block_on`, a blocking `recv`, or a lock that is held across an `.await`. Hosts share \
@@ -207,6 +222,18 @@ impl Sandbox for Isolation {
     }
 }
 
+fn advice_on_hang(stack: &str) -> &'static str {
+    if stack.contains("quanta::") {
+        "The clocks stand still meanwhile, so the loop in which the crate quanta watches them never ends"
+    } else if stack.contains("park::") && stack.contains("block_on") {
+        "A loop of tokio's `yield_now` in the `block_on` of a runtime with several threads, as in `#[tokio::main]`, \
+         lets no other thread run; use `tokio::time::sleep` there. If it is only slow, raise `step_timeout`"
+    } else {
+        "No other thread runs meanwhile, so a loop that waits for one must yield or sleep. If it is only slow, raise \
+         `step_timeout`"
+    }
+}
+
 /// Runs the self-check twice, in processes that are made as those of the scenario's runs are.
 fn check_simulator(worker: &Worker) -> Result<(), String> {
     let run = || run_self_check(worker).unwrap_or_else(|error| Err(error.to_string()));
@@ -221,6 +248,8 @@ fn run_self_check(worker: &Worker) -> io::Result<Result<Draws, String>> {
         step_timeout: SELF_CHECK_TIMEOUT,
         stop: None,
         is_self_check: true,
+        debugger: None,
+        wants_stack: false,
     };
     let (files, death) = worker.run(&request)?;
     let printed = wire::text_of(&files.printed)?;

@@ -10,7 +10,7 @@ use std::{
 use septa_sim_libc::{Action, Registries};
 
 use super::threads::lock;
-use crate::exit::OnExit;
+use crate::{exit::OnExit, profile::CommandLine};
 
 /// Maximum number of bytes that are kept of the standard error, for the text of a failure.
 pub(super) const MAX_ERROR_LEN: usize = 16 << 10;
@@ -24,10 +24,11 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(command: &CommandLine) -> Self {
         // A logger that the test or the simulator has set serves all hosts.
         let shares_logger = log::max_level() != log::LevelFilter::Off;
-        let registries = Registries::initial(shares_logger).expect("the test has checked that processes can run");
+        let mut registries = Registries::initial(shares_logger).expect("the test has checked that processes can run");
+        registries.set_command(&command.arguments, &command.variables);
         Self {
             on_exit: OnceLock::new(),
             registries: Mutex::new(registries),

@@ -1,7 +1,7 @@
 //! The process that starts one run, and tells how it has ended.
 
 use std::{
-    io::{self, Read},
+    io::{self, Read, Write},
     os::unix::net::UnixStream,
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
@@ -11,31 +11,49 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use septa_sim_engine::Scenario;
 
 use super::{
-    run,
+    debugger, hang, run,
     wire::{self, Cause, DEADLOCK_CODE, Death, Files, Request},
 };
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a step can wait beyond its timeout without using the CPU. A busy machine must not look like a hang.
 const IDLE_GRACE: Duration = Duration::from_secs(30);
+/// How long a busy thread can take to print its stack. It never does if it was interrupted within the allocator.
+const STACK_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn main(scenario: &dyn Scenario, socket: &UnixStream, files: &Files) {
-    let report = wire::read(socket).and_then(|request| supervise(scenario, &request, files));
+    let report = wire::read(socket).and_then(|request| supervise(scenario, &request, files, socket));
     // This fails only if the test has ended.
     let _ = wire::write(socket, &report.map_err(|error| error.to_string()));
 }
 
-fn supervise(scenario: &dyn Scenario, request: &Request, files: &Files) -> io::Result<Option<Death>> {
+fn supervise(
+    scenario: &dyn Scenario,
+    request: &Request,
+    files: &Files,
+    mut test: &UnixStream,
+) -> io::Result<Option<Death>> {
     if !septa_sim_libc::are_functions_replaced() {
-        return Err(io::Error::other("the linker has hidden the simulator's `getrandom`, so randomness would be real"));
+        let causes = "The linker has hidden them, or this is a build for ThreadSanitizer or MemorySanitizer";
+        return Err(io::Error::other(format!("the simulator's functions do not replace those of libc. {causes}")));
     }
     let progress = septa_sim_libc::shared_counter()?;
     let (watched, held_by_run) = UnixStream::pair()?;
     watched.set_read_timeout(Some(WATCH_INTERVAL))?;
+    if request.debugger.is_some() {
+        debugger::prepare()?;
+    }
     let pid = septa_sim_libc::fork(|| run::main(scenario, request, files, progress))?;
     drop(held_by_run);
 
-    let timeout = watch(pid, &watched, progress, request.step_timeout);
+    let timeout = match request.debugger {
+        Some(_) => test.write_all(&pid.to_ne_bytes()).map(|()| None)?,
+        None => watch(pid, &watched, progress, request.step_timeout),
+    };
+    if timeout.is_some() && request.wants_stack && hang::ask_for_stack(pid) {
+        watched.set_read_timeout(Some(STACK_TIMEOUT))?;
+        let _ = (&watched).read(&mut [0]);
+    }
     let pid = Pid::from_raw(pid).expect("a child has a positive ID");
     if timeout.is_some() {
         kill_process(pid, Signal::KILL)?;
@@ -46,7 +64,7 @@ fn supervise(scenario: &dyn Scenario, request: &Request, files: &Files) -> io::R
         // The program itself can exit with 0 too.
         Some(0) if files.answer.metadata()?.len() > 0 => return Ok(None),
         Some(DEADLOCK_CODE) => Cause::Deadlock,
-        Some(code) => Cause::Exit(code),
+        Some(code) => timeout.unwrap_or(Cause::Exit(code)),
         None => timeout.unwrap_or(Cause::Signal(status.terminating_signal().unwrap_or_default())),
     };
     Ok(Some(Death { progress: progress.load(Ordering::Relaxed), cause }))

@@ -1,6 +1,8 @@
 //! Decides whether a run traps the system calls that pass no replaced function of libc.
 
-use std::{env, fs};
+use std::env;
+
+use super::debugger;
 
 /// Turns the trap off, with the value `off`.
 const VARIABLE: &str = "SEPTA_TRAP";
@@ -13,12 +15,12 @@ glibc (C's locks and stdio) are real or fail, and the simulator does not notice.
 ///
 /// # Errors
 /// A warning that tells why there is no trap, and what the run does not cover.
-pub(super) fn enable() -> Result<(), String> {
+pub(super) fn enable(has_own_debugger: bool) -> Result<(), String> {
     let result = if env::var_os(VARIABLE).is_some_and(|value| value == "off") {
         Err("SEPTA_TRAP is off")
-    } else if fs::read_to_string("/proc/self/status").is_ok_and(|status| has_tracer(&status)) {
+    } else if !has_own_debugger && debugger::is_traced() {
         // It would stop at each trapped call.
-        Err("a debugger is attached")
+        Err("a debugger is attached, other than by SEPTA_GDB")
     } else {
         septa_sim_libc::enable_trap()
     };
@@ -27,19 +29,4 @@ pub(super) fn enable() -> Result<(), String> {
     septa_sim_libc::trap_vdso().map_err(|error| {
         format!("clocks that are read without libc, as by rustix, are real: cannot change the vDSO: {error}")
     })
-}
-
-fn has_tracer(status: &str) -> bool {
-    status.lines().find_map(|line| line.strip_prefix("TracerPid:")).is_some_and(|pid| pid.trim() != "0")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_tracer_is_found_in_the_status_of_the_process() {
-        assert!(has_tracer("PPid:\t7\nTracerPid:\t10\nUid:\t0\n"));
-        assert!(!has_tracer("PPid:\t7\nTracerPid:\t0\nUid:\t0\n"));
-    }
 }

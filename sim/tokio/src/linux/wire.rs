@@ -44,6 +44,10 @@ pub(super) struct Request {
     pub(super) stop: Option<Stop>,
     /// Runs the simulator's self-check in place of the scenario, and writes its result in place of an [`Answer`].
     pub(super) is_self_check: bool,
+    /// The command of a debugger, for which the run waits. Its supervisor then sends its ID first, and sets no timeout.
+    pub(super) debugger: Option<String>,
+    /// Whether a run that hangs is asked for its stack, which takes seconds.
+    pub(super) wants_stack: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The process from which all runs of a scenario are forked, so that they begin in the same state.
 
 use std::{
-    io::{self, Write},
+    io::{self, Read, Write},
     net::Shutdown,
     os::{
         fd::{AsFd, OwnedFd},
@@ -16,7 +16,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use septa_sim_engine::Scenario;
 
 use super::{
-    hashers,
+    debugger, hashers,
     origin::{Assignment, Origin},
     statics, supervisor,
     wire::{self, Death, Files, Ready, Request},
@@ -65,7 +65,7 @@ impl Worker {
         let printed = wire::file_in_memory()?;
         command.stdin(OwnedFd::from(far_end)).stdout(printed.try_clone()?).stderr(printed.try_clone()?);
         // The lines of a logger go into a web page.
-        command.env("NO_COLOR", "1");
+        command.env("NO_COLOR", "1").env_remove(debugger::VARIABLE);
         // Some hashers take their seed from addresses.
         septa_sim_libc::disable_address_randomization(&mut command);
         let mut worker = Self { process: command.spawn()?, socket };
@@ -96,6 +96,11 @@ impl Worker {
 
         wire::write(&socket, request)?;
         socket.shutdown(Shutdown::Write)?;
+        if let Some(command) = &request.debugger {
+            let mut pid = [0; 4];
+            (&socket).read_exact(&mut pid)?;
+            debugger::attach(command, i32::from_ne_bytes(pid))?;
+        }
         let report: Result<Option<Death>, String> = wire::read(&socket)
             .map_err(|_| io::Error::other("the system has refused or killed a process that the run needs"))?;
         Ok((Files { answer, printed, export }, report.map_err(io::Error::other)?))

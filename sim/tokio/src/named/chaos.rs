@@ -21,6 +21,11 @@ impl Chaos {
         self.has_faults() || self.voters.is_some()
     }
 
+    /// How long the faults last, or would if they were not turned off.
+    pub(super) fn length(&self) -> Duration {
+        self.length.unwrap_or(Menu::standard(0).length)
+    }
+
     pub(super) fn menu(&self, members: &Members) -> Menu {
         let crypto = if members.has_process() { Some(Crypto::Real) } else { crate::rust_libp2p::required_crypto() };
         if !self.has_faults() {

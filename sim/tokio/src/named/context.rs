@@ -200,6 +200,7 @@ impl Context {
     /// may still wait before the next one. The exceptions are the [minority](Self::minority), hosts that have exited,
     /// and those that a program has [stopped](Self::crash) or [isolated](Self::isolate).
     pub async fn chaos(&self) {
+        self.0.boot.control().allow_early_faults();
         self.progress().chaos_requested.set();
         self.progress().chaos_ended.wait().await;
     }
@@ -345,8 +346,9 @@ impl Context {
 
     /// Fails the run, as if this host's program had returned the error. It is for code that cannot return one.
     pub fn fail(&self, error: impl Into<AnyError>) {
-        self.0.host.suspect_statics();
-        self.progress().fail(self.name(), &*error.into());
+        let error = error.into();
+        self.0.host.suspect_statics(&error.to_string());
+        self.progress().fail(self.name(), &*error);
     }
 
     /// Returns a random number in `range`, which the seed determines.

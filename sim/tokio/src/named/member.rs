@@ -24,14 +24,17 @@ use crate::{
     hints,
     host::Host,
     platform,
-    profile::Profile,
+    profile::{CommandLine, Profile},
 };
 
 /// The time from an exit to the next start. It keeps a process that always fails from flooding the run.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
+/// In a search, a process that fails once more after this many failures in a row has not recovered.
+const MAX_FAILED_STARTS: u32 = 2;
+
 const ARGUMENTS: &str = "\
-exit code 2 often means wrong arguments. A process sees those of the test, so pass it its own, as with clap's `parse_from`.";
+exit code 2 often means wrong arguments. A process has only those that `Test::args` gives it.";
 
 type LocalFuture = Pin<Box<dyn Future<Output = Result<(), AnyError>>>>;
 
@@ -72,6 +75,7 @@ pub(super) struct Member {
     pub(super) role: Role,
     pub(super) name: String,
     pub(super) program: Program,
+    pub(super) command: CommandLine,
     pub(super) added_at: &'static Location<'static>,
 }
 
@@ -86,6 +90,7 @@ impl Member {
             allows_panics: supervision.allows_panics && self.role == Role::Host,
             has_siblings: self.is_process() && all.iter().any(|other| other.is_process() && other.name != self.name),
             real_files: real_files.to_vec(),
+            command: self.command.clone(),
             ..Profile::default()
         }
     }
@@ -107,6 +112,14 @@ impl Members {
 
     pub(super) fn all(&self) -> &[Member] {
         &self.0
+    }
+
+    #[track_caller]
+    pub(super) fn command_of(&mut self, name: &str) -> &mut CommandLine {
+        match self.0.iter_mut().find(|member| member.name == name && member.is_process()) {
+            Some(process) => &mut process.command,
+            None => panic!("the test has no process named {name:?}; add it first"),
+        }
     }
 
     pub(super) fn count(&self, role: Role) -> usize {
@@ -197,7 +210,7 @@ impl Launcher {
             Program::Task(program) => {
                 // As in `#[tokio::main]`, the future stays on one thread.
                 let future = SendWrapper::new(program(cx.clone()));
-                run_task(&cx, future).await;
+                run_task(&cx, &control, future).await;
             }
             Program::Main(main) => {
                 cx.progress().record_start(cx.name());
@@ -212,9 +225,12 @@ impl Launcher {
     }
 }
 
-async fn run_task(cx: &Context, program: SendWrapper<LocalFuture>) {
+async fn run_task(cx: &Context, control: &Control, program: SendWrapper<LocalFuture>) {
     match paced(&*cx.runtime(), program).await {
         Ok(()) => cx.record_return(),
+        Err(error) if control.has_met_disk_error() => {
+            return control.exit(&format!("ends after an error of its disk: {error}"), Some(RESTART_DELAY));
+        }
         Err(error) => cx.fail(error),
     }
     if cx.is_empty() {
@@ -238,14 +254,18 @@ impl Service {
         if let Err(hint) = self.accept(exit) {
             return self.cx.fail(format!("{exit}\nhint: {hint}"));
         }
-        self.cx.progress().record_exit(self.cx.name(), exit);
-        self.control.exit(&exit.summary(), self.is_restarted.then_some(RESTART_DELAY));
+        if exit.is_success() && self.cx.restarts() == 0 && self.host.age().is_zero() {
+            self.host.profile.has_exited_at_once.store(true, Ordering::Relaxed);
+        }
+        let is_excused = !exit.is_success() && self.control.has_met_disk_error();
+        self.cx.progress().record_exit(self.cx.name(), exit, is_excused);
+        self.control.exit(&exit.summary(), (self.is_restarted || is_excused).then_some(RESTART_DELAY));
     }
 
     /// Returns a hint for the user if this exit fails the run.
     fn accept(&self, exit: &Exit) -> Result<(), &'static str> {
         let is_shutting_down = self.host.is_shutting_down.load(Ordering::Relaxed);
-        if exit.is_success() || (is_shutting_down && exit.reports_sigterm()) {
+        if exit.is_success() || (is_shutting_down && exit.reports_sigterm()) || self.control.has_met_disk_error() {
             return Ok(());
         }
         // No program can save its state on a full disk.
@@ -253,6 +273,9 @@ impl Service {
             return Err(
                 "it failed after SIGTERM. If that is expected, let the closure of `Test::process` return `Ok` for it.",
             );
+        }
+        if self.control.is_searched() && self.cx.progress().failures_in_a_row(self.cx.name()) >= MAX_FAILED_STARTS {
+            return Err("it has failed in each start since the fault, so it does not recover.");
         }
         if !self.is_restarted {
             return Err("if the program is meant to exit and start again, use `Test::restart_on_exit`.");

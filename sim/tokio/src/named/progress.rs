@@ -38,6 +38,8 @@ pub(super) struct Progress {
     exits: Mutex<BTreeMap<String, String>>,
     /// The processes that have not started again since they exited with a failure.
     failed_processes: Mutex<BTreeSet<String>>,
+    /// How many exits of each process in a row were failures that no fault explains.
+    failures: Mutex<BTreeMap<String, u32>>,
     failure: OnceLock<Failed>,
     referee: Referee,
 }
@@ -55,6 +57,7 @@ impl Progress {
             running_clients: Mutex::new(clients),
             exits: Mutex::default(),
             failed_processes: Mutex::default(),
+            failures: Mutex::default(),
             failure: OnceLock::new(),
             referee,
         }
@@ -84,10 +87,17 @@ impl Progress {
         Some((name, exit))
     }
 
-    pub(super) fn record_exit(&self, name: &str, exit: &Exit) {
-        if !exit.is_success() && !exit.reports_sigterm() {
+    pub(super) fn failures_in_a_row(&self, name: &str) -> u32 {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied().unwrap_or(0)
+    }
+
+    pub(super) fn record_exit(&self, name: &str, exit: &Exit, is_excused: bool) {
+        let has_failed = !exit.is_success() && !exit.reports_sigterm() && !is_excused;
+        if has_failed {
             self.failed_processes().insert(name.to_owned());
         }
+        let failures = if has_failed { self.failures_in_a_row(name) + 1 } else { 0 };
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), failures);
         self.exits.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), exit.to_string());
     }
 

@@ -19,9 +19,22 @@ pub(super) fn review_pass(simulation: &Simulation, common: &Common) {
 
     for (number, (name, is_host)) in (1..).filter_map(NonZeroU32::new).zip(&common.roster) {
         if *is_host {
+            review_process(simulation, number, name);
             review_address(simulation, number, name);
             review_return(simulation, number, name);
         }
+    }
+}
+
+/// A test passes whatever a process does wrong, if that process takes no part.
+fn review_process(simulation: &Simulation, number: NonZeroU32, name: &str) {
+    let profile = Profile::of(name);
+    if profile.has_exited_at_once.load(Ordering::Relaxed) {
+        let advice = "Its threads and tasks end with `main`, so a server must wait there";
+        hints::warn("at once", format!("'{name}' has exited as soon as it started. {advice}"));
+    } else if profile.is_process && simulation.was_never_reached(number.get()) {
+        let advice = "Check its address and its port, and that a client fails without it";
+        hints::warn("reach", format!("'{name}' has listened, but nothing has reached it in a run. {advice}"));
     }
 }
 

@@ -1,10 +1,24 @@
 //! The description of a test, and its form as a scenario.
 
-use std::{fmt, ops::Range, panic::Location, path::PathBuf, process::Termination, sync::Arc, thread, time::Duration};
+use std::{
+    env,
+    ffi::OsString,
+    fmt,
+    num::NonZeroU32,
+    ops::Range,
+    panic::Location,
+    path::PathBuf,
+    process::Termination,
+    sync::Arc,
+    thread,
+    time::{Duration, SystemTime},
+};
 
 use septa_core::{AnyError, multiaddr::Transport};
 use septa_driver::NodeBuilder;
-use septa_sim_engine::{Crypto, Failed, Menu, Run, Scenario, Simulation, check, plan::FaultKind, sandbox::Sandbox};
+use septa_sim_engine::{
+    Crypto, Failed, Menu, Run, Scenario, Simulation, check, check_storage_with, plan::FaultKind, sandbox::Sandbox,
+};
 
 use super::{
     chaos::Chaos,
@@ -17,11 +31,14 @@ use crate::{
     exit::report_of,
     isolated::STEP_TIMEOUT,
     platform::{self, Isolation},
+    profile::CommandLine,
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Some seeds have links that carry a few bytes in each step, so a few megabytes take millions of steps.
 const MAX_STEPS: u64 = 20_000_000;
+/// The affinity of a thread is one word.
+const MAX_CORES: usize = 64;
 
 type Setup = Box<dyn Fn(&Simulation) + Send + Sync>;
 
@@ -69,6 +86,9 @@ pub struct Test {
     configure: Configure,
     supervision: Supervision,
     real_files: Vec<PathBuf>,
+    cores: Option<u8>,
+    /// The time since 1970.
+    date: Option<Duration>,
     setups: Vec<Setup>,
     step_timeout: Duration,
     isolation: Isolation,
@@ -94,6 +114,8 @@ impl Test {
             configure: Arc::new(|_, builder| builder),
             supervision: Supervision::default(),
             real_files: Vec::new(),
+            cores: None,
+            date: None,
             setups: Vec::new(),
             step_timeout: STEP_TIMEOUT,
             isolation: Isolation::new(STEP_TIMEOUT),
@@ -113,8 +135,8 @@ impl Test {
     /// `septa::load_or_create_identity` creates for it has the [peer ID](Context::peer_id) that the test knows. Any other
     /// key is new. A test with a process always uses real ciphers.
     ///
-    /// Unlike real processes, all hosts share their statics, and a restart does not reset them. Only signal handlers, the
-    /// panic hook and the global logger are separate. So a global pool or event loop, as of rayon or smol, serves only
+    /// Unlike real processes, all hosts share their statics, and a restart does not reset them. Only arguments,
+    /// variables, signal handlers, the panic hook and the global logger are separate. So a global pool or event loop, as of rayon or smol, serves only
     /// one start of one host. The test warns if a run changes a static of your workspace.
     ///
     /// # Panics
@@ -174,7 +196,48 @@ impl Test {
 
     #[track_caller]
     fn add(mut self, role: Role, name: &str, program: Program) -> Self {
-        self.members.add(Member { role, name: name.to_owned(), program, added_at: Location::caller() });
+        let command = CommandLine::default();
+        self.members.add(Member { role, name: name.to_owned(), program, command, added_at: Location::caller() });
+        self.changed()
+    }
+
+    /// Adds arguments to a [process](Self::process), which `std::env::args` returns after the program's name. Default: none.
+    ///
+    /// # Panics
+    /// Panics if no process with this name was added.
+    #[track_caller]
+    pub fn args(mut self, process: &str, arguments: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
+        self.members.command_of(process).arguments.extend(arguments.into_iter().map(Into::into));
+        self.changed()
+    }
+
+    /// Sets an environment variable of a [process](Self::process). Each start has its own copy of those of the test.
+    ///
+    /// # Panics
+    /// Panics if no process with this name was added.
+    #[track_caller]
+    pub fn env(mut self, process: &str, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
+        self.members.command_of(process).variables.push((name.into(), value.into()));
+        self.changed()
+    }
+
+    /// Sets the number of cores that each host reports, on Linux. One thread runs at a time anyway. Default: 2.
+    ///
+    /// # Panics
+    /// Panics unless it is from 1 to 64.
+    #[track_caller]
+    pub fn cores(mut self, count: usize) -> Self {
+        assert!((1..=MAX_CORES).contains(&count), "a host can have from 1 to {MAX_CORES} cores, not {count}");
+        self.cores = Some(count as u8);
+        self.changed()
+    }
+
+    /// Sets the date at which each run begins, in whole seconds. Default: the start of 2020.
+    ///
+    /// Choose one at which your certificates are valid. With `SystemTime::now()`, a seed does not replay.
+    #[doc(alias = "calendar")]
+    pub fn date(mut self, date: SystemTime) -> Self {
+        self.date = Some(date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         self.changed()
     }
 
@@ -313,6 +376,38 @@ impl Test {
         check(seeds, self);
     }
 
+    /// Searches for the bugs of a program that stores data, by stopping and failing its calls on files.
+    ///
+    /// A run without faults groups the calls of each host by their kind, their file and their calling code. Further runs
+    /// then cut the power at each group, rare ones first, with each telling choice of unsynced changes that survive. They
+    /// fail each group with `EIO` and `ENOSPC`, and do all this again within the recoveries. No other fault strikes.
+    ///
+    /// The program must check after each start that it has what it has [confirmed](Context::shared). It may exit with an
+    /// error after a failed call, and is then started again. These faults strike from the first start until those of
+    /// [`check`](Self::check) would end, so clients must expect them from the beginning.
+    ///
+    /// `SEPTA_MINUTES` limits the search, `SEPTA_SHARD` splits it, and `SEPTA_SEEDS` repeats it with other orders of
+    /// threads. It prints how many groups it has tried, and how many are left.
+    ///
+    /// # Panics
+    /// Panics as `check` does, and if no host uses its disk.
+    #[track_caller]
+    #[doc(alias("crash_consistency", "ALICE", "EIO"))]
+    pub fn check_storage(&self) {
+        if let Err(failure) = self.search_storage(|name| env::var(name).ok(), None) {
+            panic!("{failure}");
+        }
+    }
+
+    pub(crate) fn search_storage(
+        &self,
+        environment: impl Fn(&str) -> Option<String>,
+        tell: Option<&dyn Fn(&str)>,
+    ) -> Result<(), String> {
+        self.validate().map_err(|mistake| format!("{}: {mistake}", self.name))?;
+        check_storage_with(self.chaos.length(), self, environment, tell)
+    }
+
     /// A test can be changed after it was played. The processes that have played it know only its old form.
     fn changed(mut self) -> Self {
         self.isolation = Isolation::new(self.step_timeout);
@@ -388,6 +483,11 @@ impl Scenario for Test {
         Some(&self.isolation)
     }
 
+    fn processes(&self) -> Vec<NonZeroU32> {
+        let numbered = (1..).filter_map(NonZeroU32::new).zip(self.members.all());
+        numbered.filter(|(_, member)| member.is_process()).map(|(number, _)| number).collect()
+    }
+
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let invalid = |why| Failed::Unmet { wish: "the test is valid".to_owned(), why };
         self.validate().map_err(invalid)?;
@@ -399,6 +499,12 @@ impl Scenario for Test {
             platform::check_processes().map_err(invalid)?;
             // A program chooses its own ciphers, whatever a plan asks for, and the nodes of clients must match them.
             run.simulation.set_provider(Crypto::Real.provider());
+        }
+        if let Some(count) = self.cores {
+            platform::set_cores(count);
+        }
+        if let Some(date) = self.date {
+            run.simulation.set_date(date);
         }
         run.simulation.set_max_steps(MAX_STEPS);
         run.simulation.stop_at_standstill();

@@ -3,7 +3,9 @@
 use std::{
     fs::{self, File},
     io::Write,
+    mem,
     net::TcpListener,
+    time::Duration,
 };
 
 use redb::{
@@ -21,13 +23,16 @@ const TICKETS: TableDefinition<u64, &[u8]> = TableDefinition::new("tickets");
 /// Stored with each ticket, so that pages split and commits write several of them.
 const PAYLOAD: &[u8] = &[0xa5; 1500];
 
+/// Stores the next ticket, and returns its number.
+type Tickets = Box<dyn FnMut() -> septa::Result<u64>>;
+
 /// The server exits at any error of its database, and recovers it at the next start.
 fn tickets(server: fn() -> septa::Result<()>) -> Test {
     let test = Test::new().chaos_length(CHAOS_LENGTH).restart_on_exit();
     test.process("server", move |_| server()).client("client", client)
 }
 
-fn serve(mut next_ticket: impl FnMut() -> septa::Result<u64>) -> septa::Result<()> {
+fn serve(mut next_ticket: Tickets) -> septa::Result<()> {
     let listener = TcpListener::bind("0.0.0.0:7000")?;
     loop {
         let (mut stream, _) = listener.accept()?;
@@ -99,7 +104,11 @@ impl StorageBackend for Unsynced {
 }
 
 fn serve_redb(database: Database, durability: Durability) -> septa::Result<()> {
-    serve(|| {
+    serve(of_redb(database, durability))
+}
+
+fn of_redb(database: Database, durability: Durability) -> Tickets {
+    Box::new(move || {
         let mut transaction = database.begin_write()?;
         transaction.set_durability(durability)?;
         let mut table = transaction.open_table(TICKETS)?;
@@ -112,6 +121,10 @@ fn serve_redb(database: Database, durability: Durability) -> septa::Result<()> {
 }
 
 fn serve_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<()> {
+    serve(of_sqlite(journal_mode, synchronous)?)
+}
+
+fn of_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<Tickets> {
     let connection = rusqlite::Connection::open("tickets.db")?;
     connection.pragma_update(None, "journal_mode", journal_mode)?;
     connection.pragma_update(None, "synchronous", synchronous)?;
@@ -122,10 +135,35 @@ fn serve_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<()> {
     let integrity: String = connection.query_one("PRAGMA integrity_check", (), |row| row.get(0))?;
     assert_eq!(integrity, "ok");
 
-    serve(|| {
+    Ok(Box::new(move || {
         connection.execute("INSERT INTO tickets VALUES (?)", [PAYLOAD])?;
         Ok(connection.last_insert_rowid().try_into()?)
-    })
+    }))
+}
+
+/// Takes a few tickets after each start, and exits.
+fn search(open: fn() -> septa::Result<Tickets>) {
+    let test = Test::new().process("server", move |cx| -> septa::Result<()> {
+        let mut next_ticket = open()?;
+        for _ in 0..6 {
+            let ticket = next_ticket()?;
+            let latest = cx.shared(|latest: &mut u64| mem::replace(latest, ticket));
+            assert!(ticket > latest, "{LOST}: {ticket} follows {latest}");
+        }
+        Ok(())
+    });
+    test.faults([]).observer("judge", async |cx| Ok(cx.sleep(Duration::from_secs(10)).await)).check_storage();
+}
+
+#[test]
+fn redb_passes_the_search() {
+    search(|| Ok(of_redb(open_redb()?, Durability::Immediate)));
+}
+
+#[test]
+fn sqlite_passes_the_search() {
+    search(|| of_sqlite("DELETE", "EXTRA"));
+    search(|| of_sqlite("WAL", "FULL"));
 }
 
 fn assert_durable(server: fn() -> septa::Result<()>) {

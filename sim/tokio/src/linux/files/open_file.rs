@@ -123,7 +123,7 @@ impl OpenFile {
         if !self.can_read() {
             return fail(c::EBADF);
         }
-        let len = self.mount.disk.read_at(&self.handle, start, buffer)?;
+        let len = self.mount.disk.read_at(&self.handle, &self.label, start, buffer)?;
         self.advance(offset, start, len);
         Ok(len)
     }

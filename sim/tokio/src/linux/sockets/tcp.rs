@@ -40,6 +40,8 @@ struct State {
     /// `connect` has not returned the result of the dial yet.
     is_connecting: bool,
     hint: Option<LoopbackHint>,
+    /// Set while an accepted connection would leave its port in TIME_WAIT.
+    accepted_by: Option<Stack>,
 }
 
 enum Phase {
@@ -68,6 +70,7 @@ impl TcpSocket {
             options,
             is_connecting: false,
             hint: None,
+            accepted_by: None,
         };
         Self { stack, family, queue, waker, state: Mutex::new(state) }
     }
@@ -79,7 +82,7 @@ impl TcpSocket {
             && let Poll::Ready(dialed) = dial.as_mut().poll(&mut Context::from_waker(&self.waker))
         {
             match dialed {
-                Ok(connection) => state.establish(connection, &self.waker),
+                Ok(connection) => state.establish(connection, self),
                 Err(error) => {
                     LoopbackHint::note_failed_dial(state.remote);
                     state.phase = Phase::DialFailed(Some(errno(error)));
@@ -116,9 +119,10 @@ impl State {
         Ok(())
     }
 
-    fn establish(&mut self, connection: Connection, waker: &Waker) {
+    fn establish(&mut self, connection: Connection, socket: &TcpSocket) {
         (self.local, self.remote) = connection.addresses();
-        self.phase = Phase::Connected(Box::new(Stream::new(connection, waker.clone())));
+        self.phase =
+            Phase::Connected(Box::new(Stream::new(connection, socket.waker.clone(), socket.queue.waker(WRITABLE))));
         self.apply_options();
     }
 
@@ -152,10 +156,22 @@ impl State {
             && self.options.resets_on_close()
         {
             stream.abort();
+        } else {
+            self.finish();
         }
         self.phase = Phase::Idle;
         self.port = None;
         self.hint = None;
+    }
+
+    /// Precedes the end of the output. Unread input causes a reset instead, which keeps no port.
+    fn finish(&mut self) {
+        if let (Some(stack), Phase::Connected(stream)) = (self.accepted_by.take(), &mut self.phase) {
+            let input = stream.readiness();
+            if !input.is_read_closed && input.unread == 0 {
+                stack.note_closed(self.options.binding(self.local.ip()), self.local.port());
+            }
+        }
     }
 }
 
@@ -199,7 +215,8 @@ impl Socket for TcpSocket {
         let (_, remote) = connection.addresses();
 
         let accepted = Self::with_options(self.stack.clone(), self.family, state.options.clone());
-        accepted.state().establish(connection, &accepted.waker);
+        accepted.state().establish(connection, &accepted);
+        accepted.state().accepted_by = Some(self.stack.clone());
         Ok((Arc::new(accepted), self.family.show(remote)))
     }
 
@@ -232,6 +249,9 @@ impl Socket for TcpSocket {
 
     fn shutdown(&self, how: Shutdown) -> Answer<()> {
         let mut state = self.state();
+        if how != Shutdown::Read {
+            state.finish();
+        }
         match &mut state.phase {
             Phase::Connected(stream) => return stream.shutdown(how).map_err(errno),
             Phase::Idle | Phase::DialFailed(_) => return Err(Errno(c::ENOTCONN)),

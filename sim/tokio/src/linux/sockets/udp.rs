@@ -214,8 +214,6 @@ impl Socket for UdpSocket {
 
         if !is_peek {
             port.consume(incoming.len);
-            // The port only raises an edge for the first datagram of its queue.
-            self.waker.wake_by_ref();
         }
         Ok(incoming)
     }

@@ -8,6 +8,10 @@ static OWN: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     crates
 });
 
+pub(super) fn prepare() {
+    LazyLock::force(&OWN);
+}
+
 /// Whether the item with this path belongs to the test, its workspace or a dependency by path.
 pub(super) fn is_own(path: &[&str]) -> bool {
     match path {

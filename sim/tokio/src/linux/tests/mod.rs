@@ -1,5 +1,6 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests are about such calls")]
 
+mod causes;
 mod commands;
 mod comparison;
 mod descriptor_model;
@@ -16,9 +17,11 @@ mod machine;
 mod nodes;
 mod processes;
 mod programs;
+mod settings;
 mod sockets;
 mod statics;
 mod storage;
+mod storage_search;
 mod threads;
 mod wakes;
 mod warnings;

@@ -6,11 +6,12 @@ use std::{
     fmt::Debug,
     io::{self, IoSlice, Read},
     net::{IpAddr, Shutdown, SocketAddr},
+    os::fd::OwnedFd,
     time::Duration,
 };
 
 use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
+    event::{PollFd, PollFlags, Timespec, epoll, poll},
     io::ioctl_fionread,
     net::{RecvFlags, recv},
 };
@@ -65,6 +66,59 @@ fn inspect(mut socket: &Socket, choices: &mut Choices) -> String {
         6 => show("unread", ioctl_fionread(socket).map_err(Into::into)),
         _ => show("peer", socket.peer_addr().map(|peer| peer.as_socket().unwrap().ip())),
     }
+}
+
+/// Returns an edge-triggered epoll instance that waits for input of this socket.
+fn watch(socket: &Socket) -> OwnedFd {
+    let instance = epoll::create(epoll::CreateFlags::empty()).unwrap();
+    epoll::add(&instance, socket, epoll::EventData::new_u64(0), epoll::EventFlags::IN | epoll::EventFlags::ET).unwrap();
+    instance
+}
+
+fn take_edge(instance: &OwnedFd) -> String {
+    let mut events = Vec::with_capacity(1);
+    epoll::wait(instance, rustix::buffer::spare_capacity(&mut events), Some(&Timespec::default())).unwrap();
+    format!("edge: {:?}", events.first().map(|event| event.flags))
+}
+
+#[test]
+fn edges_of_a_stream_and_of_datagrams() {
+    if !has_trap() {
+        return;
+    }
+    compare(as_host, |choices| {
+        let ends = if choices.below(2) == 0 {
+            let listener = bound(Type::STREAM);
+            listener.listen(1).unwrap();
+            let dialer = socket(Type::STREAM);
+            connect(&dialer, &listener);
+            let ends = [dialer, listener.accept().unwrap().0];
+            ends.iter().for_each(|end| end.set_nonblocking(true).and(end.set_tcp_nodelay(true)).unwrap());
+            ends
+        } else {
+            let ends = [bound(Type::DGRAM), bound(Type::DGRAM)];
+            connect(&ends[0], &ends[1]);
+            connect(&ends[1], &ends[0]);
+            ends
+        };
+        let instances = ends.each_ref().map(watch);
+
+        let mut sends = 0;
+        let call = |_| {
+            let index = choices.below(2);
+            let line = match choices.below(8) {
+                0 | 1 if sends < MAX_SENDS => {
+                    sends += 1;
+                    show("send", ends[index].send(&[sends; 3]))
+                }
+                2 | 3 => inspect(&ends[index], choices),
+                4 => receive(&ends[index], 2, RecvFlags::empty()),
+                _ => take_edge(&instances[index]),
+            };
+            format!("{index} {line}")
+        };
+        (0..50).map(call).collect()
+    });
 }
 
 #[test]
