@@ -37,6 +37,10 @@ struct WebSocket;
 #[doc = include_str!("../../../docs/guide/nat.md")]
 struct Nat;
 
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guide/carriers.md")]
+struct Carriers;
+
 // Messages and fuzzing.
 
 #[cfg(doctest)]
