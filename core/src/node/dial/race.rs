@@ -125,6 +125,8 @@ pub(crate) struct Dial {
     /// Whether it has begun with an address.
     pub(crate) has_addrs: bool,
     pub(crate) search: Search,
+    /// When the node's relays are asked again, if a known address is still silent then.
+    pub(crate) ask_relays_at: Option<Instant>,
     has_repeated_circuit: bool,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
@@ -223,6 +225,7 @@ impl Dial {
             is_reconnect: false,
             has_addrs: taken > 0,
             search: Search::Off,
+            ask_relays_at: None,
             has_repeated_circuit: false,
             race: Race::new(now, waiting),
             taken,
@@ -240,9 +243,7 @@ impl Dial {
 
     /// Queues an address last, unless the dial has had it already. Returns whether it has.
     pub(crate) fn add(&mut self, addr: &Multiaddr) -> bool {
-        let running = self.race.attempts.iter().map(|attempt| &attempt.candidate);
-        let is_known = self.race.waiting.iter().chain(running).any(|candidate| candidate.origin == *addr)
-            || self.failed.iter().any(|failed| failed.addr == *addr);
+        let is_known = self.is_trying(addr) || self.failed.iter().any(|failed| failed.addr == *addr);
         let is_added = !is_known && self.taken < Self::MAX_ADDRS;
         if is_added {
             self.taken = self.taken.saturating_add(1);
@@ -280,6 +281,26 @@ impl Dial {
                 self.hasten_last(now, slots);
             }
         }
+    }
+
+    /// Queues circuits again that have failed, while a known address is still being tried. False if none is.
+    pub(crate) fn repeat_guesses(&mut self, now: Instant, circuits: Vec<Multiaddr>, slots: usize) -> bool {
+        if self.race.attempts.iter().all(|attempt| attempt.candidate.is_guess) {
+            return false;
+        }
+        for circuit in circuits.into_iter().rev() {
+            if !self.is_trying(&circuit) {
+                self.race.waiting.push_back(Candidate { is_guess: true, ..Candidate::new(circuit) });
+                self.hasten_last(now, slots);
+            }
+        }
+        true
+    }
+
+    /// Whether an address is queued or being tried.
+    fn is_trying(&self, addr: &Multiaddr) -> bool {
+        let running = self.race.attempts.iter().map(|attempt| &attempt.candidate);
+        self.race.waiting.iter().chain(running).any(|candidate| candidate.origin == *addr)
     }
 
     /// Queues addresses again, if all have failed.
@@ -424,7 +445,7 @@ impl Dial {
         let timeout =
             self.race.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
         let next = self.race.next_start().filter(|_| room);
-        timeout.into_iter().chain(next).chain(self.search.deadline()).min()
+        timeout.into_iter().chain(next).chain(self.search.deadline()).chain(self.ask_relays_at).min()
     }
 
     /// Returns an attempt that has timed out. The caller must [end](Self::end) it.

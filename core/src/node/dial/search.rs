@@ -111,9 +111,15 @@ impl Node {
         let now = self.now;
         let (Some(sources), Some(peer)) = (&mut self.sources, self.peers.get_mut(&id)) else { return false };
         let Some(dial) = &mut peer.dial else { return false };
+        if dial.ask_relays_at.take_if(|at| *at <= now).is_some() {
+            self.ask_relays_again(id);
+            return true;
+        }
 
         match dial.search {
             Search::Deferred { until } if until <= now || dial.has_failed() => {
+                let can_repeat = peer.priority == Priority::Normal && !sources.relays.is_empty();
+                dial.ask_relays_at = can_repeat.then(|| next_request_to_relays(dial.started, now));
                 let turn = if dial.was_turned_away() { None } else { sources.take_turn(now, id, false) };
                 dial.search = turn.map_or(Search::Ended, |at| Search::Due { at });
             }
@@ -157,6 +163,19 @@ impl Node {
         self.tell(Event::Searching { peer: id });
     }
 
+    /// A peer that restarts is back at its relay long before the dial of its old UDP port has timed out.
+    fn ask_relays_again(&mut self, id: PeerId) {
+        let now = self.now;
+        let slots = self.config.max_dials_per_peer;
+        let circuits = self.own_circuits(true);
+        if let Some(dial) = self.dial_of(&Target::Peer(id))
+            && !dial.was_turned_away()
+            && dial.repeat_guesses(now, circuits, slots)
+        {
+            dial.ask_relays_at = Some(next_request_to_relays(dial.started, now));
+        }
+    }
+
     /// The circuits to try, those through connected relays first. A dead relay must not delay the known addresses.
     fn own_circuits(&self, has_addrs: bool) -> Vec<Multiaddr> {
         let relays = self.sources.iter().flat_map(|sources| &sources.relays);
@@ -164,4 +183,10 @@ impl Node {
         let others = relays.clone().filter(|relay| !has_addrs && !is_connected(relay));
         relays.filter(is_connected).chain(others).map(|(_, circuit)| circuit.clone()).take(MAX_RELAYS).collect()
     }
+}
+
+/// Each pause is half of the dial's age, so a dial of 10 s asks four times.
+fn next_request_to_relays(started: Instant, now: Instant) -> Instant {
+    let pause = now.saturating_duration_since(started).checked_div(2).unwrap_or_default();
+    now.saturating_add(pause.max(REPEAT_PAUSE))
 }

@@ -157,6 +157,21 @@ fn a_known_address_has_a_head_start_and_is_repeated_during_the_lookup() {
 }
 
 #[test]
+fn the_relay_is_asked_again_while_a_known_address_is_silent() {
+    let mut driver = with_relays([10]);
+    driver.reach(peer(10));
+    driver.connect_at(peer(5), &[addr(5)]);
+
+    for pause in [2000, 1000, 1500, 2250] {
+        assert_eq!(driver.sleep(), Some(Duration::from_millis(pause)));
+        let circuit = driver.dials.iter().find(|(_, addr)| addr.is_circuit()).map(|(attempt, _)| *attempt);
+        driver.fail(circuit.unwrap());
+    }
+    driver.fail(driver.only_dial());
+    assert_eq!(driver.node.state(&peer(5)), PeerState::Disconnected);
+}
+
+#[test]
 fn only_so_many_dials_repeat_their_addresses() {
     let mut driver = with_finder();
     for number in 0..=MAX_REPEATING {
