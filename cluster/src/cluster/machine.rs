@@ -14,7 +14,8 @@ impl Protocol for Cluster {
     type Event = Output;
 
     septa_core::forward_protocol! { gate:
-        protocols served limits handle_connected handle_identified handle_disconnected handle_shutdown drop_banned
+        protocols served limits handle_connected handle_identified handle_disconnected handle_moving
+        handle_shutdown drop_banned
     }
 
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {

@@ -247,7 +247,7 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
 impl<M: Exchange> Protocol for ExchangeGate<M> {
     type Event = Event<M::Event>;
 
-    crate::forward_protocol!(inner: handle_identified handle_shutdown collect_metrics drop_banned);
+    crate::forward_protocol!(inner: handle_identified handle_moving handle_shutdown collect_metrics drop_banned);
 
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols

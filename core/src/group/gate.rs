@@ -259,7 +259,9 @@ impl<M: Machine> Machine for Gate<M> {
 impl<M: Machine> Protocol for Gate<M> {
     type Event = Event<M::Event>;
 
-    crate::forward_protocol!(inner: handle_connected handle_disconnected handle_shutdown collect_metrics drop_banned);
+    crate::forward_protocol! {
+        inner: handle_connected handle_disconnected handle_moving handle_shutdown collect_metrics drop_banned
+    }
 
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols

@@ -52,6 +52,7 @@ macro_rules! forward_protocol {
     (@handle_disconnected $inner:ident) => {
         $crate::forward_protocol!(@mut $inner handle_disconnected(peer: &$crate::PeerId));
     };
+    (@handle_moving $inner:ident) => { $crate::forward_protocol!(@mut $inner handle_moving(peer: &$crate::PeerId)); };
     (@get $inner:ident $method:ident -> $result:ty) => {
         fn $method(&self) -> $result {
             self.$inner.$method()

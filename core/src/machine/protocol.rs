@@ -53,6 +53,9 @@ pub trait Protocol {
     /// Handles the end of a peer's connection. A peer that moves to another connection disconnects and connects again.
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {}
 
+    /// Follows a disconnection at once if the peer only moves to another connection, as after a hole punch.
+    fn handle_moving(&mut self, now: Instant, peer: &PeerId) {}
+
     /// Handles a failed [`Wish::Connect`]. `attempts` is empty if the dial was cancelled or could not begin.
     ///
     /// A dial can fail without any time passing, so wait before the next one.

@@ -133,7 +133,8 @@ impl fmt::Display for Reason {
             Self::NotSubscribed => f.write_str("this node has not subscribed to the topic"),
             Self::NoPeers => f.write_str("no peer is connected; give this node the address of one"),
             Self::NoGossipPeers { connected } => {
-                write!(f, "no peer speaks this node's gossip protocol ({connected} connected); check the group's key")
+                write!(f, "no peer speaks this node's gossip protocol ({connected} connected); ")?;
+                f.write_str("connect to one that does, or check the group's key")
             }
             Self::NoSubscribers { peers } => {
                 write!(f, "no peer has subscribed to the topic ({peers} connected); check its spelling")

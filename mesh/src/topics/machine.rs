@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, ProtocolId,
+    Instant, PeerId, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
     metrics::Metrics,
     node::Node,
@@ -17,7 +17,17 @@ pub(super) const MAX_EVENTS: usize = 32;
 impl Protocol for Mesh {
     type Event = Event;
 
-    septa_core::forward_protocol!(gate: protocols handle_connected handle_identified handle_disconnected);
+    septa_core::forward_protocol!(gate: protocols handle_connected handle_identified);
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.forget_move(peer);
+        self.gate.handle_disconnected(now, peer);
+    }
+
+    fn handle_moving(&mut self, now: Instant, peer: &PeerId) {
+        self.await_move(now, *peer);
+        self.gate.handle_moving(now, peer);
+    }
 
     fn served(&self) -> &[ProtocolId] {
         &self.served

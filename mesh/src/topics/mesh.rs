@@ -22,7 +22,7 @@ use super::{
     Closed, Diagnosis, Event, Message, Notice, Problem, PublishError, Queue, RecvError, SubscribeError, TopicOptions,
     banned::BannedAuthors,
     pause::{Pause, READ_AHEAD},
-    roster::{PeerChange, Roster},
+    roster::{MOVE_TIMEOUT, PeerChange, Roster},
     validation::Validation,
 };
 use crate::{
@@ -65,6 +65,8 @@ pub struct Mesh {
     blocked: BTreeSet<(Arc<str>, usize)>,
     /// The topics and numbers of peers that the application waits for.
     awaited: BTreeSet<(Arc<str>, usize)>,
+    /// No roster gives up a moving peer before this.
+    next_lapse: Instant,
     state: State,
     /// Whether the node is shutting down.
     pub(super) is_leaving: bool,
@@ -277,6 +279,7 @@ impl Mesh {
             blocked: BTreeSet::new(),
             awaited: BTreeSet::new(),
             state: State::Open,
+            next_lapse: Instant::NEVER,
             is_leaving: false,
         }
     }
@@ -370,8 +373,24 @@ impl Mesh {
             State::Lingering(_) if self.is_leaving => Instant::NEVER,
             State::Lingering(until) => until,
             State::Open | State::Finished => {
-                self.pause.as_ref().map_or(self.next_shed, |pause| pause.deadline().min(self.next_shed))
+                let next = self.next_shed.min(self.next_lapse);
+                self.pause.as_ref().map_or(next, |pause| pause.deadline().min(next))
             }
+        }
+    }
+
+    /// Keeps a peer in the rosters while it subscribes again on its new connection.
+    pub(super) fn await_move(&mut self, now: Instant, peer: PeerId) {
+        let until = now.saturating_add(MOVE_TIMEOUT);
+        for topic in self.topics.values_mut() {
+            topic.roster.await_move(peer, until);
+        }
+        self.next_lapse = self.next_lapse.min(until);
+    }
+
+    pub(super) fn forget_move(&mut self, peer: &PeerId) {
+        for topic in self.topics.values_mut() {
+            topic.roster.forget_move(peer);
         }
     }
 
@@ -399,6 +418,8 @@ impl Mesh {
         for topic in self.topics.values_mut() {
             topic.validation.shed(now, self.gate.inner_mut());
         }
+        let lapses = self.topics.values_mut().filter_map(|topic| topic.roster.end_moves(now));
+        self.next_lapse = lapses.min().unwrap_or(Instant::NEVER);
         self.next_shed =
             self.topics.values().filter_map(|topic| topic.validation.deadline()).min().unwrap_or(Instant::NEVER);
     }

@@ -170,7 +170,11 @@ impl Peers {
                     if form.is_reading(cx, machine, peer) {
                         return self.rechecks.set(peer, cx.after(MOVE_RECHECK));
                     }
+                    let is_moving = cx.shared.has_arrived(&peer);
                     self.remove(cx, machine, form, peer);
+                    if is_moving {
+                        machine.handle_moving(cx.now, &peer);
+                    }
                     cx.shared.connected.insert(peer, Connected { connection, revision: None });
                     self.identifying.set(peer, cx.after(cx.shared.limits.identify_timeout));
                     form.handle(cx, machine, Input::Connected(peer, connection));

@@ -6,6 +6,7 @@ use septa_driver::{
     Node,
     contract::world::ECHO,
     dht::{self, Dht},
+    mesh::{Mesh, PeerChange},
     nat::{Path, RelayConfig},
 };
 
@@ -48,6 +49,26 @@ fn a_stream_waits_for_the_punch_and_outlives_the_relay() {
         relay.shutdown(SECOND).await;
         internet.sleep(60 * SECOND).await;
         assert_echoes(&mut stream).await;
+    });
+}
+
+#[test]
+fn a_punch_is_no_change_of_a_topics_peers() {
+    Internet::run(async |internet| {
+        let [_relay, server, client] = trio(internet, HOME).await;
+        let meshes = [&server, &client].map(|node| Mesh::builder(node).build().unwrap());
+        let [_far, near] = meshes.each_ref().map(|mesh| mesh.subscribe("news").unwrap());
+        client.keep(server.peer_id()).unwrap();
+        let is_direct = || client.connection(&server.peer_id()).unwrap().path() == Path::Direct;
+        let next_change = async |limit| internet.within(limit, near.next_peer_change()).await.flatten();
+
+        assert_eq!(next_change(5 * SECOND).await, Some(PeerChange::Joined(server.peer_id())));
+        assert!(!is_direct());
+        assert_eq!(next_change(20 * SECOND).await, None);
+        assert!(is_direct());
+
+        server.shutdown(SECOND).await;
+        assert_eq!(next_change(SECOND).await, Some(PeerChange::Left(server.peer_id())));
     });
 }
 
