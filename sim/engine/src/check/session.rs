@@ -33,8 +33,8 @@ const MAX_REPLAYS: usize = 20;
 const SHRINK_TIME: Duration = Duration::from_secs(120);
 
 const NO_CALLS: &str = "\
-no host has used its disk, so there is nothing to search. `std::fs` reaches that disk only in a `Test::process`; a \
-`.host` needs `septa::fs` or `cx.disk()`";
+no host has used its disk within `chaos_length`, so there is nothing to search. `std::fs` reaches that disk only in a \
+`Test::process`; a `.host` needs `septa::fs` or `cx.disk()`";
 
 /// How the user has started the check, and so how a run is replayed.
 pub(super) enum Caller {
@@ -91,7 +91,7 @@ impl Session<'_> {
 
         let Searched { calm, summary } = match search.run(&plan) {
             Ok(searched) => searched,
-            Err(failed) => return self.judge(*failed),
+            Err(failed) => return self.judge_and_advise(*failed, "repeat the whole search"),
         };
         self.judge(calm)?;
         let summary = summary.ok_or_else(|| format!("{name}: {NO_CALLS}"))?;
@@ -193,6 +193,11 @@ impl Session<'_> {
 
     /// Fails if a run has failed, or if it has passed but differs when it is played again.
     fn judge(&self, outcome: Outcome) -> Result<(), String> {
+        self.judge_and_advise(outcome, "replay it")
+    }
+
+    /// `effect_of_seed` says what the command with the run's seed does.
+    fn judge_and_advise(&self, outcome: Outcome, effect_of_seed: &str) -> Result<(), String> {
         let seed = outcome.plan.seed;
         self.progress.set(match &outcome.result {
             Ok(()) => format!("replaying seed {seed}"),
@@ -212,14 +217,14 @@ impl Session<'_> {
             Ok(()) => Failure::of_replay(self.scenario, &outcome),
             Err(_) => Some(Failure::shrink_while(&has_time, self.scenario, outcome)),
         };
-        failure.map_or(Ok(()), |failure| Err(self.explain(&failure, has_timed_out.get())))
+        failure.map_or(Ok(()), |failure| Err(self.explain(&failure, has_timed_out.get(), effect_of_seed)))
     }
 
     fn shrink_time(&self) -> Duration {
         self.options.shrink_time.unwrap_or(SHRINK_TIME)
     }
 
-    fn explain(&self, failure: &Failure, has_timed_out: bool) -> String {
+    fn explain(&self, failure: &Failure, has_timed_out: bool, effect_of_seed: &str) -> String {
         let plan = &failure.smallest.plan;
         let again = self.replay(&failure.found);
         let details = match failure.smallest.result {
@@ -236,7 +241,7 @@ impl Session<'_> {
         };
         let advice = failure.smallest.result.as_ref().err().map_or("", advice::of);
         let failure = WithNames { failure, names: &self.scenario.host_names() };
-        format!("{failure}{advice}{details}replay it with\n  {again}")
+        format!("{failure}{advice}{details}{effect_of_seed} with\n  {again}")
     }
 
     fn describe_timeout(&self) -> String {

@@ -118,7 +118,7 @@ impl Members {
     pub(super) fn command_of(&mut self, name: &str) -> &mut CommandLine {
         match self.0.iter_mut().find(|member| member.name == name && member.is_process()) {
             Some(process) => &mut process.command,
-            None => panic!("the test has no process named {name:?}; add it first"),
+            None => panic!("the test has no process named {name:?}; add it first, with `process` and not `host`"),
         }
     }
 

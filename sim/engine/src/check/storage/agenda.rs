@@ -122,6 +122,21 @@ impl Agenda {
         }
     }
 
+    /// Adds errors in a recovery that has confirmed data to lose. Other recoveries are struck only when they first occur.
+    pub(super) fn add_late_recovery(&mut self, plan: &Plan, survey: &Survey, (index, of): (u64, u64)) {
+        let mut groups = restarted(survey);
+        groups.retain(|group| group.operation == Operation::Read || self.is_of_recovery(group));
+        for (_, group) in (0..).zip(groups).filter(|(place, _)| place % of == index) {
+            for (number, sample) in group.samples.iter().enumerate() {
+                let site = Site::new(plan, survey, group, sample);
+                let round = Round::Errors(number);
+                self.tasks.push(Task { group: self.unfinished.len(), site, strike: Strike::Errors, round });
+            }
+            self.unfinished.push(group.samples.len());
+            self.groups_in_recoveries += 1;
+        }
+    }
+
     pub(super) fn has_skipped_recovery(&self) -> bool {
         self.recoveries > MAX_RECOVERIES
     }

@@ -17,7 +17,7 @@ use std::{
 
 use self::{
     agenda::{Agenda, MAX_RECOVERIES, Task},
-    trial::Trial,
+    trial::{Trial, late_crashes},
 };
 use super::progress::Progress;
 use crate::{Outcome, Scenario, plan::Plan, play::play_surveyed, survey::Survey};
@@ -58,6 +58,11 @@ impl Search<'_> {
 
         let agenda = Mutex::new(Agenda::of_calm_run(plan, &survey, self.shard));
         let runs = AtomicU64::new(1);
+        for crash in late_crashes(plan, &survey).iter().take_while(|_| self.has_time()) {
+            let on_pass = |_: &Plan, _: &Survey| _ = runs.fetch_add(1, Ordering::Relaxed);
+            let recovery = Trial { scenario: self.scenario, on_pass: &on_pass }.play(crash)?;
+            lock(&agenda).add_late_recovery(crash, &recovery, self.shard);
+        }
         while self.has_time() {
             let tasks = lock(&agenda).next_round();
             if tasks.is_empty() {
@@ -74,6 +79,9 @@ impl Search<'_> {
 
         let agenda = lock(&agenda);
         let mut summary = describe(&agenda, &runs) + "\n";
+        if agenda.groups_left() > 0 {
+            summary += "  warning: the time limit has ended the search early, so a bug can be left\n";
+        }
         if survey.is_cut {
             summary += "  warning: the program makes too many calls, so its later ones were not grouped\n";
         }

@@ -9,7 +9,7 @@ use std::{
 use crate::{
     Outcome, Scenario,
     disk::Shape,
-    plan::{Call, CallFault, DiskError, Effect, Fault, Keeps, Operation, Plan, Stop, Timed},
+    plan::{Call, CallFault, DiskError, Effect, Fault, Keeps, Operation, Plan, Restart, Stop, Timed},
     play::play_surveyed,
     quiet::quietly,
     survey::{Group, Sample, Survey},
@@ -19,6 +19,8 @@ use crate::{
 const DOWNTIME: Duration = Duration::from_millis(10);
 /// The time that a run goes on after its last fault, for the restart and the recovery.
 const AFTERMATH: Duration = Duration::from_secs(5);
+/// The time from a host's last call until a late crash, in which it can confirm what it has stored.
+const CONFIRMATION: Duration = Duration::from_secs(1);
 /// Maximum number of changes that are singled out at one stop.
 const MAX_SINGLED_OUT: usize = 24;
 /// A power loss follows this many syncs after an error, one at a time.
@@ -113,7 +115,7 @@ impl Trial<'_> {
         Ok(())
     }
 
-    fn play(&self, plan: &Plan) -> Result<Survey, Box<Outcome>> {
+    pub(super) fn play(&self, plan: &Plan) -> Result<Survey, Box<Outcome>> {
         let (outcome, survey) = quietly(|| play_surveyed(self.scenario, plan));
         if outcome.result.is_err() {
             return Err(Box::new(outcome));
@@ -121,6 +123,24 @@ impl Trial<'_> {
         (self.on_pass)(plan, &survey);
         Ok(survey)
     }
+}
+
+/// Returns a plan for each host with a disk, which cuts its power after all its calls of the calm run.
+pub(super) fn late_crashes(calm: &Plan, survey: &Survey) -> Vec<Plan> {
+    let mut last_calls = BTreeMap::new();
+    for group in &survey.groups {
+        for site in group.samples.iter().map(|sample| Site::new(calm, survey, group, sample)) {
+            let last = last_calls.entry(site.host).or_insert(site.at);
+            *last = site.at.max(*last);
+        }
+    }
+
+    let crash = |(host, last_call): (NonZeroU32, Duration)| {
+        let at = last_call + CONFIRMATION;
+        let timed = Timed { at, length: DOWNTIME, fault: Fault::Crash { host, restart: Restart::Same } };
+        Plan { heal: at + AFTERMATH, faults: vec![timed], ..calm.clone() }
+    };
+    last_calls.into_iter().map(crash).collect()
 }
 
 fn errors_of(operation: Operation) -> &'static [DiskError] {

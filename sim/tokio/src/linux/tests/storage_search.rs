@@ -217,6 +217,28 @@ fn a_power_loss_after_the_exit_is_tried_and_its_plan_replays() {
 }
 
 #[test]
+fn a_read_error_is_tried_once_there_is_something_to_lose() {
+    if !has_trap() {
+        return;
+    }
+    let test = with_process(|cx| -> io::Result<()> {
+        let is_stored = fs::read("state").is_ok_and(|state| state == b"text");
+        assert!(is_stored || !cx.shared(|confirmed: &mut bool| *confirmed), "lost");
+        if !is_stored {
+            fs::write("state", "text")?;
+        }
+        File::open("state")?.sync_all()?;
+        File::open(".")?.sync_all()?;
+        cx.shared(|confirmed: &mut bool| *confirmed = true);
+        Ok(())
+    });
+    let failure = searched(&test.chaos_length(SECOND), &[]).unwrap_err();
+    for words in ["lost", "disk-error app eio call=read", "repeat the whole search with"] {
+        assert_contains(&failure, words);
+    }
+}
+
+#[test]
 fn shards_divide_the_groups_and_a_time_limit_leaves_some() {
     if !has_trap() {
         return;
@@ -232,6 +254,7 @@ fn shards_divide_the_groups_and_a_time_limit_leaves_some() {
 
     let summary = searched(&test, &[("SEPTA_MINUTES", "0.000001")]).unwrap();
     assert_contains(&summary, &format!("0 groups of calls were tried in 1 runs, and {all} are left"));
+    assert_contains(&summary, "warning: the time limit");
 }
 
 #[test]
