@@ -11,17 +11,14 @@ use cbor4ii::{
     core::{dec, enc},
     serde::{DecodeError, EncodeError, Serializer},
 };
-use serde::{
-    Serialize,
-    de::{DeserializeOwned, IgnoredAny},
-};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::cbor_decoder::Decoder;
 
 /// The tag with which some encoders begin, and which means nothing.
 const SELF_DESCRIBED: &[u8] = &[0xd9, 0xd9, 0xf7];
 /// Levels of nesting, including the innermost value, as in `serde_json`. Stops a peer from overflowing the stack.
-const MAX_DEPTH: usize = 128;
+pub(super) const MAX_DEPTH: usize = 128;
 /// Saves a short message the first reallocations, as in `serde_json`.
 const INITIAL_CAPACITY: usize = 128;
 
@@ -29,12 +26,14 @@ const INITIAL_CAPACITY: usize = 128;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Marker {}
 
+pub(super) type Error = DecodeError<Marker>;
+
 /// Whether a serializer or deserializer with the error type `E` belongs to this module.
 ///
 /// Serde passes no context to a value, but the error type survives all its adapters, such as `flatten`. Names are
 /// compared because `TypeId` needs a `'static` bound that serde does not give.
 pub(crate) fn is_own_error<E>() -> bool {
-    [type_name::<EncodeError<Marker>>(), type_name::<DecodeError<Marker>>()].contains(&type_name::<E>())
+    [type_name::<EncodeError<Marker>>(), type_name::<Error>()].contains(&type_name::<E>())
 }
 
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
@@ -48,23 +47,16 @@ pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let bytes = bytes.strip_prefix(SELF_DESCRIBED).unwrap_or(bytes);
-    // Serde reserves up to 1 MiB for each list by its declared length. This pass proves that the elements exist.
-    read::<IgnoredAny>(bytes, MAX_DEPTH)?;
-    // An `Option` or an untagged value counts as a further level here.
-    read(bytes, 2 * MAX_DEPTH)
-}
-
-fn read<T: DeserializeOwned>(bytes: &[u8], levels_left: usize) -> Result<T, String> {
-    let mut decoder = Decoder(Reader { rest: bytes, levels_left });
+    let mut decoder = Decoder::new(bytes);
     let value = T::deserialize(&mut decoder).map_err(describe)?;
-    if !decoder.0.rest.is_empty() {
+    if !decoder.is_at_end() {
         return Err("more bytes follow the value".into());
     }
     Ok(value)
 }
 
 /// Puts the usual errors into words, since `cbor4ii` displays their debug form.
-fn describe(error: DecodeError<Marker>) -> String {
+fn describe(error: Error) -> String {
     match error {
         DecodeError::Custom(cause) => cause.into(),
         DecodeError::Core(dec::Error::Mismatch { name, found }) => format!("expected {name}, found {}", kind(found)),

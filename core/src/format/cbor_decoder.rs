@@ -1,9 +1,10 @@
 //! Maps CBOR to serde's data model. `cbor4ii` parses the items.
 //!
-//! That crate's own mapping takes only the form that it writes. Other libraries choose the width of a float, write null
-//! for "no value", and have one type for all bytes.
+//! That crate's own mapping takes only the form that it writes. Other libraries choose the width of a number, write null
+//! for "no value", have one type for all bytes, and put tags on their language's types.
 
 use alloc::borrow::Cow;
+use core::iter;
 
 use cbor4ii::{
     core::{
@@ -16,22 +17,55 @@ use serde::de::{
     self, DeserializeSeed, Deserializer, Error as _, IgnoredAny, Unexpected, Visitor, value::SeqDeserializer,
 };
 
-use super::cbor::{Marker, Reader};
+use super::{
+    cbor::{Error, MAX_DEPTH, Reader},
+    cbor_number::{Element, Number},
+};
 
-type Error = DecodeError<Marker>;
-
-/// The tag of a list that is a set, as Python writes it.
-const SET_TAG: &[u8] = &[0xd9, 0x01, 0x02];
+/// The tags that only name a type of the writer's language, each with the major types that it can precede. Their content
+/// is the value. Any other tag can change what its content means, such as a decimal's, and is refused.
+const PLAIN_TAGS: &[(u64, &[u8])] = &[
+    (0, &[major::STRING]),                                   // A time, as in RFC 3339.
+    (1, &[major::UNSIGNED, major::NEGATIVE, major::SIMPLE]), // A time, in seconds since 1970.
+    (32, &[major::STRING]),                                  // A URL.
+    (37, &[major::BYTES]),                                   // A UUID.
+    (52, &[major::BYTES]),                                   // An IPv4 address.
+    (54, &[major::BYTES]),                                   // An IPv6 address.
+    (64, &[major::BYTES]),                                   // A `Uint8Array`.
+    (68, &[major::BYTES]),                                   // A `Uint8ClampedArray`.
+    (258, &[major::ARRAY]),                                  // A set.
+    (259, &[major::MAP]),                                    // A `Map`.
+    (260, &[major::BYTES]),                                  // A network address.
+    (1004, &[major::STRING]),                                // A date, as in RFC 3339.
+];
+/// Precedes a tag of one byte.
+const SHORT_TAG: u8 = 0xd8;
 /// Precedes a number of one byte. Lower numbers stand for themselves.
 const ONE_BYTE: u8 = 0x18;
 
-pub(super) struct Decoder<'de>(pub(super) Reader<'de>);
+pub(super) struct Decoder<'de> {
+    reader: Reader<'de>,
+    /// How many more items all lists and maps together can declare. Each item takes at least a byte. Without this limit,
+    /// a few bytes could make serde reserve 1 MiB at each level.
+    items_left: usize,
+    /// How many more `Option`s can nest. They take no input, so the reader's levels do not bound them.
+    options_left: usize,
+}
 
 impl<'de> Decoder<'de> {
+    pub(super) fn new(bytes: &'de [u8]) -> Self {
+        let reader = Reader { rest: bytes, levels_left: MAX_DEPTH };
+        Self { reader, items_left: bytes.len(), options_left: MAX_DEPTH }
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        self.reader.rest.is_empty()
+    }
+
     /// The first byte of the next item. At the end of the input, it is one that begins no item.
     #[inline]
     fn peek(&self) -> u8 {
-        self.0.rest.first().copied().unwrap_or(marker::BREAK)
+        self.reader.rest.first().copied().unwrap_or(marker::BREAK)
     }
 
     #[inline]
@@ -41,45 +75,36 @@ impl<'de> Decoder<'de> {
 
     fn take_null(&mut self) -> bool {
         let is_null = matches!(self.peek(), marker::NULL | marker::UNDEFINED);
-        self.0.advance(is_null.into());
+        self.reader.advance(is_null.into());
         is_null
     }
 
     /// Takes a number of one byte. A `Vec<u8>` has one for each element, and `cbor4ii` takes several times as long.
     #[inline]
     fn take_byte(&mut self) -> Option<u8> {
-        let ([byte @ ..ONE_BYTE, rest @ ..] | [ONE_BYTE, byte, rest @ ..]) = self.0.rest else { return None };
-        self.0.rest = rest;
+        let ([byte @ ..ONE_BYTE, rest @ ..] | [ONE_BYTE, byte, rest @ ..]) = self.reader.rest else { return None };
+        self.reader.rest = rest;
         Some(*byte)
     }
 
     /// Passes over one item.
     fn skip(&mut self) -> Result<(), Error> {
         let (len, has_keys) = match self.major() {
-            major::ARRAY => (types::Array::len(&mut self.0)?, false),
-            major::MAP => (types::Map::len(&mut self.0)?, true),
-            _ => return Strict::new(&mut self.0).deserialize_ignored_any(IgnoredAny).map(drop),
+            major::ARRAY => (types::Array::len(&mut self.reader)?, false),
+            major::MAP => (types::Map::len(&mut self.reader)?, true),
+            _ => return Strict::new(&mut self.reader).deserialize_ignored_any(IgnoredAny).map(drop),
         };
         self.items(len, |items| {
             while items.advance()? {
                 if has_keys {
                     items.decoder.skip()?;
                 }
-                if items.decoder.0.levels_left == 0 || items.decoder.take_byte().is_none() {
+                if items.decoder.take_byte().is_none() {
                     items.decoder.skip()?;
                 }
             }
             Ok(())
         })
-    }
-
-    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
-        if !self.0.step_in() {
-            return Err(Error::custom("recursion limit exceeded"));
-        }
-        let value = read(self);
-        self.0.step_out();
-        value
     }
 
     /// Passes the `len` items of a list or map to `visit`, which must take them all.
@@ -88,49 +113,74 @@ impl<'de> Decoder<'de> {
         len: Option<usize>,
         visit: impl FnOnce(&mut Items<'_, 'de>) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.nested(|decoder| {
-            let mut items = Items { decoder, left: len };
-            let value = visit(&mut items)?;
-            if items.advance()? { Err(Error::custom("a list or map has too many elements")) } else { Ok(value) }
-        })
+        let left = self.items_left.checked_sub(len.unwrap_or(0));
+        self.items_left = left.ok_or_else(|| Error::custom("the input ends inside a value"))?;
+
+        // The items are a level too.
+        let is_empty = len.map_or(self.peek() == marker::BREAK, |len| len == 0);
+        if (self.reader.levels_left == 1 && !is_empty) || !self.reader.step_in() {
+            return Err(too_deep());
+        }
+        let mut items = Items { decoder: self, left: len };
+        let value = visit(&mut items).and_then(|value| items.end().map(|()| value));
+        self.reader.step_out();
+        value
     }
 
-    /// Reads a number of any width. JavaScript writes a float without a fraction as an integer.
-    fn float(&mut self) -> Result<f64, Error> {
-        match self.peek() {
-            marker::F16 => Ok(from_half(types::F16::decode(&mut self.0)?.0)),
-            marker::F32 => Ok(f32::decode(&mut self.0)?.into()),
-            _ if matches!(self.major(), major::UNSIGNED | major::NEGATIVE) => from_integer(i128::decode(&mut self.0)?),
-            _ => Ok(f64::decode(&mut self.0)?),
+    /// Passes over a tag of [`PLAIN_TAGS`].
+    #[inline]
+    fn skip_plain_tag(&mut self) {
+        if self.major() == major::TAG
+            && let Some(content) = plain_content(self.reader.rest)
+        {
+            self.reader.rest = content;
         }
     }
+
+    /// Returns the type of the elements if a typed array comes next.
+    fn typed_array(&self) -> Option<Element> {
+        let [SHORT_TAG, tag, ..] = self.reader.rest else { return None };
+        Element::of_tag(*tag)
+    }
+
+    fn visit_typed_array<V: Visitor<'de>>(&mut self, element: Element, visitor: V) -> Result<V::Value, Error> {
+        types::Tag::tag(&mut self.reader)?;
+        let types::Bytes::<Cow<'_, [u8]>>(bytes) = Decode::decode(&mut self.reader)?;
+        let mut rest = &*bytes;
+        let value = SeqDeserializer::new(iter::from_fn(|| element.take(&mut rest))).deserialize_any(visitor)?;
+        if rest.is_empty() { Ok(value) } else { Err(Error::custom("a typed array ends inside an element")) }
+    }
 }
 
-#[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, reason = "the result is compared")]
-fn from_integer(integer: i128) -> Result<f64, Error> {
-    let float = integer as f64;
-    if float as i128 == integer { Ok(float) } else { Err(Error::custom("an integer does not fit into a float")) }
+/// Returns the input after its first tag, if that is one of [`PLAIN_TAGS`].
+#[cold]
+fn plain_content(input: &[u8]) -> Option<&[u8]> {
+    let mut reader = Reader { rest: input, levels_left: 0 };
+    let tag = types::Tag::tag(&mut reader).ok()?;
+    let (_, majors) = PLAIN_TAGS.iter().find(|(plain, _)| *plain == tag)?;
+    majors.contains(&dec::if_major(*reader.rest.first()?)).then_some(reader.rest)
 }
 
-/// Converts IEEE 754's binary16, which has 5 bits of exponent and 10 of fraction.
-#[allow(clippy::float_arithmetic, reason = "scaling by a power of two is exact on every platform")]
-fn from_half(bits: u16) -> f64 {
-    let exponent = (bits >> 10) & 0x1f;
-    let fraction = bits & 0x3ff;
-    let magnitude = match (exponent, fraction) {
-        (0, _) => f64::from(fraction) / f64::from(1 << 24),
-        (0x1f, 0) => f64::INFINITY,
-        (0x1f, _) => f64::NAN,
-        _ => f64::from(fraction | 0x400) * f64::from(2_u32.pow(exponent.into())) / f64::from(1 << 25),
-    };
-    if bits & 0x8000 == 0 { magnitude } else { -magnitude }
+fn too_deep() -> Error {
+    Error::custom("recursion limit exceeded")
 }
 
 macro_rules! strict {
     ($($method:ident)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            Strict::new(&mut self.0).$method(visitor)
+            self.skip_plain_tag();
+            Strict::new(&mut self.reader).$method(visitor)
+        }
+    )*};
+}
+
+macro_rules! numbers {
+    ($($method:ident $name:literal,)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            self.skip_plain_tag();
+            Number::read(&mut self.reader, &$name)?.$method(visitor)
         }
     )*};
 }
@@ -139,17 +189,27 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     type Error = Error;
 
     strict! {
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
-        deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
-        deserialize_bool deserialize_char deserialize_str deserialize_string
-        deserialize_identifier
+        deserialize_bool deserialize_char deserialize_str deserialize_string deserialize_identifier
+    }
+
+    numbers! {
+        deserialize_i8 "i8",
+        deserialize_i16 "i16",
+        deserialize_i32 "i32",
+        deserialize_i64 "i64",
+        deserialize_i128 "i128",
+        deserialize_u16 "u16",
+        deserialize_u32 "u32",
+        deserialize_u64 "u64",
+        deserialize_u128 "u128",
+        deserialize_f64 "f64",
     }
 
     #[inline]
     fn deserialize_u8<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.take_byte() {
             Some(byte) => visitor.visit_u8(byte),
-            None => Strict::new(&mut self.0).deserialize_u8(visitor),
+            None => Number::read(&mut self.reader, &"u8")?.deserialize_u8(visitor),
         }
     }
 
@@ -159,38 +219,31 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.skip_plain_tag();
         match self.major() {
             major::ARRAY => self.deserialize_seq(visitor),
             major::MAP => self.deserialize_map(visitor),
-            major::TAG if self.0.rest.starts_with(SET_TAG) => self.deserialize_seq(visitor),
+            major::TAG if self.typed_array().is_some() => self.deserialize_seq(visitor),
             major::SIMPLE if self.peek() == marker::F16 => self.deserialize_f64(visitor),
-            _ => Strict::new(&mut self.0).deserialize_any(visitor),
+            _ => Strict::new(&mut self.reader).deserialize_any(visitor),
         }
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        // A cast could change the bits of a NaN.
         if self.peek() == marker::F32 {
-            return visitor.visit_f32(f32::decode(&mut self.0)?);
+            return visitor.visit_f32(f32::decode(&mut self.reader)?);
         }
-
-        let wide = self.float()?;
-        #[allow(clippy::cast_possible_truncation, reason = "the type asks for the nearest f32")]
-        let narrow = wide as f32;
-        if narrow.is_infinite() && wide.is_finite() {
-            return Err(Error::custom("a number does not fit into f32"));
-        }
-        visitor.visit_f32(narrow)
-    }
-
-    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_f64(self.float()?)
+        self.skip_plain_tag();
+        Number::read(&mut self.reader, &"f32")?.deserialize_f32(visitor)
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.skip_plain_tag();
         if self.major() == major::ARRAY {
             return self.deserialize_seq(visitor);
         }
-        Strict::new(&mut self.0).deserialize_bytes(visitor)
+        Strict::new(&mut self.reader).deserialize_bytes(visitor)
     }
 
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -198,11 +251,19 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.take_null() { visitor.visit_none() } else { self.nested(|decoder| visitor.visit_some(decoder)) }
+        if self.take_null() {
+            return visitor.visit_none();
+        }
+
+        let before = self.options_left;
+        self.options_left = before.checked_sub(1).ok_or_else(too_deep)?;
+        let value = visitor.visit_some(&mut *self);
+        self.options_left = before;
+        value
     }
 
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.take_null() { visitor.visit_unit() } else { Strict::new(&mut self.0).deserialize_unit(visitor) }
+        if self.take_null() { visitor.visit_unit() } else { Strict::new(&mut self.reader).deserialize_unit(visitor) }
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
@@ -214,13 +275,16 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.skip_plain_tag();
+        if let Some(element) = self.typed_array() {
+            return self.visit_typed_array(element, visitor);
+        }
         if self.major() == major::BYTES {
-            let types::Bytes::<Cow<'_, [u8]>>(bytes) = Decode::decode(&mut self.0)?;
+            let types::Bytes::<Cow<'_, [u8]>>(bytes) = Decode::decode(&mut self.reader)?;
             return SeqDeserializer::new(bytes.iter().copied().map(Byte)).deserialize_any(visitor);
         }
 
-        self.0.rest = self.0.rest.strip_prefix(SET_TAG).unwrap_or(self.0.rest);
-        let len = types::Array::len(&mut self.0)?;
+        let len = types::Array::len(&mut self.reader)?;
         self.items(len, |items| visitor.visit_seq(items))
     }
 
@@ -233,7 +297,8 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let len = types::Map::len(&mut self.0)?;
+        self.skip_plain_tag();
+        let len = types::Map::len(&mut self.reader)?;
         self.items(len, |items| visitor.visit_map(items))
     }
 
@@ -242,10 +307,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
+        self.skip_plain_tag();
         match self.major() {
             major::STRING => visitor.visit_enum(Variant { decoder: self, has_value: false }),
             major::MAP => {
-                let len = types::Map::len(&mut self.0)?;
+                let len = types::Map::len(&mut self.reader)?;
                 self.items(len, |items| {
                     if !items.advance()? {
                         return Err(Error::custom("expected enum, found an empty map"));
@@ -301,12 +367,16 @@ impl Items<'_, '_> {
     /// Counts the next item, and returns false if there is none.
     #[inline]
     fn advance(&mut self) -> Result<bool, Error> {
-        if self.left.is_none() && dec::is_break(&mut self.decoder.0)? {
+        if self.left.is_none() && dec::is_break(&mut self.decoder.reader)? {
             self.left = Some(0);
         }
         let has_next = self.left != Some(0);
         self.left = self.left.map(|left| left.saturating_sub(1));
         Ok(has_next)
+    }
+
+    fn end(&mut self) -> Result<(), Error> {
+        if self.advance()? { Err(Error::custom("a list or map has too many elements")) } else { Ok(()) }
     }
 }
 

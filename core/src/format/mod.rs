@@ -5,6 +5,8 @@ pub(crate) mod cbor;
 #[cfg(feature = "typed")]
 mod cbor_decoder;
 #[cfg(feature = "typed")]
+mod cbor_number;
+#[cfg(feature = "typed")]
 mod codec;
 mod error;
 #[cfg(feature = "typed")]

@@ -161,3 +161,85 @@ fn bytes_lists_and_variants_are_read_in_each_form() {
     assert_eq!(cbor("d90102820102"), Some(vec![1_u8, 2]));
     assert_eq!(cbor("bf624f6bf6ff"), Some(Ok::<(), ()>(())));
 }
+
+#[test]
+fn an_integer_can_have_any_form_that_is_exact() {
+    for text in ["05", "1b0000000000000005", "c24105", "f94500", "fa40a00000", "fb4014000000000000"] {
+        assert_eq!(cbor(text), Some(5_u8), "{text}");
+        assert_eq!(cbor(text), Some(5_i32), "{text}");
+        assert_eq!(cbor(text), Some(5_u128), "{text}");
+    }
+    for text in ["24", "3b0000000000000004", "c34104", "f9c500"] {
+        assert_eq!(cbor(text), Some(-5_i8), "{text}");
+        assert_eq!(cbor::<u64>(text), None, "{text}");
+    }
+
+    // 1.5, infinity, NaN, 2^127 and 2^200.
+    for text in ["f93e00", "f97c00", "f97e00", "fb47e0000000000000", "fb4c70000000000000"] {
+        assert_eq!(cbor::<i128>(text), None, "{text}");
+    }
+    assert_eq!(cbor::<u8>("f95c00"), None);
+    assert_eq!(cbor::<f64>("c2507fffffffffffffffffffffffffffffff"), None);
+}
+
+#[test]
+fn a_tag_that_only_names_a_type_is_passed_over() {
+    assert_eq!(cbor("c11a6553f100"), Some(1_700_000_000_u64));
+    assert_eq!(cbor("c1f93e00"), Some(1.5));
+    assert_eq!(cbor::<u64>("c1f93e00"), None);
+    for text in ["c06161", "d8206161", "d903ec6161"] {
+        assert_eq!(cbor(text), Some(String::from("a")));
+        assert_eq!(cbor(text), Some(serde_json::json!("a")));
+    }
+    for text in ["d825420102", "d840420102", "d844420102"] {
+        assert_eq!(cbor(text), Some(Some([1_u8, 2])));
+        assert_eq!(cbor(text), Some(Bytes::from_static(&[1, 2])));
+    }
+    assert_eq!(cbor("d834447f000001"), Some(core::net::Ipv4Addr::LOCALHOST));
+    assert_eq!(cbor("d90103a10102"), Some(BTreeMap::from([(1, 2)])));
+    assert_eq!(cbor("d90103a1624f6b01"), Some(Ok::<u8, ()>(1)));
+
+    // A decimal and a fraction are no lists, and a UUID is no number.
+    assert_eq!(cbor::<Vec<i8>>("c482200f"), None);
+    assert_eq!(cbor::<Vec<i8>>("d81e820102"), None);
+    assert_eq!(cbor::<u8>("d82501"), None);
+}
+
+#[test]
+fn a_typed_array_is_a_list_of_its_numbers() {
+    assert_eq!(cbor("d855480000c03f000000c0"), Some(vec![1.5_f32, -2.0]));
+    assert_eq!(cbor("d85648000000000000f83f"), Some([1.5]));
+    assert_eq!(cbor("d8454401000001"), Some(serde_json::json!([1, 256])));
+    for text in ["d84841ff", "d84d42ffff", "d84e44ffffffff", "d84f48ffffffffffffffff"] {
+        assert_eq!(cbor(text), Some(vec![-1_i16]));
+        assert_eq!(cbor::<Vec<u8>>(text), None);
+    }
+    assert_eq!(cbor("d84644ffffffff"), Some([u32::MAX]));
+    assert_eq!(cbor("d84748ffffffffffffffff"), Some([u64::MAX]));
+
+    assert_eq!(cbor::<Vec<u16>>("d84543010000"), None);
+    assert_eq!(cbor::<[u16; 1]>("d8454401000200"), None);
+}
+
+#[test]
+fn the_depth_is_limited_exactly() {
+    #[derive(Deserialize)]
+    struct Endless(#[allow(dead_code)] Option<Box<Endless>>);
+
+    for (lists, innermost, is_taken) in [(127, "00", true), (127, "80", true), (127, "9fff", true), (128, "00", false)]
+    {
+        let text = "81".repeat(lists) + innermost;
+        assert_eq!(cbor::<serde_json::Value>(&text).is_some(), is_taken);
+        assert_eq!(cbor::<serde::de::IgnoredAny>(&text).is_some(), is_taken);
+    }
+    assert!(cbor::<Endless>("00").is_none());
+}
+
+#[test]
+fn lists_cannot_declare_more_items_than_the_input_has_bytes() {
+    // Each list alone could fit. Without the limit, the type of the innermost item would be refused.
+    let bytes = hex::decode("8484616161616161").unwrap();
+    let cause = |bytes| alloc::format!("{}", Cbor.decode::<Vec<Vec<u8>>>(bytes).unwrap_err());
+    assert!(cause(&bytes).contains("found text"));
+    assert!(cause(&bytes[..7]).contains("ends inside a value"));
+}
