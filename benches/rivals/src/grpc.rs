@@ -1,4 +1,4 @@
-//! Calls with tonic: protobuf in HTTP/2 over TLS, with its defaults.
+//! Calls with tonic: protobuf in HTTP/2 over mutual TLS, with its defaults.
 #![allow(unreachable_pub, reason = "the generated code is public, and needs a public message")]
 
 use std::{net::SocketAddr, sync::Arc};
@@ -43,16 +43,18 @@ impl Calls for Tonic {
         let address = certificate.address(incoming.local_addr()?);
 
         let (chain, key) = certificate.to_pem();
-        let tls = ServerTlsConfig::new().identity(Identity::from_pem(chain, key));
+        let root = transport::Certificate::from_pem(&chain);
+        let tls = ServerTlsConfig::new().identity(Identity::from_pem(chain, key)).client_ca_root(root);
         let service = jobs_server::JobsServer::new(Service(server));
         tokio::spawn(transport::Server::builder().tls_config(tls)?.serve_with_incoming(service, incoming));
         Ok(address)
     }
 
     async fn dial(address: &str) -> Result<Self, Failure> {
-        let (root, _) = Certificate::from_address(address)?.to_pem();
-        let tls =
-            ClientTlsConfig::new().domain_name(SERVER_NAME).ca_certificate(transport::Certificate::from_pem(root));
+        let (chain, key) = Certificate::from_address(address)?.to_pem();
+        let root = transport::Certificate::from_pem(&chain);
+        let identity = Identity::from_pem(chain, key);
+        let tls = ClientTlsConfig::new().domain_name(SERVER_NAME).ca_certificate(root).identity(identity);
         let endpoint = Endpoint::from_shared(format!("https://{}", socket_of(address)?))?.tls_config(tls)?;
         Ok(Self(jobs_client::JobsClient::new(endpoint.connect().await?)))
     }

@@ -1,4 +1,4 @@
-//! Calls with tarpc: bincode over TLS, with a task for each request.
+//! Calls with tarpc: bincode over mutual TLS, with a task for each request.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::{
     certificate::{Certificate, SERVER_NAME, socket_of},
-    profile::Aes,
+    profile::Mutual,
 };
 
 #[tarpc::service]
@@ -37,12 +37,12 @@ pub(crate) struct Tarpc(JobsClient);
 impl Calls for Tarpc {
     async fn listen(server: Arc<Server>) -> Result<String, Failure> {
         let certificate = Certificate::generate()?;
-        let acceptor = TlsAcceptor::from(Arc::new(certificate.server_config::<Aes>()?));
+        let acceptor = TlsAcceptor::from(Arc::new(certificate.server_config::<Mutual>()?));
         let listener = TcpListener::bind((local_ip(), 0)).await?;
         let address = certificate.address(listener.local_addr()?);
 
         tokio::spawn(async move {
-            if let Err(error) = serve(listener, acceptor, Service(server.clone())).await {
+            if let Err(error) = accept(listener, acceptor, Service(server.clone())).await {
                 server.failed(error);
             }
         });
@@ -50,7 +50,7 @@ impl Calls for Tarpc {
     }
 
     async fn dial(address: &str) -> Result<Self, Failure> {
-        let connector = TlsConnector::from(Arc::new(Certificate::from_address(address)?.client_config::<Aes>()?));
+        let connector = TlsConnector::from(Arc::new(Certificate::from_address(address)?.client_config::<Mutual>()?));
         let socket = TcpStream::connect(socket_of(address)?).await?;
         socket.set_nodelay(true)?;
 
@@ -63,13 +63,14 @@ impl Calls for Tarpc {
     }
 }
 
-async fn serve(listener: TcpListener, acceptor: TlsAcceptor, service: Service) -> Result<(), Failure> {
-    let (socket, _) = listener.accept().await?;
-    socket.set_nodelay(true)?;
+async fn accept(listener: TcpListener, acceptor: TlsAcceptor, service: Service) -> Result<(), Failure> {
+    loop {
+        let (socket, _) = listener.accept().await?;
+        socket.set_nodelay(true)?;
 
-    let transport = Transport::from((acceptor.accept(socket).await?, Bincode::default()));
-    BaseChannel::with_defaults(transport).execute(service.serve()).for_each(spawn).await;
-    Ok(())
+        let transport = Transport::from((acceptor.accept(socket).await?, Bincode::default()));
+        tokio::spawn(BaseChannel::with_defaults(transport).execute(service.clone().serve()).for_each(spawn));
+    }
 }
 
 async fn spawn(handler: impl Future<Output = ()> + Send + 'static) {

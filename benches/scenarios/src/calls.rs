@@ -9,10 +9,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use crate::{client::Results, network::Failure, scenario::Scenario, server::Server};
+use crate::{client::Results, measure::percentile, network::Failure, scenario::Scenario, server::Server};
 
 const SHORT_LEN: usize = 100;
 const LONG_LEN: usize = 64 * 1024;
+/// The number of clients in [`Scenario::Crowd`].
+pub const CROWD: usize = 1000;
 
 /// The request and the response. Its data is in one of the last two fields.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -39,11 +41,21 @@ pub trait Calls: Send + Sync + Sized + 'static {
     fn call(&self, job: Job) -> impl Future<Output = Result<Job, Failure>> + Send;
 }
 
+/// Connects the clients of a scenario, one after the other.
+pub(crate) async fn dial<C: Calls>(scenario: Scenario, address: &str) -> Result<Vec<Arc<C>>, Failure> {
+    let count = if scenario == Scenario::Crowd { CROWD } else { 1 };
+    let mut clients = Vec::new();
+    for _ in 0..count {
+        clients.push(Arc::new(C::dial(address).await?));
+    }
+    Ok(clients)
+}
+
 /// Calls for about `length`, and checks every response.
-pub(crate) async fn run(client: &Arc<impl Calls>, scenario: Scenario, length: Duration) -> Result<Results, Failure> {
+pub(crate) async fn run(clients: &[Arc<impl Calls>], scenario: Scenario, length: Duration) -> Result<Results, Failure> {
     let empty = Job { name: "thumbnail".to_owned(), ..Job::default() };
     let (callers, job) = match scenario {
-        Scenario::Calls1 => (1, Job { list: data(SHORT_LEN), ..empty }),
+        Scenario::Calls1 | Scenario::Crowd => (1, Job { list: data(SHORT_LEN), ..empty }),
         Scenario::Calls64 => (64, Job { list: data(SHORT_LEN), ..empty }),
         Scenario::CallsVec => (8, Job { list: data(LONG_LEN), ..empty }),
         Scenario::CallsBytes => (8, Job { bytes: data(LONG_LEN).into(), ..empty }),
@@ -52,26 +64,37 @@ pub(crate) async fn run(client: &Arc<impl Calls>, scenario: Scenario, length: Du
 
     let started = Instant::now();
     let mut tasks = JoinSet::new();
-    for id in 0..callers {
-        tasks.spawn(call_until(client.clone(), Job { id, ..job.clone() }, started + length));
+    for client in clients {
+        for _ in 0..callers {
+            let job = Job { id: tasks.len() as u64, ..job.clone() };
+            tasks.spawn(call_until(client.clone(), job, started + length));
+        }
     }
 
-    let mut count = 0;
-    while let Some(calls) = tasks.join_next().await {
-        count += calls??;
+    let mut times = Vec::new();
+    while let Some(of_caller) = tasks.join_next().await {
+        times.extend(of_caller??);
     }
-    Ok(vec![("count", count as f64), ("seconds", started.elapsed().as_secs_f64())])
+    let seconds = started.elapsed().as_secs_f64();
+
+    times.sort_unstable();
+    let p99 = percentile(&times, 99).ok_or("no call was made")?;
+    Ok(vec![("count", times.len() as f64), ("seconds", seconds), ("p99_ms", p99.as_secs_f64() * 1e3)])
 }
 
-async fn call_until(client: Arc<impl Calls>, job: Job, end: Instant) -> Result<u64, Failure> {
-    let mut count = 0;
-    while Instant::now() < end {
+/// Returns the time of each call.
+async fn call_until(client: Arc<impl Calls>, job: Job, end: Instant) -> Result<Vec<Duration>, Failure> {
+    let mut times = Vec::new();
+    let mut began = Instant::now();
+    while began < end {
         if client.call(job.clone()).await? != job {
             return Err("another job came back than was sent".into());
         }
-        count += 1;
+        let now = Instant::now();
+        times.push(now - began);
+        began = now;
     }
-    Ok(count)
+    Ok(times)
 }
 
 /// Returns bytes of all values, because CBOR writes the lowest ones shorter.

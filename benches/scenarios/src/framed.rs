@@ -2,6 +2,7 @@
 
 use std::io;
 
+use bytes::{Buf as _, BytesMut};
 use futures_util::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufWriter};
 
 use crate::{
@@ -52,21 +53,22 @@ pub async fn count_frames(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u
 #[derive(Default)]
 struct Frames {
     /// An incomplete message or prefix.
-    begun: Vec<u8>,
+    begun: BytesMut,
     count: u64,
 }
 
 impl Frames {
     fn read(&mut self, piece: &[u8]) {
         self.begun.extend_from_slice(piece);
-        let mut rest = &self.begun[..];
-        while let Some((prefix, after)) = rest.split_first_chunk() {
-            let Some((message, after)) = after.split_at_checked(u32::from_be_bytes(*prefix) as usize) else { break };
-            std::hint::black_box(message);
+        while let Some((prefix, after)) = self.begun.split_first_chunk() {
+            let len = u32::from_be_bytes(*prefix) as usize;
+            if after.len() < len {
+                break;
+            }
+            self.begun.advance(size_of::<u32>());
+            // Each message becomes a value that the application owns, as on a channel.
+            std::hint::black_box(self.begun.split_to(len).freeze());
             self.count += 1;
-            rest = after;
         }
-        let left = rest.len();
-        self.begun.drain(..self.begun.len() - left);
     }
 }

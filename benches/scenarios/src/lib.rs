@@ -18,7 +18,7 @@ mod server;
 mod statistics;
 mod upload;
 
-pub use calls::{Calls, Job};
+pub use calls::{CROWD, Calls, Job};
 pub use framed::{Framed, count_frames};
 pub use measure::{cpu_time, percentile};
 pub use messages::{Messages, StreamMessages};

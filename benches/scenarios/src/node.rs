@@ -131,6 +131,7 @@ async fn measure_server(server: &Server) -> Result<(), Failure> {
     println!("marked");
     expect("report").await?;
     usage.report()?;
+    println!("result anonymous_kib {}", anonymous_kib()?);
     for ((name, before), (_, now)) in before.into_iter().zip(server.counts()) {
         // `open` is a gauge, not a cumulative counter.
         let count = if name == "open" { now } else { now - before };
@@ -162,13 +163,13 @@ async fn dial<N: Network>(scenario: Scenario, address: String, length: Duration)
 }
 
 async fn dial_calls<C: Calls>(scenario: Scenario, address: String, length: Duration) -> Result<(), Failure> {
-    let client = Arc::new(within(length, C::dial(&address)).await?);
-    within(length, calls::run(&client, scenario, length / 4)).await?;
+    let clients = within(length, calls::dial::<C>(scenario, &address)).await?;
+    within(length, calls::run(&clients, scenario, length / 4)).await?;
     println!("ready");
     expect("go").await?;
 
     let usage = Usage::now()?;
-    let results = within(length, calls::run(&client, scenario, length)).await?;
+    let results = within(length, calls::run(&clients, scenario, length)).await?;
     usage.report()?;
     print(&results);
     println!("done");

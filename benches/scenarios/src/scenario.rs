@@ -31,6 +31,8 @@ pub enum Scenario {
     CallsVec,
     /// Typed calls with 64 KiB in `Bytes` from eight tasks.
     CallsBytes,
+    /// Typed calls with 100 bytes from a thousand clients, each with a connection and one call at a time.
+    Crowd,
     /// A thousand connections without streams.
     Idle,
     /// A first request on a new connection, then small requests beside an upload.
@@ -41,7 +43,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// The scenarios of a race, in display order.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Bulk,
         Self::Messages,
         Self::Channel,
@@ -54,6 +56,7 @@ impl Scenario {
         Self::Calls64,
         Self::CallsVec,
         Self::CallsBytes,
+        Self::Crowd,
         Self::Idle,
         Self::Upload,
     ];
@@ -73,6 +76,7 @@ impl Scenario {
             Self::Calls64 => "calls-64",
             Self::CallsVec => "calls-vec",
             Self::CallsBytes => "calls-bytes",
+            Self::Crowd => "crowd",
             Self::Idle => "idle",
             Self::Upload => "upload",
             Self::Scale => "scale",
@@ -81,7 +85,7 @@ impl Scenario {
 
     /// Returns whether the scenario is for [`Calls`](crate::Calls).
     pub fn makes_calls(self) -> bool {
-        matches!(self, Self::Calls1 | Self::Calls64 | Self::CallsVec | Self::CallsBytes)
+        matches!(self, Self::Calls1 | Self::Calls64 | Self::CallsVec | Self::CallsBytes | Self::Crowd)
     }
 
     /// Returns whether the scenario needs several streams per connection, which plain TCP lacks.

@@ -13,6 +13,7 @@ mod septa;
 mod septa_calls;
 mod septa_host;
 mod septa_node;
+mod septa_streams;
 mod table;
 mod tcp;
 mod variant;

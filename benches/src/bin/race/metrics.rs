@@ -44,6 +44,12 @@ const ROUND_TRIP: &[Metric] = &[
 const CONNECTIONS: &[Metric] = &[metric("connections/s", 0, per_second), metric("CPU us each", 0, cpu_us_each)];
 const STREAMS: &[Metric] = &[metric("streams/s", 0, per_second), metric("CPU us each", 1, cpu_us_each)];
 const CALLS: &[Metric] = &[metric("calls/s", 0, per_second), metric("CPU us each", 1, cpu_us_each)];
+const CROWD: &[Metric] = &[
+    metric("calls/s", 0, per_second),
+    metric("p99 ms", 1, |run| run.client("p99_ms")),
+    metric("server MiB", 1, |run| run.server("anonymous_kib") / 1024.0),
+    metric("server CPU us each", 1, |run| run.server("cpu_s") * 1e6 / run.client("count")),
+];
 const IDLE: &[Metric] = &[
     metric("client KiB each", 2, |run| kib_each(run.client("grown_kib"), run.client("held"))),
     metric("server KiB each", 2, |run| kib_each(run.server("grown_kib"), run.server("open"))),
@@ -72,6 +78,7 @@ pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
         Scenario::Connections => CONNECTIONS,
         Scenario::Streams1 | Scenario::Streams16 => STREAMS,
         Scenario::Calls1 | Scenario::Calls64 | Scenario::CallsVec | Scenario::CallsBytes => CALLS,
+        Scenario::Crowd => CROWD,
         Scenario::Idle => IDLE,
         Scenario::Upload => UPLOAD,
         Scenario::Scale => SCALE,

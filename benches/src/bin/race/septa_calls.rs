@@ -2,12 +2,12 @@
 
 use std::{marker::PhantomData, sync::Arc};
 
-use septa_core::{Format, Identity, PeerId};
+use septa_core::{Format, Identity, PeerId, node::Config};
 use septa_driver::{
     Node, Runtime as _,
     requests::{RequestOptions, TypedRequests},
 };
-use septa_race_scenarios::{Calls, Failure, Job, Server};
+use septa_race_scenarios::{CROWD, Calls, Failure, Job, Server};
 use septa_tokio::TokioRuntime;
 
 use crate::septa::Setup;
@@ -22,7 +22,7 @@ pub(crate) struct SeptaCalls<S, const IS_NAMED: bool> {
 impl<S: Setup, const IS_NAMED: bool> SeptaCalls<S, IS_NAMED> {
     fn start() -> Result<(Node, TypedRequests<Job, Job>), Failure> {
         let identity = Identity::generate(TokioRuntime::current()?.seed());
-        let node = septa_tokio::build_node(S::node(Node::builder(identity)))?;
+        let node = septa_tokio::build_node(S::node(Node::builder(identity).config(for_crowd())))?;
         let requests = if IS_NAMED {
             node.requests("race", RequestOptions::default())?.typed(Format::Cbor)
         } else {
@@ -30,6 +30,17 @@ impl<S: Setup, const IS_NAMED: bool> SeptaCalls<S, IS_NAMED> {
         };
         Ok((node, requests))
     }
+}
+
+/// Admits a crowd that comes from one address.
+fn for_crowd() -> Config {
+    let max = 2 * CROWD;
+    let mut config = Config { max_connections: max, max_inbound: max, max_per_prefix: max as u32, ..Config::default() };
+    for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
+        rates.prefix.burst = max as u32;
+        rates.overall.burst = max as u32;
+    }
+    config
 }
 
 impl<S: Setup, const IS_NAMED: bool> Calls for SeptaCalls<S, IS_NAMED> {

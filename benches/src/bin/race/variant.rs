@@ -11,6 +11,7 @@ use crate::{
     septa_calls::SeptaCalls,
     septa_host::SeptaHost,
     septa_node::SeptaNode,
+    septa_streams::SeptaStreams,
     tcp::Tcp,
 };
 
@@ -20,6 +21,7 @@ pub(crate) enum Variant {
     SeptaBatch,
     SeptaHost,
     SeptaNamed,
+    SeptaNode,
     SeptaTls,
     Septa,
     SeptaBbr,
@@ -66,9 +68,11 @@ impl Variant {
     pub(crate) fn runs(self, scenario: Scenario) -> bool {
         match self {
             Self::SeptaNamed | Self::Tonic | Self::Tarpc => scenario.makes_calls(),
+            _ if scenario == Scenario::Crowd => matches!(self, Self::Septa | Self::SeptaTls),
             _ if scenario.makes_calls() => {
                 matches!(self, Self::Septa | Self::SeptaTls | Self::SeptaQuic | Self::RustLibp2p)
             }
+            Self::SeptaNode => scenario.needs_streams(),
             Self::SeptaBatch | Self::SeptaHost => scenario == Scenario::Channel,
             Self::SeptaBbr | Self::SeptaQuicBbr | Self::QuinnBbr | Self::RustlsBbr => scenario == Scenario::Upload,
             // A line is too slow for the cipher to matter.
@@ -96,6 +100,7 @@ impl Variant {
             Self::SeptaBatch => Some(node::main::<SeptaNode<Defaults, true>>(arguments)),
             Self::SeptaHost => Some(node::main::<SeptaHost>(arguments)),
             Self::SeptaNamed => Some(node::calls_main::<SeptaCalls<Defaults, true>>(arguments)),
+            Self::SeptaNode => Some(node::main::<SeptaStreams>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
             Self::Tcp => Some(node::main::<Tcp>(arguments)),
             _ => None,
