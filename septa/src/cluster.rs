@@ -18,7 +18,7 @@ pub use septa_tokio::SnapshotBucket;
 pub mod types {
     pub use septa_cluster::{
         Closed, Cluster as HostCluster, Config, Error, Instance, InvalidConfig, LeaveError, LoadError, Member,
-        MetaTooLarge, Problem, StartError, Stats, Status, SubscriptionId, TopicError, View,
+        MetaTooLarge, Output, Problem, StartError, Stats, Status, SubscriptionId, TopicError, View,
         cache::{Bucket, Command, Error as CacheError, Outcome, RequestId},
         snapshots::{Flush, NotSaved, StoreCall, StoreReply},
         state::{Error as StateError, State as LocalState, Stats as StateStats},

@@ -11,7 +11,7 @@ pub mod types {
     #[cfg(feature = "async")]
     pub use septa_driver::dht::JoinError;
     pub use septa_mesh::kad::{
-        Contact, Distance, Error, InvalidKey, InvalidNetwork, Kademlia, NotStored, Provided, QueryError, QueryId,
-        Target,
+        Contact, Distance, Error, Event, InvalidKey, InvalidNetwork, Kademlia, NotStored, Provided, QueryError,
+        QueryId, Target,
     };
 }
