@@ -385,7 +385,7 @@ impl Stream<'_> {
             Ok(read) => {
                 let len = len(&read);
                 entry.traffic.count_received(len);
-                entry.has_response |= len > 0;
+                entry.has_read_since_write |= len > 0;
                 entry.is_read_blocked = false;
                 Ok(read)
             }
@@ -437,7 +437,7 @@ impl Stream<'_> {
             Ok(0) => Ok(0),
             Ok(count) => {
                 entry.traffic.count_sent(count);
-                entry.has_response = false;
+                entry.has_read_since_write = false;
                 entry.note_write();
                 streams.answered(self.id);
                 Ok(count)

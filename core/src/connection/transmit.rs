@@ -48,7 +48,7 @@ impl Connection {
                 Phase::Open(streams) => {
                     streams.session.wants_transmit()
                         || streams.is_retired()
-                        || (streams.draining.is_some() && (streams.is_drained() || streams.needs_confirmation()))
+                        || (streams.draining.is_some() && (streams.can_send_go_away() || streams.needs_confirmation()))
                 }
                 Phase::Lingering(_) if self.records.framer().is_some_and(|framer| !framer.has_closed()) => true,
                 _ => self.quic_ref().is_some_and(|session| session.may_transmit && !self.is_holding_back()),
@@ -343,7 +343,7 @@ impl Connection {
                 len = len.saturating_add(session.poll_transmit(self.now, body.get_mut(len..).unwrap_or_default()));
             }
 
-            if let Some(code) = streams.draining.filter(|_| streams.is_drained()) {
+            if let Some(code) = streams.draining.filter(|_| streams.can_send_go_away()) {
                 // The GoAway is sent after all data, because the peer drops every stream when it arrives.
                 self.send_go_away(code, CloseReason::Local);
                 let rest = body.get_mut(len..).unwrap_or_default();

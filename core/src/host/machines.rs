@@ -49,8 +49,10 @@ struct Slot {
     is_due: bool,
     /// Whether the application may only have read it. The next poll gives it a round, but the loop need not wake for that.
     is_borrowed: bool,
-    /// Whether the application has been told of events and of streams, and has not taken them all since.
-    is_reported: [bool; 2],
+    /// Whether the application has been told of events, and has not taken them all since.
+    is_event_reported: bool,
+    /// The same for streams that the machine has handed over.
+    is_handover_reported: bool,
     /// Its part of a bounded heap, in bytes.
     reserved: usize,
 }
@@ -73,7 +75,8 @@ trait AnyCarried: Any + Send + Sync {
     fn backlog(&self) -> usize;
     fn has_undelivered(&self) -> bool;
     fn stop(&mut self, now: Instant, host: &mut Host);
-    fn has_output(&self) -> [bool; 2];
+    fn has_event(&self) -> bool;
+    fn has_handover(&self) -> bool;
     fn has_new_event(&self) -> Option<bool>;
     fn poll_timeout(&self) -> Option<Instant>;
     fn collect_metrics(&self, now: Instant, metrics: &mut Metrics);
@@ -127,8 +130,12 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         self.carrier.stop(now, host);
     }
 
-    fn has_output(&self) -> [bool; 2] {
-        self.carrier.has_output()
+    fn has_event(&self) -> bool {
+        self.carrier.has_event()
+    }
+
+    fn has_handover(&self) -> bool {
+        self.carrier.has_handover()
     }
 
     fn has_new_event(&self) -> Option<bool> {
@@ -189,7 +196,15 @@ impl Host {
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
         let carrier = Box::new(Carried { carrier, companion });
-        machines.slots.push(Slot { id, carrier, is_due: true, is_borrowed: false, is_reported: [false; 2], reserved });
+        machines.slots.push(Slot {
+            id,
+            carrier,
+            is_due: true,
+            is_borrowed: false,
+            is_event_reported: false,
+            is_handover_reported: false,
+            reserved,
+        });
 
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
@@ -418,9 +433,8 @@ impl Host {
         slot.is_due |= carrier.is_full();
 
         let output = take(carrier);
-        for (is_reported, has) in slot.is_reported.iter_mut().zip(carrier.has_output()) {
-            *is_reported &= has;
-        }
+        slot.is_event_reported &= carrier.has_event();
+        slot.is_handover_reported &= carrier.has_handover();
         output
     }
 
@@ -455,9 +469,9 @@ impl Machines {
 
     fn report(&mut self) -> Option<Event> {
         for slot in &mut self.slots {
-            let has_output = slot.carrier.has_output();
-            let was_reported = mem::replace(&mut slot.is_reported, has_output);
-            if has_output.into_iter().zip(was_reported).any(|(has, was)| has && !was) {
+            let had_event = mem::replace(&mut slot.is_event_reported, slot.carrier.has_event());
+            let had_handover = mem::replace(&mut slot.is_handover_reported, slot.carrier.has_handover());
+            if (slot.is_event_reported && !had_event) || (slot.is_handover_reported && !had_handover) {
                 return Some(Event::Machine(slot.id));
             }
         }

@@ -24,15 +24,15 @@ pub(super) struct User {
     /// When the stream was accepted or passed on, until its first read or write.
     pub(super) unused_since: Option<Instant>,
     /// Whether the application has said that it holds the stream only while it works on it.
-    pub(super) is_drained: bool,
+    pub(super) delays_shutdown: bool,
 }
 
 impl Stream {
     /// Makes a shutdown wait for the task that uses the stream.
-    pub(crate) fn count_as_work(&mut self, acceptor: Waker, is_drained: bool) {
-        let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), is_drained };
+    pub(crate) fn count_as_work(&mut self, acceptor: Waker, delays_shutdown: bool) {
+        let user = User { task: Some(acceptor), unused_since: Some(self.shared.runtime().now()), delays_shutdown };
         self.shared.with_lock(|inner| {
-            if is_drained && let Ok(core) = inner.core() {
+            if delays_shutdown && let Ok(core) = inner.core() {
                 core.stream(self.id).set_draining();
             }
             inner.stream_state(self.id).user.replace(Box::new(user))
@@ -54,7 +54,7 @@ impl Loan {
     /// Makes a shutdown wait for the stream if it outlives the borrower, which has ended.
     pub(crate) fn count_rest_as_work(&self) {
         if self.returned.get().is_none() {
-            let user = User { task: None, unused_since: Some(self.shared.runtime().now()), is_drained: false };
+            let user = User { task: None, unused_since: Some(self.shared.runtime().now()), delays_shutdown: false };
             self.shared.with_lock(|inner| {
                 inner.stream_state(self.id).user.get_or_insert(Box::new(user));
             });
@@ -65,8 +65,8 @@ impl Loan {
 impl StreamState {
     /// Returns the earlier user, whose waker must not be dropped under the lock.
     pub(super) fn replace_user(&mut self, task: Waker) -> Option<Box<User>> {
-        let is_drained = self.user.as_ref().is_some_and(|user| user.is_drained);
-        self.user.replace(Box::new(User { task: Some(task), unused_since: None, is_drained }))
+        let delays_shutdown = self.user.as_ref().is_some_and(|user| user.delays_shutdown);
+        self.user.replace(Box::new(User { task: Some(task), unused_since: None, delays_shutdown }))
     }
 
     /// Whether the stream can end while the tasks `callers` await a shutdown.
@@ -75,7 +75,7 @@ impl StreamState {
         let is_awaited = self.reader.is_some() || self.writer.is_some();
         let is_new = user.unused_since.is_some_and(|since| now < since.saturating_add(HANDOVER_TIME));
         let is_other_than = |caller: &Waker| user.task.as_ref().is_some_and(|task| task.data() != caller.data());
-        user.is_drained || is_awaited || is_new || callers.iter().all(is_other_than)
+        user.delays_shutdown || is_awaited || is_new || callers.iter().all(is_other_than)
     }
 
     fn is_unused(&self) -> bool {

@@ -35,7 +35,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The sockets, name lookups and timers of one [`Host`]. [`start`](super::start) creates both.
 ///
 /// Pass only that host to its methods. Dropping it closes the sockets without telling the peers: to end gracefully, call
-/// [`Host::shutdown`] and go on until [`Event::ShutDown`].
+/// [`Host::shutdown_gracefully`] and go on until [`Event::ShutDown`].
 pub struct Sockets {
     poll: mio::Poll,
     events: Events,

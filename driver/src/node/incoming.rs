@@ -38,14 +38,14 @@ pub struct IncomingStreams {
     budget: Budget,
     /// Whether the application takes the streams itself, without a machine or a handler that the node watches.
     pub(super) is_direct: bool,
-    is_drained: bool,
+    delays_shutdown: bool,
 }
 
 impl IncomingStreams {
     pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
         node.incoming.add(&protocol, is_work)?;
         let streams =
-            Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false, is_drained: false };
+            Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false, delays_shutdown: false };
         streams.node.serve_incoming();
         Ok(streams)
     }
@@ -61,7 +61,7 @@ impl IncomingStreams {
     /// [`Node::shutting_down`](super::Node::shutting_down).
     #[must_use]
     pub fn with_draining(mut self) -> Self {
-        self.is_drained = true;
+        self.delays_shutdown = true;
         self
     }
 
@@ -80,7 +80,7 @@ impl IncomingStreams {
             if self.is_direct
                 && let Poll::Ready(Some(inbound)) = &mut next
             {
-                inbound.stream.count_as_work(cx.waker().clone(), self.is_drained);
+                inbound.stream.count_as_work(cx.waker().clone(), self.delays_shutdown);
             }
             next
         })

@@ -108,7 +108,7 @@ enum {
     SEPTA_CLOSED = 11,
     /* No address of `peer` worked. `text` has the reason for each. `value` is 1 if the node will dial again. */
     SEPTA_DIAL_FAILED = 12,
-    /* septa_shutdown is complete: no socket is left. The last event. */
+    /* A shutdown is complete: no socket is left. The last event. */
     SEPTA_STOPPED = 13,
     /* This node turned a connection away. `text` has the remote address and the reason. `peer` can be empty. */
     SEPTA_PEER_DENIED = 14,

@@ -19,7 +19,7 @@ impl Streams {
         let before = data.len();
         let used = session.frame_write(id, data, out);
         entry.traffic.count_sent(before.saturating_sub(data.len()));
-        entry.has_response = false;
+        entry.has_read_since_write = false;
         entry.note_write();
         used
     }

@@ -113,7 +113,7 @@ impl Streams {
     }
 
     /// Whether the GoAway can be sent.
-    pub(in crate::connection) fn is_drained(&self) -> bool {
+    pub(in crate::connection) fn can_send_go_away(&self) -> bool {
         self.is_delivered() && !self.awaits_reader()
     }
 }

@@ -69,9 +69,9 @@ pub(in crate::connection) struct Entry {
     /// Whether a binding has read input into a buffer, from which the application has not taken it.
     pub(in crate::connection) has_buffered_input: bool,
     /// Whether the application has read data since its last write.
-    pub(in crate::connection) has_response: bool,
+    pub(in crate::connection) has_read_since_write: bool,
     /// Whether a shutdown waits through the pauses of input that the application has not answered.
-    pub(in crate::connection) is_drained: bool,
+    pub(in crate::connection) delays_shutdown: bool,
     /// Whether a read has found no data since the application finished its half.
     pub(in crate::connection) awaits_response: bool,
     /// Whether each write is a whole response, whose loss counts although the stream is unfinished.
@@ -123,8 +123,8 @@ impl Entry {
             is_slack_over: false,
             is_input_excused: false,
             has_buffered_input: false,
-            has_response: false,
-            is_drained: false,
+            has_read_since_write: false,
+            delays_shutdown: false,
             awaits_response: false,
             carries_responses: false,
             is_read_blocked: false,

@@ -50,7 +50,7 @@ impl Stream<'_> {
     /// have waited 2 s for more.
     pub fn set_draining(&mut self) {
         if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
-            entry.is_drained = true;
+            entry.delays_shutdown = true;
         }
     }
 }
@@ -66,7 +66,7 @@ impl Entry {
 
     fn busy_until(&mut self, now: Instant, awaits_input: bool) -> Instant {
         // A quiet one-way feed looks like an upload that has paused, so only the application can tell them apart.
-        let is_paused_call = self.is_drained && self.has_response;
+        let is_paused_call = self.delays_shutdown && self.has_read_since_write;
         // The peer's time runs only while the application waits for it.
         self.active_at = if awaits_input && !is_paused_call { self.active_at.min(now) } else { Instant::NEVER };
         self.active_at.saturating_add(MAX_PAUSE)

@@ -74,7 +74,7 @@ impl Entry {
         if self.purpose == Purpose::Unsolicited && self.best_effort_from.is_some() {
             return Purpose::Gossip;
         }
-        if self.purpose != Purpose::Unsolicited || !self.has_response {
+        if self.purpose != Purpose::Unsolicited || !self.has_read_since_write {
             return self.purpose;
         }
         let is_complete = self.finished && !session.is_receiving(id);
@@ -91,7 +91,7 @@ impl Entry {
     /// In any other case, the peer may write while it still works through an upload.
     fn is_download(&self) -> bool {
         let is_request = self.purpose == Purpose::Unsolicited && self.traffic.sent <= MAX_ANSWERED_LEN;
-        is_request && (self.has_response || self.awaits_response)
+        is_request && (self.has_read_since_write || self.awaits_response)
     }
 
     /// The bytes of input that the stream can discard after its release.
@@ -222,7 +222,7 @@ impl Streams {
         if self.session.outstanding(id, purpose) == Outstanding::Unsent {
             return true;
         }
-        if entry.has_response {
+        if entry.has_read_since_write {
             return false;
         }
 

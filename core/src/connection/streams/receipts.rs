@@ -52,7 +52,7 @@ impl Entry {
 
     /// Whether the application would miss further input. It does not if it has stopped reading after a response.
     fn expects_input(&self) -> bool {
-        let is_satisfied = self.finished && self.has_response && self.readable == Wake::Idle;
+        let is_satisfied = self.finished && self.has_read_since_write && self.readable == Wake::Idle;
         self.purpose != Purpose::Untracked && !self.released && !is_satisfied
     }
 

@@ -78,7 +78,10 @@ impl Streams {
         let is_upload = |id: &StreamId| {
             let Some(entry) = self.entries.get(id).filter(|entry| !entry.output.is_given_up()) else { return false };
             let is_unfinished = self.session.is_sending(*id) && !entry.finish_when_agreed;
-            entry.purpose == Purpose::Unsolicited && is_unfinished && entry.traffic.sent > 0 && !entry.has_response
+            entry.purpose == Purpose::Unsolicited
+                && is_unfinished
+                && entry.traffic.sent > 0
+                && !entry.has_read_since_write
         };
         for id in Vec::from_iter(self.open_of_application().filter(is_upload)) {
             self.cut(id);

@@ -241,9 +241,14 @@ impl<M: Protocol> Carrier<M> {
         self.shared.handovers.pop_front()
     }
 
-    /// Whether an event waits for the application, and whether a stream does.
-    pub(crate) fn has_output(&self) -> [bool; 2] {
-        [!self.shared.events.is_empty(), !self.shared.handovers.is_empty()]
+    /// Whether an event waits for the application.
+    pub(crate) fn has_event(&self) -> bool {
+        !self.shared.events.is_empty()
+    }
+
+    /// Whether a stream waits for the application.
+    pub(crate) fn has_handover(&self) -> bool {
+        !self.shared.handovers.is_empty()
     }
 
     /// Whether a round would collect an event. `None` if the machine can also need a round before its deadline otherwise.
