@@ -9,7 +9,7 @@ use std::{
 use crate::{
     Outcome, Scenario,
     disk::Shape,
-    plan::{Call, CallFault, DiskError, Effect, Fault, Keeps, Operation, Plan, Restart, Stop, Timed},
+    plan::{Call, CallFault, DiskError, Effect, Fault, Keeps, Operation, Plan, Stop, Timed},
     play::play_surveyed,
     quiet::quietly,
     survey::{Group, Sample, Survey},
@@ -19,8 +19,6 @@ use crate::{
 const DOWNTIME: Duration = Duration::from_millis(10);
 /// The time that a run goes on after its last fault, for the restart and the recovery.
 const AFTERMATH: Duration = Duration::from_secs(5);
-/// The time from a host's last call until a late crash, in which it can confirm what it has stored.
-const CONFIRMATION: Duration = Duration::from_secs(1);
 /// Maximum number of changes that are singled out at one stop.
 const MAX_SINGLED_OUT: usize = 24;
 /// A power loss follows this many syncs after an error, one at a time.
@@ -125,22 +123,16 @@ impl Trial<'_> {
     }
 }
 
-/// Returns a plan for each host with a disk, which cuts its power after all its calls of the calm run.
+/// Returns a plan for each host with a disk, which cuts its power after its last call of the calm run.
 pub(super) fn late_crashes(calm: &Plan, survey: &Survey) -> Vec<Plan> {
-    let mut last_calls = BTreeMap::new();
-    for group in &survey.groups {
-        for site in group.samples.iter().map(|sample| Site::new(calm, survey, group, sample)) {
-            let last = last_calls.entry(site.host).or_insert(site.at);
-            *last = site.at.max(*last);
-        }
-    }
+    let mut calls =
+        Vec::from_iter(survey.groups.iter().flat_map(|group| group.samples.iter().map(move |it| (group, it))));
+    calls.sort_by_key(|(group, sample)| (sample.start, sample.period, group.operation == Operation::Sync));
 
-    let crash = |(host, last_call): (NonZeroU32, Duration)| {
-        let at = last_call + CONFIRMATION;
-        let timed = Timed { at, length: DOWNTIME, fault: Fault::Crash { host, restart: Restart::Same } };
-        Plan { heal: at + AFTERMATH, faults: vec![timed], ..calm.clone() }
-    };
-    last_calls.into_iter().map(crash).collect()
+    // A later call replaces the earlier ones of its host.
+    let last_calls = BTreeMap::from_iter(calls.into_iter().map(|(group, sample)| (group.host, (group, sample))));
+    let sites = last_calls.into_values().map(|(group, sample)| Site::new(calm, survey, group, sample));
+    sites.map(|site| site.plan_with(Effect::StopAfter(Stop::PowerLoss(Keeps::All)))).collect()
 }
 
 fn errors_of(operation: Operation) -> &'static [DiskError] {
