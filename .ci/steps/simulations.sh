@@ -39,8 +39,8 @@ debugging() {
 
     "${compile[@]}" -C instrument-coverage -o "$work/covered"
     LLVM_PROFILE_FILE=$work/%m.profraw "$work/covered" simulated
-    # The run and its replay have each counted the loop's 777,001 rounds, as a word of eight bytes.
-    od -A n -v -t u8 "$work"/*.profraw | grep -w 1554002 >/dev/null || fail 'simulated code counts as never run'
+    # The run and its replay have each counted the loop's 777,001 rounds, or its 777,002 tests, in a word of eight bytes.
+    od -A n -v -t u8 "$work"/*.profraw | grep -w '155400[24]' >/dev/null || fail 'simulated code counts as never run'
 
     RUSTC_BOOTSTRAP=1 "${compile[@]}" -Z sanitizer=thread -C unsafe-allow-abi-mismatch=sanitizer -o "$work/sanitized"
     # std is not instrumented, so there would be false reports.
