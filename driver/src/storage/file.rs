@@ -24,6 +24,8 @@ pub const MAX_SET_ASIDE: u32 = 8;
 
 /// How many bytes of a file are examined to recognize an address book.
 const START: u64 = 4096;
+/// The same for an unfinished write. A power loss can leave zeros in its first sector, and text in the next.
+const SECTOR: u64 = 512;
 
 /// Bytes of changes that can follow even a small snapshot, so that small files are rarely rewritten.
 const MIN_CHANGES: u64 = 64 * 1024;
@@ -87,8 +89,8 @@ impl FileStorage {
             return Err(StorageError::NoDirectory { path });
         }
         // Checked before other files are created next to it.
-        refuse_foreign(&path)?;
-        refuse_foreign(&beside(&path, ".tmp"))?;
+        refuse_foreign(&path, START)?;
+        refuse_foreign(&beside(&path, ".tmp"), SECTOR)?;
         let lock = lock(&path)?;
         let storage = Self { path, disk, written: Mutex::default(), _lock: Some(lock), simulated: None };
         let temporary = storage.temporary();
@@ -312,8 +314,8 @@ impl Storage for FileStorage {
     }
 }
 
-/// Refuses an existing file that is not an address book, intact or damaged. Changes nothing.
-fn refuse_foreign(path: &Path) -> Result<(), StorageError> {
+/// Refuses an existing file that is not an address book, intact or damaged, by its first `len` bytes.
+fn refuse_foreign(path: &Path, len: u64) -> Result<(), StorageError> {
     let failed = |error: io::Error| StorageError::from_io(path, &error);
     match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -322,7 +324,7 @@ fn refuse_foreign(path: &Path) -> Result<(), StorageError> {
         metadata => metadata.map_err(failed)?,
     };
     let mut start = Vec::new();
-    File::open(path).map_err(failed)?.take(START).read_to_end(&mut start).map_err(failed)?;
+    File::open(path).map_err(failed)?.take(len).read_to_end(&mut start).map_err(failed)?;
     if book_file::is_book(&start) { Ok(()) } else { Err(StorageError::NotABook { path: path.to_path_buf() }) }
 }
 

@@ -168,6 +168,14 @@ fn a_file_that_is_no_book_is_refused_and_nothing_is_touched() {
 }
 
 #[test]
+fn an_unfinished_write_that_has_lost_its_first_sector_is_removed() {
+    let (directory, path) = directory();
+    fs::write(directory.path().join("node.json.tmp"), [&[0; 512][..], b"\"until\":0}]}\n"].concat()).unwrap();
+    FileStorage::open(&path).unwrap();
+    assert_eq!(names(&directory), ["node.json.lock"]);
+}
+
+#[test]
 fn fields_of_later_releases_are_ignored() {
     let (_directory, path) = directory();
     fs::write(&path, "{\"later\":[{}],\"peers\":[],\"version\":1}").unwrap();
