@@ -34,9 +34,9 @@ use crate::{
 /// Longer than the head start of an address, so that a dial goes on to the next one.
 const PROXY_DELAY: Duration = Duration::from_millis(600);
 /// Counts each packet that leaves, also on loopback. The kernel sends ICMPv6 by itself, to find its neighbours.
-const COUNTER: &str = "add table inet leaks; add counter inet leaks packets; \
+const COUNTER: &str = "add table inet leaks; add counter inet leaks leaked; \
     add chain inet leaks out { type filter hook output priority 0; }; \
-    add rule inet leaks out meta l4proto != icmpv6 counter name packets";
+    add rule inet leaks out meta l4proto != icmpv6 counter name leaked";
 
 fn builder(number: u8) -> NodeBuilder {
     Node::builder(Identity::from_ed25519_seed([number; 32]))

@@ -152,7 +152,11 @@ fn search(open: fn() -> septa::Result<Tickets>) {
         }
         Ok(())
     });
-    test.faults([]).observer("judge", async |cx| Ok(cx.sleep(Duration::from_secs(10)).await)).check_storage();
+    let test = test.faults([]).observer("judge", async |cx| {
+        cx.sleep(Duration::from_secs(10)).await;
+        Ok(())
+    });
+    test.check_storage();
 }
 
 #[test]
