@@ -89,7 +89,15 @@ impl enc::Write for Writer {
 
     #[inline]
     fn push(&mut self, input: &[u8]) -> Result<(), Marker> {
-        self.0.extend_from_slice(input);
+        // Each element of a `Vec<u8>` takes one or two bytes. Copying a slice of unknown length is a call.
+        match *input {
+            [byte] => self.0.push(byte),
+            [first, second] => {
+                self.0.push(first);
+                self.0.push(second);
+            }
+            _ => self.0.extend_from_slice(input),
+        }
         Ok(())
     }
 }

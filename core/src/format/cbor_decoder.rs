@@ -14,7 +14,8 @@ use cbor4ii::{
     serde::{DecodeError, Deserializer as Strict},
 };
 use serde::de::{
-    self, DeserializeSeed, Deserializer, Error as _, IgnoredAny, Unexpected, Visitor, value::SeqDeserializer,
+    self, Deserialize as _, DeserializeSeed, Deserializer, Error as _, IgnoredAny, Unexpected, Visitor,
+    value::SeqDeserializer,
 };
 
 use super::{
@@ -85,6 +86,13 @@ impl<'de> Decoder<'de> {
         let ([byte @ ..ONE_BYTE, rest @ ..] | [ONE_BYTE, byte, rest @ ..]) = self.reader.rest else { return None };
         self.reader.rest = rest;
         Some(*byte)
+    }
+
+    /// Reads a `u8` in any other form. It is out of line, so that the loop over a `Vec<u8>` stays small.
+    #[cold]
+    fn wide_byte(&mut self) -> Result<u8, Error> {
+        self.skip_plain_tag();
+        u8::deserialize(Number::read(&mut self.reader, &"u8")?)
     }
 
     /// Passes over one item.
@@ -209,7 +217,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_u8<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.take_byte() {
             Some(byte) => visitor.visit_u8(byte),
-            None => Number::read(&mut self.reader, &"u8")?.deserialize_u8(visitor),
+            None => visitor.visit_u8(self.wide_byte()?),
         }
     }
 
@@ -367,12 +375,23 @@ impl Items<'_, '_> {
     /// Counts the next item, and returns false if there is none.
     #[inline]
     fn advance(&mut self) -> Result<bool, Error> {
-        if self.left.is_none() && dec::is_break(&mut self.decoder.reader)? {
+        match &mut self.left {
+            Some(0) => Ok(false),
+            Some(left) => {
+                *left = left.saturating_sub(1);
+                Ok(true)
+            }
+            None => self.advance_to_break(),
+        }
+    }
+
+    #[cold]
+    fn advance_to_break(&mut self) -> Result<bool, Error> {
+        let is_break = dec::is_break(&mut self.decoder.reader)?;
+        if is_break {
             self.left = Some(0);
         }
-        let has_next = self.left != Some(0);
-        self.left = self.left.map(|left| left.saturating_sub(1));
-        Ok(has_next)
+        Ok(!is_break)
     }
 
     fn end(&mut self) -> Result<(), Error> {
