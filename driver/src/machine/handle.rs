@@ -196,7 +196,7 @@ impl<M: Handled> Handle<M> {
 
     fn with_round_if<T>(&self, command: impl FnOnce(&mut M, Instant) -> T, is_due: impl FnOnce(&M) -> bool) -> T {
         let mut state = self.shared.lock();
-        let State { carrier, transport, .. } = &mut *state;
+        let State { carrier, transport, wakes_at, .. } = &mut *state;
         let now = self.shared.runtime.now();
         let result = command(carrier.machine_mut(), now);
         if let Some(transport) = transport
@@ -204,6 +204,8 @@ impl<M: Handled> Handle<M> {
         {
             // The deadline tells whether another round is needed.
             let _ = carrier.drive(now, transport);
+        } else if *wakes_at != Instant::EPOCH {
+            self.shared.wakeups.gather();
         }
         let deadline = carrier.poll_timeout();
         self.settle(state, deadline);

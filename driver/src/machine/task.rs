@@ -4,7 +4,7 @@ use std::{
     future::poll_fn,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use septa_core::{
@@ -167,7 +167,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let shared = self.shared.clone();
-        let sources = shared.wakeups.take(cx.waker());
+        let sources = ready!(shared.wakeups.poll_take(cx.waker()));
         let mut state = shared.lock();
         let State { carrier, transport: Some(transport), waiters, should_stop, incoming, wakes_at, .. } = &mut *state
         else {

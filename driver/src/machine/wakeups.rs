@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     mem,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Wake, Waker},
+    task::{Poll, Wake, Waker},
 };
 
 use septa_core::{ConnectionId, host::StreamId};
@@ -31,6 +31,8 @@ pub(super) struct Wakeups(Arc<Mutex<Pending>>);
 struct Pending {
     sources: BTreeSet<Source>,
     task: Option<Waker>,
+    /// Whether the task lets the other ready tasks run before its next round.
+    should_yield: bool,
 }
 
 impl Wakeups {
@@ -48,11 +50,24 @@ impl Wakeups {
         }
     }
 
-    /// Takes the sources, and registers `task` for the next one.
-    pub(super) fn take(&self, task: &Waker) -> BTreeSet<Source> {
+    /// Makes the task yield before its next round, because other tasks are about to give commands.
+    ///
+    /// tokio runs a woken task before all others. Each command would then get a round and a system call of its own.
+    pub(super) fn gather(&self) {
+        self.lock().should_yield = true;
+    }
+
+    /// Takes the sources, and registers `task` for the next one. If it is pending, it has woken the task.
+    pub(super) fn poll_take(&self, task: &Waker) -> Poll<BTreeSet<Source>> {
         let mut pending = self.lock();
+        if mem::take(&mut pending.should_yield) {
+            drop(pending);
+            task.wake_by_ref();
+            return Poll::Pending;
+        }
+
         pending.task = Some(task.clone());
-        mem::take(&mut pending.sources)
+        Poll::Ready(mem::take(&mut pending.sources))
     }
 
     fn lock(&self) -> MutexGuard<'_, Pending> {
