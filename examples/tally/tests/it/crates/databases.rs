@@ -133,7 +133,10 @@ fn of_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<Tickets> {
     connection.execute("CREATE TABLE IF NOT EXISTS tickets (payload)", ())?;
 
     let integrity: String = connection.query_one("PRAGMA integrity_check", (), |row| row.get(0))?;
-    assert_eq!(integrity, "ok");
+    // The check reports a failed read as damage, so a panic would blame SQLite for the disk's error.
+    if integrity != "ok" {
+        return Err(format!("the integrity check has failed: {integrity}").into());
+    }
 
     Ok(Box::new(move || {
         connection.execute("INSERT INTO tickets VALUES (?)", [PAYLOAD])?;
