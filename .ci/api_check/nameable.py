@@ -7,6 +7,13 @@ from pathlib import Path
 from .rust_names import name_items
 from .rust_types import Crate, Json, is_hidden, tagged
 
+# Whoever implements these replaces a layer of Septa, and needs the inner parts of `septa-core` anyway.
+LAYERS = {
+    "septa_core::machine::transport::Transport",
+    "septa_core::noise::key_log::KeyLog",
+    "septa_core::tls::handshake::Handshaker",
+}
+
 
 def missing_types(files: dict[str, Path], root: str) -> list[str]:
     """Describe each type or trait of the workspace that a visible function uses, and that has no path in `root`."""
@@ -21,8 +28,11 @@ def missing_types(files: dict[str, Path], root: str) -> list[str]:
         crate, item = definitions[owner]
         for function in _functions(crate, item):
             for key in map(crate.key, _types(function["inner"])):
-                if key and key in definitions and key not in exported and key not in missing:
-                    missing[key] = f"{'::'.join(key[1:])}, in `{function['name']}` of {item['name']}"
+                if not key or key not in definitions or key in exported or key in missing:
+                    continue
+                path = "::".join(key[1:])
+                if path not in LAYERS:
+                    missing[key] = f"{path}, in `{function['name']}` of {item['name']}"
                     owners.append(key)
     return sorted(missing.values())
 

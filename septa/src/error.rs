@@ -12,6 +12,7 @@ pub use septa_core::{
     connection::{
         ConfigError, ConfigErrors, DenyReason, HandshakeError, NoRoom, OpenError as HostOpenError, TransmitError,
     },
+    crypto::OpenFailed,
     group::{InvalidKey as InvalidGroupKey, Refusal as GroupRefusal},
     host::{BuildError as HostBuildError, PingError as HostPingError},
     identity::{BadSignature, Error as KeyError},

@@ -55,7 +55,8 @@
 //! # The crates behind this one
 //!
 //! The types here are those of `septa-core`, `septa-driver` and the other crates of Septa, so code can mix them. Every type that
-//! a method takes or returns has a name here: look in [`error`] and [`types`], or in the `types` of its module.
+//! a method takes or returns has a name here: look in [`error`] and [`types`], or in the `types` of its module. Only a
+//! scheduler, a TLS handshake or a key log of your own needs `septa-core`.
 #![no_std]
 #![forbid(unsafe_code)]
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -7,6 +7,7 @@ pub use septa_core::{
         rpc::{ClientStats, ServerStats},
     },
     connection::{ProtocolStats, Security, Stats as ConnectionStats, StreamId as StreamNumber},
+    crypto::{AeadKey, Provider as CryptoProvider, X25519Key},
     identity::Signature,
     metrics::{Family as MetricFamily, Value as MetricValue},
     multiaddr::{Location, Protocol as AddressPart, Protocols as AddressParts, Transport},
@@ -20,6 +21,7 @@ pub use septa_core::{
         perf::{Progress as PerfProgress, Report as PerfReport},
     },
     trace::TraceContext,
+    websocket::{Tls as WebSocketTls, TlsSession as WebSocketTlsSession},
 };
 #[cfg(feature = "inspect")]
 pub use septa_driver::inspect::InspectionSocket;
