@@ -5,8 +5,8 @@ use std::ffi::{CStr, c_int};
 
 pub const SEPTA_VERSION_MAJOR: c_int = 0;
 pub const SEPTA_VERSION_MINOR: c_int = 1;
-pub const SEPTA_VERSION_PATCH: c_int = 1;
-pub const SEPTA_VERSION: &CStr = c"0.1.1";
+pub const SEPTA_VERSION_PATCH: c_int = 2;
+pub const SEPTA_VERSION: &CStr = c"0.1.2";
 
 pub const SEPTA_BUFFER: usize = 65656;
 pub const SEPTA_MIN_BUFFER: usize = 64;

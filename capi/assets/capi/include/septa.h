@@ -47,8 +47,8 @@ extern "C" {
 /* The version of this header. Later versions keep its functions, layouts and values. */
 #define SEPTA_VERSION_MAJOR 0
 #define SEPTA_VERSION_MINOR 1
-#define SEPTA_VERSION_PATCH 1
-#define SEPTA_VERSION "0.1.1"
+#define SEPTA_VERSION_PATCH 2
+#define SEPTA_VERSION "0.1.2"
 
 /* Sizes in bytes. */
 #define SEPTA_BUFFER 65656  /* the best buffer for septa_poll and septa_recv */
