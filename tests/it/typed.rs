@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::{pending, ready},
+    sync::{Condvar, Mutex},
     time::Duration,
 };
 
@@ -356,6 +357,49 @@ async fn a_panic_in_decoding_fails_only_its_message() -> Result<()> {
     assert!(matches!(inbox.recv().await, Some((_, Quotient(3)))));
     assert_eq!(divisors.flush(peer).await.unwrap_err().messages, 1);
     assert_eq!(divisors.take_returned().unwrap().body, vec![0]);
+    Ok(())
+}
+
+// On tokio, because a decoder that waits holds its thread.
+#[tokio::test]
+async fn the_messages_of_two_peers_are_decoded_at_the_same_time() -> Result<()> {
+    static DECODERS: Mutex<usize> = Mutex::new(0);
+    static HAS_CHANGED: Condvar = Condvar::new();
+
+    /// Whether its decoder has met another.
+    #[derive(Deserialize)]
+    #[serde(from = "u8")]
+    struct Meeting(bool);
+
+    impl From<u8> for Meeting {
+        fn from(_: u8) -> Self {
+            let mut decoders = DECODERS.lock().unwrap();
+            *decoders += 1;
+            HAS_CHANGED.notify_all();
+            let (decoders, _) = HAS_CHANGED.wait_timeout_while(decoders, 30 * SECOND, |count| *count < 2).unwrap();
+            Self(*decoders == 2)
+        }
+    }
+
+    let server = septa::start().await?;
+    let address = server.bind("127.0.0.1:0").await?;
+    let inbox = server.typed_channel::<Meeting>("meetings", Format::Cbor)?;
+    let mut clients = Vec::new();
+    let mut receivers = Vec::new();
+    for _ in 0..2 {
+        let client = septa::start().await?;
+        let meetings = client.typed_channel::<u8>("meetings", Format::Cbor)?;
+        meetings.send(client.keep(&address)?, &1).await?;
+        clients.push((client, meetings));
+
+        let inbox = inbox.clone();
+        let runtime = tokio::runtime::Handle::current();
+        receivers.push(tokio::task::spawn_blocking(move || runtime.block_on(inbox.recv())));
+    }
+
+    for receiver in receivers {
+        assert!(matches!(receiver.await?, Some((_, Meeting(true)))));
+    }
     Ok(())
 }
 

@@ -38,6 +38,8 @@ pub use encoded_queue::Payload;
 pub use epoch::Epoch;
 pub use gate::Ticket;
 pub use inbox::{Inbox, InboxStats, Message, RecvError};
+#[cfg(feature = "typed")]
+pub use machine::Loan;
 pub use machine::{
     Channel, ChannelError, ChannelOptions, Codec, Encoded, Event, Flush, LossCursor, Malformed, Place, Received,
     Returned, SendError, TrySendError, UntoldLosses,

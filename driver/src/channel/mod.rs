@@ -434,7 +434,7 @@ impl Channel {
     #[inline]
     async fn take<T>(&self, mut take: impl FnMut(&mut Machine) -> Option<T>) -> Option<T> {
         let check = |channel: &mut Machine| match take(channel) {
-            None if !channel.is_closed() => Err(Interest::Message),
+            None if !channel.is_at_end() => Err(Interest::Message),
             taken => Ok(taken),
         };
         self.shared.machine.wait(check).await

@@ -5,7 +5,7 @@ use std::{fmt, marker::PhantomData, sync::Once};
 use septa_core::{Format, PeerId, node::Undelivered};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Channel, ChannelError, Pushed, SendError, TrySendError};
+use super::{Channel, ChannelError, ChannelShared, Pushed, SendError, TrySendError};
 use crate::{Node, decoding::decode};
 
 /// A [`Channel`] whose messages have the type `T`. Cheap to clone.
@@ -89,8 +89,18 @@ impl<T: DeserializeOwned> TypedChannel<T> {
     /// [`Undecodable`](septa_core::node::Event::Undecodable). The sender's [`flush`](Self::flush) fails, and its channel
     /// [hands the message back](Channel::take_returned). That, and the check of the format, need a named channel.
     pub async fn recv(&self) -> Option<(PeerId, T)> {
-        // Decodes under the lock. Otherwise the channel could acknowledge a message before it is rejected.
-        self.channel.take(|channel| channel.recv_with(self.format, decode)).await
+        let ChannelShared { machine, codecs, .. } = &*self.channel.shared;
+        loop {
+            let mut loan = self.channel.take(|channel| channel.lend(self.format)).await?;
+            let decoded = match codecs {
+                None => loan.decode(None, decode),
+                Some(codecs) => codecs.with(|codec| loan.decode(Some(codec), decode)),
+            };
+            machine.with(|channel| channel.end_loan(loan));
+            if decoded.is_some() {
+                return decoded;
+            }
+        }
     }
 }
 

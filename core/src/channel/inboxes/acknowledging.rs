@@ -1,5 +1,7 @@
 //! Tells how far the application has taken the messages of a stream, for acknowledgements.
 
+#[cfg(feature = "typed")]
+use super::Readers;
 use super::{InboxKey, Inboxes, peer::Watch};
 use crate::{PeerId, channel::InboxStats};
 
@@ -19,6 +21,35 @@ impl<S> Inboxes<S> {
 
     pub(in crate::channel) fn poll_taken(&mut self) -> Option<PeerId> {
         self.taken.pop_first()
+    }
+
+    /// Keeps the message that was just taken from a stream unacknowledged, and holds back its peer's later ones.
+    #[cfg(feature = "typed")]
+    pub(in crate::channel) fn lend(&mut self, key: InboxKey) {
+        self.lent.insert(key.peer, key);
+    }
+
+    #[cfg(feature = "typed")]
+    pub(in crate::channel) fn end_loan(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) {
+        self.lent.remove(&key.peer);
+        self.enqueue(&key.peer, readers);
+        // A round may have looked at the stream meanwhile, and found the message untaken.
+        if self.peers.get(&key.peer).is_none_or(|peer| peer.watch.is_met(peer.is_queued)) {
+            self.taken.insert(key.peer);
+        }
+        if self.is_closed {
+            readers.wake_receivers();
+        }
+    }
+
+    /// Returns the stream of a peer whose message is lent.
+    pub(in crate::channel) fn lent(&self, peer: &PeerId) -> Option<InboxKey> {
+        self.lent.get(peer).copied()
+    }
+
+    #[inline]
+    pub(in crate::channel) fn has_loans(&self) -> bool {
+        !self.lent.is_empty()
     }
 
     /// Returns the counters of one stream. `None` once it has ended and all its messages were taken.

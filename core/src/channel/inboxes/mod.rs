@@ -87,6 +87,8 @@ pub struct Inboxes<S> {
     max_lost: usize,
     /// Peers that may be owed an acknowledgement.
     taken: OrdSet<PeerId>,
+    /// The peers with a message that was taken and is still being decoded, and the stream that brought it.
+    lent: OrdMap<PeerId, InboxKey>,
     is_closed: bool,
     /// Counters of the streams that were removed.
     past: InboxStats,
@@ -106,6 +108,7 @@ impl<S> Inboxes<S> {
             lost: VecDeque::new(),
             max_lost: MAX_LOST,
             taken: OrdSet::new(),
+            lent: OrdMap::new(),
             is_closed: false,
             past: InboxStats::default(),
         }
@@ -213,7 +216,9 @@ impl<S> Inboxes<S> {
                 continue;
             };
 
-            let entry = match peer.next(readers) {
+            // A rejection names the message that was taken last, so none may follow one that is lent.
+            let next = if self.lent.contains_key(&id) { Next::Empty } else { peer.next(readers) };
+            let entry = match next {
                 Next::Ready(entry) => entry,
                 other => {
                     if let Next::BlockedBy(entry) = other {
@@ -271,7 +276,8 @@ impl<S> Inboxes<S> {
     /// message is left for it, so that it wakes the readers.
     #[inline]
     pub(super) fn recv_run(&mut self, max: usize, mut take: impl FnMut(PeerId, Message)) {
-        let Some(&id) = self.ready.front().filter(|_| self.ready.len() == 1 && self.lost.is_empty()) else { return };
+        let is_plain = self.ready.len() == 1 && self.lost.is_empty() && !self.has_loans();
+        let Some(&id) = self.ready.front().filter(|_| is_plain) else { return };
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let Some(entry) = peer.entries.front_mut() else { return };
         let before = entry.cost();

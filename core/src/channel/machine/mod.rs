@@ -8,6 +8,8 @@ mod delivery;
 mod error;
 mod event;
 mod frames;
+#[cfg(feature = "typed")]
+mod loan;
 mod metrics;
 mod options;
 #[cfg_attr(not(feature = "typed"), allow(dead_code))]
@@ -34,6 +36,8 @@ pub use compression::{CompressionLevel, InvalidCompressionLevel};
 pub use delivery::Flush;
 pub use error::{ChannelError, SendError, TrySendError};
 pub use event::{Event, Place, Received};
+#[cfg(feature = "typed")]
+pub use loan::Loan;
 pub use options::ChannelOptions;
 pub use reopening::UntoldLosses;
 pub use reports::{LossCursor, Returned};
@@ -283,6 +287,12 @@ impl Channel {
             self.streams.forget_session(key);
         }
         delivery
+    }
+
+    /// Whether no message can follow, once [`recv`](Self::recv) has returned `None`.
+    #[inline]
+    pub fn is_at_end(&self) -> bool {
+        self.is_closed() && !self.streams.inboxes.has_loans()
     }
 
     /// Returns the length of the next message without taking it, which would acknowledge it. Only for a plain channel.

@@ -47,6 +47,12 @@ struct Session {
     rejections: Option<Box<Rejections>>,
 }
 
+impl Session {
+    fn owns(&self, inbox: &InboxKey) -> bool {
+        self.open == Some(*inbox) || self.sealed.contains(inbox)
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Link {
     Stream(StreamId),
@@ -157,18 +163,19 @@ impl Sessions {
     }
 
     fn owner(&self, inbox: &InboxKey) -> Option<(&SessionKey, &Session)> {
-        let owns = |session: &Session| session.open == Some(*inbox) || session.sealed.contains(inbox);
-        self.of_peer(inbox.peer()).find(|(_, session)| owns(session))
+        self.of_peer(inbox.peer()).find(|(_, session)| session.owns(inbox))
     }
 
     /// Returns the current counts of a session. `None` if it was forgotten.
     pub(super) fn receipt(&mut self, key: &SessionKey, inboxes: &Inboxes<StreamId>) -> Option<Receipt> {
         let session = self.table.get_mut(key)?;
-        session.sealed.retain(|inbox| inboxes.stream_stats(inbox).is_some());
+        let lent = inboxes.lent(&key.0).filter(|inbox| session.owns(inbox));
+        session.sealed.retain(|inbox| lent == Some(*inbox) || inboxes.stream_stats(inbox).is_some());
 
         let open = session.open.and_then(|inbox| inboxes.stream_stats(&inbox)).unwrap_or_default();
         let sealed = session.sealed.iter().filter_map(|inbox| inboxes.stream_stats(inbox));
-        let waiting = sealed.map(|stats| stats.messages).fold(open.messages, usize::saturating_add);
+        let queued = sealed.map(|stats| stats.messages).fold(open.messages, usize::saturating_add);
+        let waiting = queued.saturating_add(usize::from(lent.is_some()));
         let received = session.sealed_messages.saturating_add(open.received_messages);
         Some(Receipt { session: key.1, taken: received.saturating_sub(waiting as u64), received })
     }

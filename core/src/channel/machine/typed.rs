@@ -1,17 +1,17 @@
 //! Sends and receives messages that are serde types.
 
-use serde::{
-    Serialize,
-    de::{DeserializeOwned, IgnoredAny},
-};
+use core::mem;
 
-use super::{Channel, Malformed, SendError, TrySendError, frames::UNDECLARED};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    Channel, Malformed, SendError, TrySendError,
+    frames::UNDECLARED,
+    loan::{Loan, Verdict},
+};
 use crate::{
-    ConnectionId, Format, FormatError, PeerId,
-    channel::{
-        Pushed,
-        inboxes::{Delivery, InboxKey},
-    },
+    Format, PeerId,
+    channel::{Pushed, inboxes::Delivery},
 };
 
 /// Number of undecodable messages between two rounds after which each connection gets only one report. Stops a peer
@@ -44,37 +44,10 @@ impl Channel {
     ///
     /// It skips [`Received::Lost`](super::Received::Lost), because `Undelivered` reports each loss.
     pub fn recv_as<T: DeserializeOwned>(&mut self, format: Format) -> Option<(PeerId, T)> {
-        self.recv_with(format, Format::decode)
-    }
-
-    /// Works like [`recv_as`](Self::recv_as), for a scheduler that catches a panic of `decode`.
-    #[doc(hidden)]
-    pub fn recv_with<T>(
-        &mut self,
-        format: Format,
-        decode: impl Fn(Format, &[u8]) -> Result<T, FormatError>,
-    ) -> Option<(PeerId, T)> {
         loop {
-            let Delivery::Message { key, connection, message } = self.recv_encoded()? else { continue };
-            let body = match self.codec.decode(message.body) {
-                Ok(body) => body,
-                Err(malformed) => {
-                    self.reject(&key, connection, &malformed);
-                    continue;
-                }
-            };
-
-            let mut taken = Taken { channel: self, key, connection, format, is_decoded: false, error: None };
-            let declared = taken.channel.streams.declared_format(&key);
-            let decoded = if can_have_format(&body, format, declared) {
-                decode(format, &body)
-            } else {
-                Err(format.error("the peer sends in another format; open the channel with the same at both ends"))
-            };
-            taken.is_decoded = decoded.is_ok();
-            match decoded {
-                Ok(value) => return Some((key.peer(), value)),
-                Err(error) => taken.error = Some(error),
+            let mut taken = Taken { loan: self.take_next(format)?, channel: self };
+            if let Some(decoded) = taken.loan.decode(Some(&mut taken.channel.codec), Format::decode) {
+                return Some(decoded);
             }
         }
     }
@@ -86,9 +59,25 @@ impl Channel {
         self.setup.format = Some(if is_only_one { format.code() } else { UNDECLARED });
     }
 
-    fn reject_undecodable(&mut self, key: &InboxKey, connection: ConnectionId, error: FormatError) {
-        if !self.streams.reject_last(key) {
-            self.reject(key, connection, &Malformed { is_too_long: false });
+    fn take_next(&mut self, format: Format) -> Option<Loan> {
+        loop {
+            if let Delivery::Message { key, connection, message } = self.recv_encoded()? {
+                let declared = self.streams.declared_format(&key);
+                return Some(Loan { key, connection, body: message.body, format, declared, verdict: Verdict::None });
+            }
+        }
+    }
+
+    fn reject_unless_decoded(&mut self, loan: &mut Loan) {
+        let Loan { key, connection, .. } = *loan;
+        let error = match mem::replace(&mut loan.verdict, Verdict::None) {
+            Verdict::Decoded => return,
+            Verdict::Malformed(malformed) => return self.reject(&key, connection, &malformed),
+            Verdict::Undecodable(error) => error,
+            Verdict::None => loan.format.error_of_panic(),
+        };
+        if !self.streams.reject_last(&key) {
+            self.reject(&key, connection, &Malformed { is_too_long: false });
         }
 
         let number = if self.setup.is_bounded { 0 } else { self.undecodable.len().min(MAX_PENDING_REPORTS) };
@@ -96,31 +85,31 @@ impl Channel {
     }
 }
 
-/// Whether a message can be in `format`, although its sender has named the format with the code `declared`.
-fn can_have_format(body: &[u8], format: Format, declared: u8) -> bool {
-    if declared == UNDECLARED || declared == format.code() {
-        return true;
+/// For a scheduler that decodes without holding a lock.
+#[doc(hidden)]
+impl Channel {
+    /// Takes the next message without acknowledging it. Until the loan ends, only other peers' messages can be taken.
+    pub fn lend(&mut self, format: Format) -> Option<Loan> {
+        let loan = self.take_next(format)?;
+        self.streams.inboxes.lend(loan.key);
+        Some(loan)
     }
-    // Beside its typed messages, a sender can send bytes that it has encoded itself.
-    let other = [Format::Cbor, Format::Json].into_iter().find(|other| other.code() == declared);
-    other.is_some_and(|other| other.decode::<IgnoredAny>(body).is_err())
+
+    /// Acknowledges a message that was decoded, and rejects any other.
+    pub fn end_loan(&mut self, mut loan: Loan) {
+        self.streams.inboxes.end_loan(&loan.key, &mut self.streams.readers);
+        self.reject_unless_decoded(&mut loan);
+    }
 }
 
 /// A message that is being decoded. Its drop rejects it, so that not even a panic lets it be acknowledged.
 struct Taken<'a> {
+    loan: Loan,
     channel: &'a mut Channel,
-    key: InboxKey,
-    connection: ConnectionId,
-    format: Format,
-    is_decoded: bool,
-    error: Option<FormatError>,
 }
 
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
-        if !self.is_decoded {
-            let error = self.error.take().unwrap_or_else(|| self.format.error_of_panic());
-            self.channel.reject_undecodable(&self.key, self.connection, error);
-        }
+        self.channel.reject_unless_decoded(&mut self.loan);
     }
 }

@@ -1,7 +1,7 @@
 //! Serde types on a host.
 
 use alloc::{string::String, vec::Vec};
-use core::{iter::from_fn, time::Duration};
+use core::{iter::from_fn, task::Poll, time::Duration};
 
 use proptest::{collection, prelude::*};
 
@@ -41,6 +41,44 @@ fn a_server_skips_an_undecodable_request_and_answers_the_next() {
 }
 
 #[test]
+fn a_lent_message_is_acknowledged_once_its_loan_has_ended() {
+    let net = &mut dialed(1, &connection::Config::default());
+    let [sender, receiver] = [0, 1].map(|host| open(net, host, ChannelOptions::default()));
+    net.hosts[0][sender].try_send_as(Format::Cbor, peer(1), &7).unwrap();
+    let flush = net.hosts[0][sender].flush(peer(1));
+    net.wait(SECOND);
+
+    let mut loan = net.hosts[1][receiver].lend(Format::Cbor).unwrap();
+    net.wait(SECOND);
+    assert!(net.hosts[0][sender].poll_flush(flush).is_pending());
+
+    assert_eq!(loan.decode(None, Format::decode), Some((peer(0), 7)));
+    net.hosts[1][receiver].end_loan(loan);
+    net.wait(SECOND);
+    assert_eq!(net.hosts[0][sender].poll_flush(flush), Poll::Ready(Ok(())));
+}
+
+#[test]
+fn a_closed_channel_is_not_at_its_end_while_a_loan_holds_messages_back() {
+    let net = &mut dialed(1, &connection::Config::default());
+    let [sender, receiver] = [0, 1].map(|host| open(net, host, ChannelOptions::default()));
+    for number in [1, 2] {
+        net.hosts[0][sender].try_send_as(Format::Cbor, peer(1), &number).unwrap();
+    }
+    net.wait(SECOND);
+
+    let channel = &mut net.hosts[1][receiver];
+    let mut loan = channel.lend(Format::Cbor).unwrap();
+    channel.close();
+    assert!(channel.lend(Format::Cbor).is_none() && !channel.is_at_end());
+
+    assert_eq!(loan.decode(None, Format::decode), Some((peer(0), 1)));
+    channel.end_loan(loan);
+    assert_eq!(channel.recv_as(Format::Cbor), Some((peer(0), 2)));
+    assert!(channel.is_at_end());
+}
+
+#[test]
 fn the_cbor_of_other_code_still_has_a_peer_id_as_text() {
     let bytes = cbor4ii::serde::to_vec(Vec::new(), &peer(0)).unwrap();
     let text: &str = cbor4ii::serde::from_slice(&bytes).unwrap();
@@ -70,8 +108,15 @@ proptest! {
                 net.wait(SECOND);
                 taken.extend(net.hosts[1][receiver].recv_as::<(u32, String)>(Format::Cbor));
             }
-            if action == 0 && net.hosts[0].connection_to(&peer(1)).is_some() {
+            let loan = if action > 5 { net.hosts[1][receiver].lend(Format::Cbor) } else { None };
+            if matches!(action, 0 | 7) && net.hosts[0].connection_to(&peer(1)).is_some() {
                 cut(net);
+            }
+            if let Some(mut loan) = loan {
+                net.wait(SECOND);
+                prop_assert!(net.hosts[1][receiver].recv().is_none());
+                taken.extend(loan.decode(None, Format::decode));
+                net.hosts[1][receiver].end_loan(loan);
             }
         }
         for _ in 0..10 {
