@@ -118,6 +118,25 @@ fn the_shared_stream_is_not_announced_and_ends_when_idle_without_a_report() {
 }
 
 #[test]
+fn five_calls_a_second_share_a_stream_and_one_does_not() {
+    on_a_line(|cx, server| async move {
+        let pair = Pair::new(&cx, &server, RequestOptions::default())?;
+        pair.jobs.request(pair.peer, &SHORT).await?;
+        for (pause, expected) in [(SECOND, 20..=25), (200 * MILLI, 1..=10)] {
+            cx.sleep(2 * SECOND).await;
+            let before = pair.streams_opened();
+            for _ in 0..20 {
+                pair.jobs.request(pair.peer, &SHORT).await?;
+                cx.sleep(pause).await;
+            }
+            let opened = pair.streams_opened() - before;
+            assert!(expected.contains(&opened), "{opened} streams with pauses of {pause:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_long_response_holds_up_no_short_one() {
     on_a_line(|cx, server| async move {
         let Pair { peer, jobs, .. } = Pair::sharing(&cx, &server).await?;

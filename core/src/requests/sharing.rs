@@ -31,8 +31,8 @@ use crate::{
 pub(super) const READY: &[u8] = &[0];
 /// The time in which calls are counted. A shared stream that has had none in a whole period is closed.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
-/// The number of short exchanges in a period that pays for opening a shared stream.
-const MIN_CALLS: u32 = 32;
+/// The number of short exchanges in a period that pays for a shared stream. Opening and closing it costs about one exchange.
+const MIN_CALLS: u32 = 4;
 /// Maximum number of peers whose calls are counted in a period. Stops calls to ever more peers from filling memory.
 const MAX_COUNTED_PEERS: usize = 1024;
 
