@@ -113,7 +113,12 @@ impl Inner {
                 self.take_inbound(owner, effects);
             }
             Event::Incoming => self.take_inbound(owner, effects),
-            Event::Negotiated { id } => self.stream_event(id, |state| state.wake_all(&mut effects.woken)),
+            Event::Negotiated { id } => {
+                if self.streams.get(&id).is_some_and(StreamState::is_awaited) {
+                    self.schedule.readied();
+                }
+                self.stream_event(id, |state| state.wake_all(&mut effects.woken));
+            }
             Event::Refused { id, reason } => {
                 // The result may be requested later.
                 let state = self.stream_state(id);
@@ -122,6 +127,9 @@ impl Inner {
             }
             Event::Readable { id } => {
                 if let Some(state) = self.streams.get_mut(&id) {
+                    if state.reader.is_some() {
+                        self.schedule.readied();
+                    }
                     effects.woken.extend(state.reader.take());
                     effects.woken.extend(state.closer.take_if(|_| !self.core.is_open()));
                 }
@@ -193,9 +201,11 @@ impl Inner {
                 // The application makes its handshake on the connection itself, and accepts these streams there.
                 Some(protocol) if self.node.is_some() && handshake.as_ref() != Some(protocol) => {
                     effects.report().streams.push((id, protocol.clone()));
+                    self.schedule.readied();
                 }
                 _ => {
                     self.inbound.push_back(id);
+                    self.schedule.readied();
                     self.accepting.wake_into(&mut effects.woken);
                 }
             }

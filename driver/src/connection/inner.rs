@@ -280,6 +280,11 @@ impl Demand for CoreView<'_> {
 }
 
 impl StreamState {
+    /// Whether a task waits for the peer's first answer.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.reader.is_some() || self.negotiator.is_some()
+    }
+
     pub(crate) fn wait_to_read(&mut self, waker: &Waker) {
         set_waker(&mut self.reader, waker);
     }

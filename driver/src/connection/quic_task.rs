@@ -23,18 +23,27 @@ pub(super) struct QuicTask {
     registered: Option<Waker>,
     timer: Box<dyn Timer>,
     deadline: Option<Instant>,
+    /// See [`Schedule::take_should_gather`](super::schedule::Schedule::take_should_gather).
+    should_gather: bool,
 }
 
 enum Step {
     Send(Datagrams),
     Again,
-    Sleep(Option<Instant>),
+    Sleep { deadline: Option<Instant>, should_gather: bool },
     End,
 }
 
 impl QuicTask {
     pub(super) fn new(shared: Arc<Shared>, place: Place) -> Self {
-        Self { timer: shared.runtime().timer(), shared, place: Some(place), registered: None, deadline: None }
+        Self {
+            timer: shared.runtime().timer(),
+            shared,
+            place: Some(place),
+            registered: None,
+            deadline: None,
+            should_gather: false,
+        }
     }
 
     fn drive(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<()> {
@@ -43,6 +52,11 @@ impl QuicTask {
                 place.register(cx.waker());
             }
             self.registered = Some(cx.waker().clone());
+        }
+
+        if std::mem::take(&mut self.should_gather) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
         }
 
         let mut has_sent = false;
@@ -59,7 +73,8 @@ impl QuicTask {
                     has_sent = true;
                 }
                 Step::Again => {}
-                Step::Sleep(deadline) => {
+                Step::Sleep { deadline, should_gather } => {
+                    self.should_gather = should_gather;
                     if std::mem::replace(&mut self.deadline, deadline) != deadline {
                         self.timer.reset(deadline);
                     }
@@ -94,7 +109,9 @@ impl QuicTask {
                     Some(datagrams) => Step::Send(datagrams),
                     None if core.is_done() => Step::End,
                     None if core.has_output() => Step::Again,
-                    None => Step::Sleep(schedule.arm(core, now)),
+                    None => {
+                        Step::Sleep { deadline: schedule.arm(core, now), should_gather: schedule.take_should_gather() }
+                    }
                 }
             })
         })

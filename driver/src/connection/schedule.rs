@@ -44,6 +44,8 @@ pub(super) struct Schedule {
     /// The deadline that the task's timer is set to.
     timer: Option<Instant>,
     task: Option<Waker>,
+    /// The streams that input has made ready since the task last slept.
+    readied: u8,
 }
 
 /// Who is responsible for new output.
@@ -96,7 +98,7 @@ pub(super) trait Demand {
 impl Schedule {
     /// Creates the schedule of a connection whose task is about to run.
     pub(super) fn new() -> Self {
-        Self { writer: Writer::Active, timer: None, task: None }
+        Self { writer: Writer::Active, timer: None, task: None, readied: 0 }
     }
 
     /// A handle has read or written a stream.
@@ -181,6 +183,17 @@ impl Schedule {
         let running = self.timer.filter(|deadline| now < *deadline);
         self.timer = running.into_iter().chain(core.deadline()).min();
         self.timer
+    }
+
+    /// Input has woken the reader of a stream, or has brought a new one.
+    pub(super) fn readied(&mut self) {
+        self.readied = self.readied.saturating_add(1);
+    }
+
+    /// Whether a task that was told to sleep yields once when it is woken, so that the answers of several streams leave
+    /// together. tokio runs a woken task before all others, and each answer would get a system call of its own.
+    pub(super) fn take_should_gather(&mut self) -> bool {
+        std::mem::take(&mut self.readied) > 1
     }
 
     pub(super) fn set_task(&mut self, task: &Waker) {

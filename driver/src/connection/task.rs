@@ -46,6 +46,8 @@ pub(crate) struct ConnectionTask {
     /// The waker that the timer will wake, once it was polled for that deadline.
     timer_wakes: Option<Waker>,
     yields: Yields,
+    /// See [`Schedule::take_should_gather`].
+    should_gather: bool,
 }
 
 /// The writes that have waited for the application so far; see [`ConnectionTask::should_yield`].
@@ -71,7 +73,16 @@ struct Run<'a> {
 impl ConnectionTask {
     pub(crate) fn new(shared: Arc<Shared>, reader: Box<dyn SocketReader>) -> Self {
         let timer = shared.runtime().timer();
-        Self { shared, reader, opener: None, timer, deadline: None, timer_wakes: None, yields: Yields::None }
+        Self {
+            shared,
+            reader,
+            opener: None,
+            timer,
+            deadline: None,
+            timer_wakes: None,
+            yields: Yields::None,
+            should_gather: false,
+        }
     }
 
     /// Drives the connection, reading before anything else. An incoming message is then handled under one lock. A task
@@ -141,6 +152,7 @@ impl ConnectionTask {
                 core.reclaim_spare_blocks(run.spares);
             }
             let deadline = inner.with_schedule(|schedule, core| schedule.arm(core, run.now));
+            self.should_gather |= inner.schedule.take_should_gather();
             Some((deadline, inner.core().is_ok_and(|core| core.is_idle())))
         });
 
@@ -318,6 +330,11 @@ impl Future for ConnectionTask {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let task = self.get_mut();
+        if std::mem::take(&mut task.should_gather) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+
         let mut worker = Worker::take();
         let outcome = task.drive(cx, &mut worker);
         worker.put_back();

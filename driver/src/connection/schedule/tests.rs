@@ -218,3 +218,12 @@ fn an_upgrading_connection_writes_once_even_without_output() {
     it.frames();
     assert_eq!(it.task_reads(Schedule::wrote(0), Input::None), Sleep);
 }
+
+#[test]
+fn the_task_yields_once_after_input_for_several_streams_and_not_for_one() {
+    let mut schedule = Schedule::new();
+    for (streams, expected) in [(1, false), (1, false), (2, true), (0, false), (300, true)] {
+        (0..streams).for_each(|_| schedule.readied());
+        assert_eq!(schedule.take_should_gather(), expected, "{streams} streams");
+    }
+}
