@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 332
+EXPECTED = 335
 
 COMMENT_OR_LITERAL = re.compile(
     r"""

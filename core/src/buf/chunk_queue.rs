@@ -10,6 +10,9 @@ use crate::room::{self, GiveBack};
 /// Outgoing bytes for which no full block is allocated. They are usually a protocol's name and one short message.
 const MAX_SHORT_LEN: usize = 1024;
 
+/// Longest chunk into which blocks are joined, in bytes. It is the first window of a stream.
+const MAX_JOINED_LEN: usize = 256 * 1024;
+
 /// A byte queue made of blocks of at most 16 KiB.
 ///
 /// Appending copies into the last block; taking copies out ([`read`](Self::read)) or hands out a
@@ -158,6 +161,26 @@ impl ChunkQueue {
         self.len = self.len.saturating_sub(part);
         self.pop_if_drained(spares);
         Some(chunk)
+    }
+
+    /// Takes several blocks as one copy, and keeps them for later input. `None` if there are no bytes.
+    ///
+    /// Taking and freeing each block costs more: the allocator returns their pages to the system, and then faults them in.
+    pub(crate) fn take_joined(&mut self, spares: &mut SpareBlocks) -> Option<Bytes> {
+        if self.len <= BLOCK_LEN || spares.is_small() {
+            return self.take_chunk(BLOCK_LEN, spares);
+        }
+
+        let len = self.len.min(MAX_JOINED_LEN);
+        let mut joined = Vec::with_capacity(len);
+        while let front @ [_, ..] = self.front()
+            && joined.len() < len
+        {
+            let part = front.get(..len.saturating_sub(joined.len())).unwrap_or(front);
+            joined.extend_from_slice(part);
+            self.advance_front(part.len(), spares);
+        }
+        Some(joined.into())
     }
 
     /// Drops the first `n` bytes, or all if there are fewer.

@@ -60,6 +60,26 @@ fn taking_a_part_of_a_block_leaves_its_room_in_use() {
 }
 
 #[test]
+fn joining_takes_at_most_a_window_and_keeps_the_blocks() {
+    let data = Vec::from_iter((0..251).cycle().take(300_000));
+    let (mut queue, mut spares) = (ChunkQueue::default(), SpareBlocks::new(MAX_SPARES));
+    queue.append_received(&data, 1 << 20, &mut spares);
+    queue.consume(5, &mut spares);
+
+    let chunks = Vec::from_iter(std::iter::from_fn(|| queue.take_joined(&mut spares)));
+    assert_eq!(Vec::from_iter(chunks.iter().map(Bytes::len)), [1 << 18, 299_995 - (1 << 18)]);
+    assert!(chunks.concat() == data[5..]);
+    assert_eq!((queue.take_released(), spares.capacity()), (data.len(), MAX_SPARES * BLOCK_LEN));
+}
+
+#[test]
+fn a_bounded_heap_joins_no_blocks() {
+    let (mut queue, mut spares) = (ChunkQueue::default(), SpareBlocks::new(0).small_if(true));
+    queue.append_received(&vec![1; 2 * BLOCK_LEN], 1 << 18, &mut spares);
+    assert_eq!(queue.take_joined(&mut spares).unwrap().len(), MIN_BLOCK_LEN);
+}
+
+#[test]
 fn no_block_is_larger_than_what_may_still_arrive() {
     let (mut queue, mut spares) = (ChunkQueue::default(), SpareBlocks::new(MAX_SPARES));
     queue.append_received(&[1; 3], 3, &mut spares);

@@ -46,6 +46,7 @@ impl Mux {
         refuse_inbound(self: &mut Self, code: u32);
         read(self: &mut Self, id: StreamId, out: &mut [u8]) -> Result<usize, ReadError>;
         read_chunk(self: &mut Self, id: StreamId, max: usize) -> Result<Option<Bytes>, ReadError>;
+        read_joined(self: &mut Self, id: StreamId) -> Result<Option<Bytes>, ReadError>;
         peek(self: &mut Self, id: StreamId) -> Result<&[u8], ReadError>;
         consume(self: &mut Self, id: StreamId, len: usize);
         is_receiving(self: &Self, id: StreamId) -> bool;

@@ -58,6 +58,12 @@ impl Stream<'_> {
         self.read_with(|session, id| session.read_chunk(id, max), |chunk| chunk.as_ref().map_or(0, Bytes::len))
     }
 
+    /// Works like [`read_chunk`](Self::read_chunk), but copies up to 256 KiB into one chunk. It suits a long message.
+    #[doc(hidden)]
+    pub fn read_joined(&mut self) -> Result<Option<Bytes>, ReadError> {
+        self.read_with(|session, id| session.read_joined(id), |chunk| chunk.as_ref().map_or(0, Bytes::len))
+    }
+
     /// Copies as much of `data` as the send quota allows, at least one byte, and returns the number of bytes.
     ///
     /// The quota does not depend on the peer's window: bytes are queued here until the peer grants credit.

@@ -222,6 +222,13 @@ impl Transport for Host {
         }
     }
 
+    fn poll_read_joined(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        match self.stream(stream).ok_or(ReadError::Unknown)?.read_joined() {
+            Err(ReadError::Blocked) => Poll::Pending,
+            read => Poll::Ready(read),
+        }
+    }
+
     fn is_receiving(&mut self, stream: StreamId) -> bool {
         self.stream(stream).is_some_and(|mut stream| stream.is_receiving())
     }

@@ -227,6 +227,12 @@ pub trait Transport {
         })
     }
 
+    /// Calls [`Stream::read_joined`](crate::connection::Stream::read_joined).
+    #[doc(hidden)]
+    fn poll_read_joined(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read_chunk(stream)
+    }
+
     /// Whether the peer's half of a stream is still open. Data received earlier may be unread even if not.
     fn is_receiving(&mut self, _stream: StreamId) -> bool {
         true

@@ -101,6 +101,10 @@ impl Session {
         self.take(id, |queue, spares| queue.take_chunk(max, spares).unwrap_or_default())
     }
 
+    pub(crate) fn read_joined(&mut self, id: StreamId) -> Result<Option<Bytes>, ReadError> {
+        self.take(id, |queue, spares| queue.take_joined(spares).unwrap_or_default())
+    }
+
     pub(crate) fn peek(&mut self, id: StreamId) -> Result<&[u8], ReadError> {
         self.take(id, |_, _| {})?;
         Ok(self.streams.get(&id).map(|stream| stream.recv.front()).unwrap_or_default())

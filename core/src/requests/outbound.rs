@@ -203,7 +203,7 @@ impl Exchange {
             io.transport.finish(stream);
         }
         for _ in 0..CHUNKS_PER_TURN {
-            match io.transport.poll_read_chunk(stream) {
+            match io.transport.poll_read_joined(stream) {
                 Poll::Ready(Ok(Some(mut chunk))) => {
                     self.has_begun_response = true;
                     self.requester.handle_chunk(&mut chunk);

@@ -30,6 +30,10 @@ impl Session {
         Ok(self.take_received(id, |queue, spares| queue.take_chunk(max, spares))?.flatten())
     }
 
+    pub(crate) fn read_joined(&mut self, id: StreamId) -> Result<Option<Bytes>, ReadError> {
+        Ok(self.take_received(id, |queue, spares| queue.take_joined(spares))?.flatten())
+    }
+
     /// Returns the first contiguous received bytes without consuming them; empty at the end of the stream.
     ///
     /// Call [`consume`](Self::consume) with the number of bytes used.

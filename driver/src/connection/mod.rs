@@ -19,6 +19,7 @@ mod services;
 mod shared;
 mod stream;
 mod stream_io;
+mod tally;
 mod task;
 mod try_lock;
 mod typed;

@@ -16,6 +16,7 @@ use super::{
     output::Output,
     owner::Owner,
     schedule::TaskStep,
+    tally::Tally,
     try_lock::TryLock,
     wire::Ends,
     worker::{FLUSH_LEN, Worker},
@@ -42,6 +43,7 @@ pub(crate) struct Shared {
     is_forgotten: AtomicBool,
     /// Number of the application's handles. The connection closes when the last one is dropped.
     pub(super) handles: AtomicUsize,
+    pub(crate) tally: Tally,
     inner: Mutex<Inner>,
     output: TryLock<Output>,
 }
@@ -63,6 +65,7 @@ impl Shared {
             may_be_websocket: core.websocket().is_some(),
             is_forgotten: AtomicBool::new(false),
             handles: AtomicUsize::new(0),
+            tally: Tally::default(),
             inner: Mutex::new(Inner::new(core, has_node)),
             output: TryLock::new(Output::new(writer)),
         })

@@ -53,7 +53,7 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// [`confirmed`](Self::confirmed). To be sure that the peer has read it, finish, then read its response. A peer can finish its own half without reading.
 #[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
-    pub(super) shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     pub(super) id: StreamId,
     pub(super) priority: Priority,
     /// Whether the connection has taken the stream back. Another handle may have it by now.
@@ -333,6 +333,10 @@ impl Stream {
 
     pub(crate) fn poll_read_chunk(&self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
         self.poll_read_with(cx, |stream| stream.read_chunk(MAX_CHUNK))
+    }
+
+    pub(crate) fn poll_read_joined(&self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read_with(cx, |stream| stream.read_joined())
     }
 
     pub(crate) fn poll_read_up_to(&self, cx: &mut Context<'_>, max: usize) -> Poll<Result<Option<Bytes>, ReadError>> {

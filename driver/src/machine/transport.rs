@@ -36,8 +36,8 @@ pub(super) struct NodeTransport {
     pub(super) deadline: Option<Instant>,
     /// The connections that the carrier was told about, until they close.
     connections: BTreeMap<ConnectionId, Watched>,
-    /// The streams that the carrier holds.
-    streams: BTreeMap<StreamId, (Stream, Waker)>,
+    /// The streams that the carrier holds, by their [`key`].
+    streams: BTreeMap<(ConnectionId, u32), (Stream, Waker)>,
     /// One for each peer for which a channel has a queue.
     tickets: BTreeMap<PeerId, Ticket<(ProtocolId, PeerId)>>,
 }
@@ -67,12 +67,12 @@ impl NodeTransport {
 
     pub(super) fn insert(&mut self, connection: ConnectionId, stream: Stream) -> StreamId {
         let id = StreamId { connection, stream: stream.id() };
-        self.streams.insert(id, (stream, self.wakeups.waker(Source::Stream(id))));
+        self.streams.insert(key(id), (stream, self.wakeups.waker(Source::Stream(id))));
         id
     }
 
     pub(super) fn remove(&mut self, id: StreamId) -> Option<Stream> {
-        self.streams.remove(&id).map(|(stream, _)| stream)
+        self.streams.remove(&key(id)).map(|(stream, _)| stream)
     }
 
     /// Returns the peer of a connection if it has sent new identify information, or has refused to.
@@ -94,9 +94,14 @@ impl NodeTransport {
     }
 
     fn stream(&mut self, id: StreamId) -> Result<(&mut Stream, Context<'_>), Failure> {
-        let (stream, waker) = self.streams.get_mut(&id).ok_or(Failure::Disconnected)?;
+        let (stream, waker) = self.streams.get_mut(&key(id)).ok_or(Failure::Disconnected)?;
         Ok((stream, Context::from_waker(waker)))
     }
+}
+
+/// Lets the streams of a connection be found as a range.
+fn key(id: StreamId) -> (ConnectionId, u32) {
+    (id.connection, id.stream.get())
 }
 
 impl Transport for NodeTransport {
@@ -161,7 +166,10 @@ impl Transport for NodeTransport {
     }
 
     fn count_messages(&mut self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
-        self.node.count_messages(peer, id, messages);
+        let any_stream = self.streams.range((id, 0)..=(id, u32::MAX)).next();
+        if !any_stream.is_some_and(|(_, (stream, _))| stream.shared.tally.add(peer, messages)) {
+            self.node.count_messages(peer, id, messages);
+        }
     }
 
     fn grant(&mut self, _: Instant, command: &Wish) {
@@ -315,6 +323,11 @@ impl Transport for NodeTransport {
     fn poll_read_chunk(&mut self, id: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
         let (stream, mut cx) = self.stream(id).map_err(|_| ReadError::Unknown)?;
         stream.poll_read_chunk(&mut cx)
+    }
+
+    fn poll_read_joined(&mut self, id: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        let (stream, mut cx) = self.stream(id).map_err(|_| ReadError::Unknown)?;
+        stream.poll_read_joined(&mut cx)
     }
 
     fn is_receiving(&mut self, id: StreamId) -> bool {

@@ -36,9 +36,17 @@ impl Node {
     #[doc(alias = "bandwidth")]
     pub fn peer_totals(&self) -> BTreeMap<PeerId, PeerTotals> {
         self.read_usage();
-        self.with_core(|core| core.peer_totals())
+        self.shared.with_lock(|state| {
+            for (id, connection) in &state.connections {
+                if let Some((peer, messages)) = connection.shared().tally.take() {
+                    state.core.count_messages(&peer, *id, messages);
+                }
+            }
+            state.core.peer_totals()
+        })
     }
 
+    /// Counts messages for which a machine cannot reach the tally of their connection.
     pub(crate) fn count_messages(&self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
         self.shared.with_lock(|state| state.core.count_messages(peer, id, messages));
     }

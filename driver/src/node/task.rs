@@ -263,6 +263,9 @@ impl State {
     fn take_connection(&mut self, id: ConnectionId) -> Option<Handle> {
         let handle = self.connections.remove(&id)?;
         handle.shared().set_forgotten();
+        if let Some((peer, messages)) = handle.shared().tally.close() {
+            self.core.count_messages(&peer, id, messages);
+        }
         self.shutdown.outlived.insert(id, Arc::downgrade(handle.shared()));
         Some(handle)
     }

@@ -13,7 +13,7 @@ use super::{
     },
     AnswerError, Config,
 };
-use crate::{Instant, varint};
+use crate::{Instant, buf::BLOCK_LEN, varint};
 
 /// Why the peer's message will not arrive. The stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -76,6 +76,11 @@ impl Incoming {
         if let (State::Expected, Some(body)) = (&self.state, &mut self.unprefixed) {
             if chunk.len() > self.max_len.saturating_sub(body.len()) {
                 return self.settle(Err(message::Error::TooLong { max: self.max_len }.into()));
+            }
+            if body.is_empty() && chunk.len() > BLOCK_LEN {
+                // Such a chunk was joined for this message, so it becomes the body without a copy.
+                *body = chunk.into();
+                return;
             }
             message::grow(body, chunk.len(), self.max_len);
             body.extend_from_slice(&chunk);

@@ -76,7 +76,8 @@ impl MessageCounts {
         Self { received: 0, sent: count }
     }
 
-    pub(crate) fn add(&mut self, other: Self) {
+    /// Adds `other` to these numbers.
+    pub fn add(&mut self, other: Self) {
         self.received = self.received.saturating_add(other.received);
         self.sent = self.sent.saturating_add(other.sent);
     }

@@ -90,6 +90,11 @@ impl Intake {
         false
     }
 
+    /// Whether an exchange that can be read can also take all that has arrived, instead of one block.
+    pub(super) fn has_room_for_all(&self) -> bool {
+        self.account.used() < self.max_of_peer && self.account.is_ample()
+    }
+
     /// Charges a stream with what it holds now.
     #[inline]
     pub(super) fn update(&mut self, id: PeerId, charge: &mut Charge, load: Load, due: &mut UniqueQueue<StreamId>) {

@@ -184,6 +184,7 @@ impl Server {
         if let Some(ending) = inbound.requests.ending() {
             return Some(ending);
         }
+        let is_exchange = inbound.requests.announced().is_some();
         for _ in 0..CHUNKS_PER_TURN {
             let not_before = self.limits.and_then(|limits| self.check_rates(io, limits, stream));
             let late_at = self.refuse_late(io, stream);
@@ -193,6 +194,9 @@ impl Server {
             };
             let read = match step {
                 Step::End(ending) => return Some(ending),
+                Step::Read if not_before.is_none() && is_exchange && self.intake.has_room_for_all() => {
+                    io.transport.poll_read_joined(stream)
+                }
                 Step::Read if not_before.is_none() => io.transport.poll_read_chunk(stream),
                 Step::Wait if io.transport.poll_lost(stream).is_ready() => return Some(Ending::Lost),
                 Step::Read | Step::Wait => Poll::Pending,
