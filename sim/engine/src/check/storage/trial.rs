@@ -21,8 +21,8 @@ const DOWNTIME: Duration = Duration::from_millis(10);
 const AFTERMATH: Duration = Duration::from_secs(5);
 /// Maximum number of changes that are singled out at one stop.
 const MAX_SINGLED_OUT: usize = 24;
-/// A power loss follows this many syncs after an error, one at a time.
-const SYNCS_AFTER_ERROR: usize = 4;
+/// A power loss follows this many syncs after a kill or an error, one at a time.
+const LATER_SYNCS: usize = 4;
 
 /// A call, and the faults that lead to it.
 #[derive(Clone)]
@@ -87,11 +87,14 @@ impl Trial<'_> {
         for keeps in states_of(&unsynced) {
             play(Stop::PowerLoss(keeps))?;
         }
-        // The next start then sees changes that a later power loss can still take.
-        if !unsynced.is_empty() {
-            play(Stop::Kill)?;
+        if unsynced.is_empty() {
+            return Ok(());
         }
-        Ok(())
+
+        // The next start then sees changes that a later power loss can still take.
+        let plan = site.plan_with(effect(Stop::Kill));
+        let survey = self.play(&plan)?;
+        if site.plan.faults.is_empty() { self.lose_unsynced_later(&plan, &survey, site.host) } else { Ok(()) }
     }
 
     fn fail(&self, site: &Site, error: DiskError) -> Result<(), Box<Outcome>> {
@@ -101,16 +104,23 @@ impl Trial<'_> {
             return Ok(());
         }
 
-        // What the program has confirmed meanwhile must be on the disk.
-        let syncs = survey.groups.iter().filter(|it| it.operation == Operation::Sync && it.host == site.host.get());
-        let mut later = Vec::from_iter(syncs.flat_map(|group| group.samples.iter().map(move |it| (group, it))));
-        later.sort_by_key(|(_, sample)| (sample.start, sample.period));
-        let mut sites = vec![Site { plan: plan.clone(), ..site.clone() }];
-        sites.extend(later.iter().take(SYNCS_AFTER_ERROR).map(|(group, it)| Site::new(&plan, &survey, group, it)));
-        for site in sites {
-            self.play(&site.plan_with(Effect::StopAfter(Stop::PowerLoss(Keeps::None))))?;
-        }
-        Ok(())
+        self.lose_unsynced(&Site { plan: plan.clone(), ..site.clone() })?;
+        self.lose_unsynced_later(&plan, &survey, site.host)
+    }
+
+    /// Cuts the power at a few calls after a kill or an error. What the program has confirmed meanwhile must be on the disk.
+    fn lose_unsynced_later(&self, plan: &Plan, survey: &Survey, host: NonZeroU32) -> Result<(), Box<Outcome>> {
+        let mut calls = calls_in_order(survey);
+        calls.retain(|(group, _)| group.host == host.get());
+        let last = calls.pop();
+
+        let syncs = calls.into_iter().filter(|(group, _)| group.operation == Operation::Sync);
+        let mut chosen = syncs.take(LATER_SYNCS).chain(last);
+        chosen.try_for_each(|(group, sample)| self.lose_unsynced(&Site::new(plan, survey, group, sample)))
+    }
+
+    fn lose_unsynced(&self, site: &Site) -> Result<(), Box<Outcome>> {
+        self.play(&site.plan_with(Effect::StopAfter(Stop::PowerLoss(Keeps::None)))).map(drop)
     }
 
     pub(super) fn play(&self, plan: &Plan) -> Result<Survey, Box<Outcome>> {
@@ -125,14 +135,18 @@ impl Trial<'_> {
 
 /// Returns a plan for each host with a disk, which cuts its power after its last call of the calm run.
 pub(super) fn late_crashes(calm: &Plan, survey: &Survey) -> Vec<Plan> {
-    let mut calls =
-        Vec::from_iter(survey.groups.iter().flat_map(|group| group.samples.iter().map(move |it| (group, it))));
-    calls.sort_by_key(|(group, sample)| (sample.start, sample.period, group.operation == Operation::Sync));
-
+    let calls = calls_in_order(survey);
     // A later call replaces the earlier ones of its host.
     let last_calls = BTreeMap::from_iter(calls.into_iter().map(|(group, sample)| (group.host, (group, sample))));
     let sites = last_calls.into_values().map(|(group, sample)| Site::new(calm, survey, group, sample));
     sites.map(|site| site.plan_with(Effect::StopAfter(Stop::PowerLoss(Keeps::All)))).collect()
+}
+
+fn calls_in_order(survey: &Survey) -> Vec<(&Group, &Sample)> {
+    let mut calls =
+        Vec::from_iter(survey.groups.iter().flat_map(|group| group.samples.iter().map(move |it| (group, it))));
+    calls.sort_by_key(|(group, sample)| (sample.start, sample.period, group.operation == Operation::Sync));
+    calls
 }
 
 fn errors_of(operation: Operation) -> &'static [DiskError] {

@@ -239,6 +239,31 @@ fn a_read_error_is_tried_once_there_is_something_to_lose() {
 }
 
 #[test]
+fn a_program_that_trusts_what_a_killed_start_has_left_is_found() {
+    if !has_trap() {
+        return;
+    }
+    let test = with_process(|cx| -> io::Result<()> {
+        if fs::exists("state")? {
+            fs::read("state")?;
+        } else {
+            assert!(!cx.shared(|confirmed: &mut bool| *confirmed), "lost");
+            let mut file = File::create("new")?;
+            file.write_all(b"text")?;
+            file.sync_all()?;
+            fs::rename("new", "state")?;
+            File::open(".")?.sync_all()?;
+        }
+        cx.shared(|confirmed: &mut bool| *confirmed = true);
+        Ok(())
+    });
+    let failure = searched(&test.chaos_length(SECOND), &[]).unwrap_err();
+    for words in ["lost", "kill app", "power-loss app"] {
+        assert_contains(&failure, words);
+    }
+}
+
+#[test]
 fn shards_divide_the_groups_and_a_time_limit_leaves_some() {
     if !has_trap() {
         return;
