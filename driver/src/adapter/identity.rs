@@ -115,6 +115,8 @@ fn load_or_save(
         loaded => {
             if loaded.is_ok() {
                 remove_leftovers(&OperatingSystem, path);
+                // The writer may have died before the name was on the disk. Not every folder can be synced.
+                let _ = OperatingSystem.sync_directory(directory(path));
             }
             return loaded;
         }

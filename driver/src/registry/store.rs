@@ -39,7 +39,11 @@ impl Store {
         let folder = root.map(|root| root.join("registries").join(owner.to_string()));
         let mut all = Vec::new();
         if let Some(folder) = &folder {
-            files.create_synced_dir_all(folder).map_err(at(folder))?;
+            files.create_dir_all(folder).map_err(at(folder))?;
+            // What is found counts as stored, even if its writer has died before these steps.
+            files.sync_folder(folder).map_err(at(folder))?;
+            files.sync_path(folder);
+
             for entry in files.children(folder).map_err(at(folder))? {
                 let path = folder.join(entry.map_err(at(folder))?.name);
                 let is_named_by_key =
@@ -64,15 +68,16 @@ impl Store {
         if self.unwritten.is_empty() {
             return Ok(());
         }
-        while let Some(first) = self.unwritten.first_entry() {
-            let path = folder.join(format!("{}.{EXTENSION}", first.get().key()));
+        for saved in self.unwritten.values() {
+            let path = folder.join(format!("{}.{EXTENSION}", saved.key()));
             // A crash leaves the old file or the new one.
             let new = beside(&path, ".new");
-            let written = self.files.write_private(&new, &first.get().encode());
+            let written = self.files.write_private(&new, &saved.encode());
             written.and_then(|()| self.files.rename(&new, &path)).map_err(at(&path))?;
-            first.remove();
         }
-        self.files.sync_folder(folder).map_err(at(folder))
+        self.files.sync_folder(folder).map_err(at(folder))?;
+        self.unwritten.clear();
+        Ok(())
     }
 }
 

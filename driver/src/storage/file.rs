@@ -145,6 +145,12 @@ impl FileStorage {
         Some(Written { len: metadata.len(), modified: metadata.modified().ok(), base: base? })
     }
 
+    /// Syncs the file that was read. Its writer may have died before the name or the last lines were on the disk.
+    fn sync_found(&self) -> io::Result<()> {
+        self.disk.sync(&self.disk.append(&self.path)?)?;
+        self.disk.sync_directory(directory(&self.path))
+    }
+
     fn set_aside(&self) -> Result<PathBuf, StorageError> {
         let target = self.free_name();
         self.disk.rename(&self.path, &target).map_err(|error| self.failed(&error))?;
@@ -237,7 +243,7 @@ impl Storage for FileStorage {
         let why = match book_file::read(&bytes) {
             Ok(Contents { snapshot, unread, base, .. }) => match unread.first() {
                 None => {
-                    *written = self.note(base);
+                    *written = self.sync_found().ok().and_then(|()| self.note(base));
                     return Ok(Loaded::Snapshot(Box::new(snapshot)));
                 }
                 Some(unread) => unread.to_string(),
@@ -257,7 +263,7 @@ impl Storage for FileStorage {
         *written = None;
         let (snapshot, damage) = match book_file::read(&bytes) {
             Ok(Contents { snapshot, unread, base, .. }) if unread.is_empty() => {
-                *written = self.note(base);
+                *written = self.sync_found().ok().and_then(|()| self.note(base));
                 (snapshot, None)
             }
             Ok(Contents { snapshot, unread, .. }) => {

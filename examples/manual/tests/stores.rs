@@ -24,14 +24,20 @@ fn search<F: Future<Output = septa::Result<()>> + 'static>(program: fn(Context) 
 
 #[test]
 #[ignore = "slow; the step `stores` of .ci/run runs it"]
-fn the_key_file_and_the_address_book() {
+fn the_key_file() {
     search(|cx| async move {
-        let identity = septa::load_or_create_identity("node.key")?;
-        let own = identity.peer_id();
+        let own = septa::load_or_create_identity("node.key")?.peer_id();
         assert_eq!(cx.shared(|first: &mut Option<PeerId>| *first.get_or_insert(own)), own, "another key");
+        Ok(())
+    });
+}
 
+#[test]
+#[ignore = "slow; the step `stores` of .ci/run runs it"]
+fn the_address_book() {
+    search(|cx| async move {
         let storage = Arc::new(FileStorage::open("peers.json")?);
-        let node = septa::start_node(Node::builder(identity).storage(storage)).await?;
+        let node = septa::start_node(Node::builder(cx.identity()).storage(storage)).await?;
         for peer in cx.shared(|banned: &mut Vec<PeerId>| banned.clone()) {
             assert!(node.bans().iter().any(|ban| ban.subject == peer.into()), "a stored ban is lost");
         }

@@ -186,7 +186,7 @@ impl Files {
     }
 
     /// Works like [`create_dir_all`](Self::create_dir_all), and makes the new names durable.
-    pub(crate) fn create_synced_dir_all(&self, path: &Path) -> io::Result<()> {
+    pub(super) fn create_synced_dir_all(&self, path: &Path) -> io::Result<()> {
         let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !self.exists(folder);
         let missing: Vec<_> = path.ancestors().take_while(is_missing).collect();
         self.create_dir_all(path)?;
@@ -194,6 +194,11 @@ impl Files {
             self.sync_name(folder);
         }
         Ok(())
+    }
+
+    /// Makes each name in a path durable, in case its creator has died before it did so.
+    pub(crate) fn sync_path(&self, path: &Path) {
+        path.ancestors().for_each(|name| self.sync_name(name));
     }
 
     /// Makes a new name durable. The simulated disk, like ext4, does that by itself when a file below it is synced.

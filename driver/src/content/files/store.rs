@@ -55,6 +55,10 @@ impl Store {
         let root = volume.files.canonicalize(path).at(path)?;
         let store = Self { _lock: volume.lock(&root.join(LOCK_FILE))?, volume, root };
         store.check_version()?;
+        // What is found counts as stored, even if its writer has died before these steps.
+        store.volume.sync_folder(&store.root)?;
+        store.volume.files.sync_path(&store.root);
+
         let mut ids = BTreeSet::<ContentId>::new();
         for child in store.volume.files.children(path).at(path)? {
             let name = child.at(path)?.name;
@@ -72,7 +76,7 @@ impl Store {
             VERSION => Ok(()),
             // The store is new, or its first start has crashed. That can leave zeros in place of unsynced bytes.
             start if start.len() <= VERSION.len() && start.iter().zip(VERSION).all(|(a, b)| a == b || *a == 0) => {
-                self.volume.write_first(&path, VERSION)
+                self.volume.write_whole(&path, VERSION)
             }
             _ => Err(ContentError::UnknownStore(path)),
         }

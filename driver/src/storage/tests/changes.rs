@@ -35,6 +35,9 @@ fn applied(snapshot: &Snapshot, changes: &Changes) -> Snapshot {
     snapshot
 }
 
+/// The operations that `opened` takes on a whole file.
+const OPENING: usize = 4;
+
 fn opened(path: &Path, disk: FailingDisk) -> FileStorage {
     let storage = FileStorage::open_on(path.to_path_buf(), Box::new(disk)).unwrap();
     storage.recover().unwrap();
@@ -112,8 +115,8 @@ fn wherever_the_machine_stops_each_entry_is_whole_or_not_there() {
     let len = fs::read(&path).unwrap().len() - before.len();
     for written in (0..len).step_by(7).chain([len - 1, len]) {
         fs::write(&path, &before).unwrap();
-        // After opening the storage and the file.
-        let failed = opened(&path, FailingDisk::new(2, written, None)).store_changes(&changes(1));
+        // After opening the file again.
+        let failed = opened(&path, FailingDisk::new(OPENING + 1, written, None)).store_changes(&changes(1));
         assert!(failed.is_err());
         let storage = FileStorage::open(&path).unwrap();
         let found = storage.recover().unwrap();
@@ -136,7 +139,7 @@ fn a_full_disk_leaves_the_file_as_it_was_and_changes_follow_when_there_is_room()
     let (_directory, path) = directory();
     FileStorage::open(&path).unwrap().store(&snapshot(5)).unwrap();
     let before = fs::read(&path).unwrap();
-    for at in 1..4 {
+    for at in OPENING..OPENING + 3 {
         fs::write(&path, &before).unwrap();
         let storage = opened(&path, FailingDisk::new(at, 100, Some(io::ErrorKind::StorageFull)));
         let failed = storage.store_changes(&changes(1)).unwrap_err();
@@ -154,11 +157,25 @@ fn without_room_for_a_snapshot_changes_are_stored_all_the_same() {
     FileStorage::open(&path).unwrap().store(&snapshot(5)).unwrap();
     let mut large = changes(1);
     large.peers[0].metadata.insert("large".to_owned(), vec![0; 60_000]);
-    // Opening, then removing, creating and writing the temporary file.
-    let storage = opened(&path, FailingDisk::new(3, 0, Some(io::ErrorKind::StorageFull)));
+    // Removing, creating and writing the temporary file.
+    let storage = opened(&path, FailingDisk::new(OPENING + 2, 0, Some(io::ErrorKind::StorageFull)));
     assert_eq!(storage.store_changes(&large), Ok(Update::SnapshotNeeded));
     assert!(storage.store(&snapshot(6)).is_err());
     assert_eq!(storage.store_changes(&changes(1)), Ok(Update::Stored));
+}
+
+#[test]
+fn changes_follow_only_a_file_that_is_on_the_disk_with_its_name() {
+    let (_directory, path) = directory();
+    FileStorage::open(&path).unwrap().store(&snapshot(5)).unwrap();
+    let disk = FailingDisk::default();
+    opened(&path, disk.clone());
+    assert_eq!(disk.done(), ["remove", "append", "sync", "sync directory"]);
+
+    for at in 1..OPENING {
+        let storage = opened(&path, FailingDisk::new(at, 0, Some(io::ErrorKind::Other)));
+        assert_eq!(storage.store_changes(&changes(1)), Ok(Update::SnapshotNeeded));
+    }
 }
 
 #[test]
