@@ -297,7 +297,7 @@ impl Node {
             DialState::Dialing => true,
             // The loop's only socket is in use. The caller asks again after a pause.
             _ if !self.is_idle() && !self.can_add_socket(&id) => true,
-            // A search that has no turn now fails at once. Its events would wake the caller, unless that pauses.
+            // A search can fail at once, as at a banned relay. Its events would wake the caller, unless that pauses.
             DialState::Idle => match self.connect_with(id, priority, true) {
                 Ok(_) => true,
                 Err(error) => is_findable && error == DialError::NoAddresses,

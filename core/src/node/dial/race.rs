@@ -143,6 +143,10 @@ pub(crate) enum Search {
     Deferred {
         until: Instant,
     },
+    /// No turn was free, and the dial asks for one again.
+    Unbooked {
+        until: Instant,
+    },
     Due {
         at: Instant,
     },
@@ -160,7 +164,7 @@ impl Search {
     pub(crate) fn deadline(self) -> Option<Instant> {
         match self {
             Self::Off | Self::Ended => None,
-            Self::Deferred { until: at } | Self::Due { at } => Some(at),
+            Self::Deferred { until: at } | Self::Unbooked { until: at } | Self::Due { at } => Some(at),
             Self::Running { until, repeat_at, .. } => earlier(Some(until), repeat_at),
         }
     }

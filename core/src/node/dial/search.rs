@@ -101,7 +101,7 @@ impl Node {
         dial.search = if dial.has_addrs {
             Search::Deferred { until: dial.started.saturating_add(HEAD_START).max(self.now) }
         } else {
-            Search::Due { at: self.sources.as_mut()?.take_turn(self.now, id, peer.priority == Priority::Normal)? }
+            wait_for_turn(self.sources.as_mut()?, self.now, id, peer.priority)
         };
         Some(())
     }
@@ -123,6 +123,7 @@ impl Node {
                 let turn = if dial.was_turned_away() { None } else { sources.take_turn(now, id, false) };
                 dial.search = turn.map_or(Search::Ended, |at| Search::Due { at });
             }
+            Search::Unbooked { until } if until <= now => dial.search = wait_for_turn(sources, now, id, peer.priority),
             Search::Due { at } if at <= now => self.run_search(id),
             Search::Running { finders, until, .. } if finders == 0 || until <= now => {
                 dial.search = Search::Ended;
@@ -182,6 +183,16 @@ impl Node {
         let is_connected = |(relay, _): &&(PeerId, Multiaddr)| self.connection_to(relay).is_some();
         let others = relays.clone().filter(|relay| !has_addrs && !is_connected(relay));
         relays.filter(is_connected).chain(others).map(|(_, circuit)| circuit.clone()).take(MAX_RELAYS).collect()
+    }
+}
+
+/// Plans the search of a dial that has nothing else to try. To fail instead would tell callers that an address is missing.
+///
+/// A dial in the background books no later turn, or the backlogs of departed peers would delay every call.
+fn wait_for_turn(sources: &mut Sources, now: Instant, id: PeerId, priority: Priority) -> Search {
+    match sources.take_turn(now, id, priority == Priority::Normal) {
+        Some(at) => Search::Due { at },
+        None => Search::Unbooked { until: now.saturating_add(REPEAT_PAUSE) },
     }
 }
 

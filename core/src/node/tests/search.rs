@@ -100,6 +100,25 @@ fn a_loop_of_calls_asks_the_relay_ever_more_rarely() {
 }
 
 #[test]
+fn the_dial_of_a_backlog_waits_for_its_turn_and_fails_with_the_true_cause() {
+    let mut driver = with_relays([10]);
+    for _ in 0..4 {
+        assert!(driver.call(|node, now| node.redial(now, peer(5))));
+        while driver.dials.is_empty() {
+            assert_eq!(driver.node.state(&peer(5)), PeerState::Connecting);
+            driver.sleep().unwrap();
+        }
+        driver.fail_all();
+
+        let failures = driver.take_events().into_iter().filter_map(|event| match event {
+            Event::DialFailed { attempts, .. } => Some(attempts.len()),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(failures), [1]);
+    }
+}
+
+#[test]
 fn searches_for_many_peers_are_paced_and_remembered_within_bounds() {
     let mut driver = with_finder();
     for number in 0..2 * MAX_PAUSES {
