@@ -280,3 +280,23 @@ fn it_waits_for_a_response_that_has_outlived_its_connection_or_reports_it() {
     on_both_transports(|cx, server| end_before_read(cx, server, true));
     on_both_transports(|cx, server| end_before_read(cx, server, false));
 }
+
+#[test]
+fn the_text_of_the_error_names_a_few_losses_and_counts_the_rest() {
+    on_both_transports(|cx, server| async move {
+        let mut streams = Vec::new();
+        for number in 0..10 {
+            let protocol = format!("/job/{number}");
+            server.serve(protocol.as_str(), |_peer, stream| async move {
+                let _held = stream;
+                pending().await
+            })?;
+            streams.push(cx.node().open(server.peer_id(), protocol).await?);
+        }
+
+        let error = cx.node().shutdown_gracefully(SECOND).await.unwrap_err();
+        assert_eq!(error.undelivered.len(), 10);
+        assert!(error.to_string().contains("further losses: 6"), "{error}");
+        Ok(())
+    });
+}

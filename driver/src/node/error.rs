@@ -14,6 +14,9 @@ use crate::{
     storage::StorageError,
 };
 
+/// Maximum number of reports in the text of a [`ShutdownError`]. Keeps it readable for a server with many clients.
+const MAX_NAMED_LOSSES: usize = 4;
+
 /// The node was shut down. The call did nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the node was shut down")]
@@ -37,9 +40,11 @@ pub struct ShutdownError {
 
 impl fmt::Display for ShutdownError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts: Vec<_> = self.undelivered.iter().map(ToString::to_string).collect();
-        if self.omitted > 0 {
-            parts.push(format!("further losses: {}", self.omitted));
+        let (named, unnamed) = self.undelivered.split_at(self.undelivered.len().min(MAX_NAMED_LOSSES));
+        let mut parts: Vec<_> = named.iter().map(ToString::to_string).collect();
+        let further = self.omitted.saturating_add(unnamed.len() as u64);
+        if further > 0 {
+            parts.push(format!("further losses: {further}"));
         }
         if self.unread > 0 {
             let advice = "read it or reset its stream, go on accepting during the shutdown, or give it more time \
@@ -47,7 +52,7 @@ impl fmt::Display for ShutdownError {
             parts.push(format!("data of peers was dropped unread; {advice}"));
         }
 
-        let is_named = |protocol| self.undelivered.iter().any(|report| report.protocol.as_ref() == Some(protocol));
+        let is_named = |protocol| named.iter().any(|report| report.protocol.as_ref() == Some(protocol));
         let others = self.protocols.iter().filter(|protocol| !is_named(*protocol));
         parts.extend(others.map(|protocol| format!("this concerns {protocol}")));
         parts.extend(self.storage.iter().map(ToString::to_string));
