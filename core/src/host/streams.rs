@@ -112,11 +112,16 @@ impl Host {
 
         let stream = StreamId { connection: entry.id, stream };
         let is_handshake = entry.connection.own_handshake_protocol() == Some(&protocol);
-        if self.ending.is_some() && !is_handshake && self.brings_work(&protocol) {
-            let mut refused = self.stream(stream)?;
-            refused.reset(connection::codes::stream::NOT_HANDLED);
-            refused.release();
-            return None;
+        if self.ending.is_some() && !is_handshake {
+            let brings_work = self.brings_work(&protocol);
+            let mut late = self.stream(stream)?;
+            if brings_work {
+                late.reset(connection::codes::stream::NOT_HANDLED);
+                late.release();
+                return None;
+            }
+            // Until its machine's next round, it must not count as the application's.
+            late.set_tracking(connection::Tracking::Reported);
         }
         Some(Event::Accepted { peer, stream, protocol })
     }

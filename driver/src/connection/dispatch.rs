@@ -1,7 +1,7 @@
 //! Turns the events of a connection's core into wake-ups and a report to its owner.
 
 use septa_core::{
-    connection::{CloseReason, Event, StreamId, codes},
+    connection::{CloseReason, Event, StreamId, Tracking, codes},
     protocol::perf,
     services,
 };
@@ -201,6 +201,10 @@ impl Inner {
                 // The application makes its handshake on the connection itself, and accepts these streams there.
                 Some(protocol) if self.node.is_some() && handshake.as_ref() != Some(protocol) => {
                     effects.report().streams.push((id, protocol.clone()));
+                    if owner.refuses_work() {
+                        // It is refused, or a machine gets it. Until then, it must not count as the application's.
+                        stream.set_tracking(Tracking::Reported);
+                    }
                     self.schedule.readied();
                 }
                 _ => {

@@ -28,6 +28,9 @@ pub(crate) trait Owner: Send + Sync {
     /// Whether the connection's node has banned `peer`. Takes that node's lock.
     fn is_banned(&self, peer: &PeerId) -> bool;
 
+    /// Whether the connection's node gives its application no new stream, because it shuts down. Takes no lock.
+    fn refuses_work(&self) -> bool;
+
     /// Handles the results of an operation on the connection.
     fn notify(&self, connection: &Arc<Shared>, report: Report);
 

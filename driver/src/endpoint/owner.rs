@@ -24,6 +24,9 @@ pub(crate) trait Supervisor: Send + Sync {
     /// Whether a peer is banned or not on the allow list.
     fn is_banned(&self, peer: &PeerId) -> bool;
 
+    /// Whether a shutdown has begun. Takes no lock.
+    fn refuses_work(&self) -> bool;
+
     /// Passes an event to the application.
     fn report(&self, event: &Event);
 }
@@ -79,6 +82,14 @@ impl Owner for Membership {
         match &self.origin {
             Origin::Node(node, _) => node.is_banned(peer),
             Origin::Circuit(origin) => origin.0.is_banned(peer),
+            Origin::Dialer | Origin::Listener(_) => false,
+        }
+    }
+
+    fn refuses_work(&self) -> bool {
+        match &self.origin {
+            Origin::Node(node, _) => node.refuses_work(),
+            Origin::Circuit(origin) => origin.0.refuses_work(),
             Origin::Dialer | Origin::Listener(_) => false,
         }
     }

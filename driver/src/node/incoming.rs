@@ -4,7 +4,10 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
     future::poll_fn,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, Waker},
 };
 
@@ -123,6 +126,8 @@ pub(crate) struct Incoming {
     ///
     /// Otherwise concurrent changes could leave an outdated list in place.
     serving: Mutex<()>,
+    /// Whether a shutdown has begun. Set under the lock of the backlogs, and also read under that of a connection.
+    refuses_work: AtomicBool,
 }
 
 #[derive(Default)]
@@ -133,8 +138,6 @@ struct Backlogs {
     /// Protocols with work for the application that are no longer served, oldest first. A shutdown refuses their
     /// streams, too. As "unsupported", a call would fail for good instead of waiting for the restart.
     former: VecDeque<ProtocolId>,
-    /// Whether a shutdown has begun.
-    refuses_work: bool,
     closed: bool,
 }
 
@@ -149,7 +152,7 @@ struct Backlog {
 
 impl Incoming {
     pub(super) fn new(limits: NodeLimits) -> Self {
-        Self { limits, backlogs: Mutex::default(), serving: Mutex::default() }
+        Self { limits, backlogs: Mutex::default(), serving: Mutex::default(), refuses_work: AtomicBool::new(false) }
     }
 
     fn add(&self, protocol: &ProtocolId, is_work: bool) -> Result<(), AcceptError> {
@@ -175,7 +178,7 @@ impl Incoming {
             }
             backlogs.former.push_back(protocol.clone());
         }
-        let is_refused = backlog.is_work && backlogs.refuses_work;
+        let is_refused = backlog.is_work && self.refuses_work();
         drop(backlogs);
 
         if is_refused {
@@ -185,9 +188,13 @@ impl Incoming {
         }
     }
 
+    pub(super) fn refuses_work(&self) -> bool {
+        self.refuses_work.load(Ordering::SeqCst)
+    }
+
     pub(super) fn protocols(&self) -> Vec<ProtocolId> {
         let backlogs = self.lock();
-        let refused = backlogs.former.iter().filter(|_| backlogs.refuses_work);
+        let refused = backlogs.former.iter().filter(|_| self.refuses_work());
         let sorted: BTreeSet<_> = backlogs.of.keys().chain(refused).collect();
         sorted.into_iter().cloned().collect()
     }
@@ -195,7 +202,7 @@ impl Incoming {
     /// Queues a stream, unless its protocol is no longer served or too many streams wait.
     pub(crate) fn offer(&self, protocol: &ProtocolId, connection: ConnectionId, peer: PeerId, mut stream: Stream) {
         let mut backlogs = self.lock();
-        if backlogs.refuses_work && backlogs.of.get(protocol).is_none_or(|backlog| backlog.is_work) {
+        if self.refuses_work() && backlogs.of.get(protocol).is_none_or(|backlog| backlog.is_work) {
             drop(backlogs);
             return stream.reset(codes::stream::NOT_HANDLED);
         }
@@ -274,8 +281,8 @@ impl Incoming {
 impl NodeShared {
     /// Refuses the streams that would be new work for the application, from now on.
     pub(super) fn refuse_work(&self) {
-        let mut backlogs = self.incoming.lock();
-        backlogs.refuses_work = true;
+        let backlogs = self.incoming.lock();
+        self.incoming.refuses_work.store(true, Ordering::SeqCst);
         let has_former = !backlogs.former.is_empty();
         drop(backlogs);
 

@@ -46,6 +46,10 @@ impl Supervisor for NodeShared {
         self.with_lock(|state| state.core.is_banned(peer))
     }
 
+    fn refuses_work(&self) -> bool {
+        self.incoming.refuses_work()
+    }
+
     fn report(&self, event: &Event) {
         self.announce(event);
     }

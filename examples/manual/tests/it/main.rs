@@ -3,5 +3,6 @@
 #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod durable;
 mod formats;
+mod late_stream;
 mod overtaken;
 mod randomness;
