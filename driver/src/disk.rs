@@ -83,6 +83,17 @@ impl Steps for OperatingSystem {
     }
 }
 
+/// Keeps the error of a folder's sync only if the disk has failed. Some folders can be used, but not opened or synced.
+pub(crate) fn where_possible(synced: io::Result<()>) -> io::Result<()> {
+    // `ErrorKind` has no name for it.
+    const EIO: i32 = 5;
+    match synced {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => Err(error),
+        Err(error) if cfg!(unix) && error.raw_os_error() == Some(EIO) => Err(error),
+        _ => Ok(()),
+    }
+}
+
 /// Reads a regular file of at most `max_len` bytes. Fails with `FileTooLarge` before memory is allocated.
 pub(crate) fn read(path: &Path, max_len: u64) -> io::Result<Vec<u8>> {
     let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("it is longer than {max_len} bytes"));

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::OsSeeds;
 use crate::{
-    disk::{OperatingSystem, Steps, beside, directory, mode},
+    disk::{OperatingSystem, Steps, beside, directory, mode, where_possible},
     simulated,
 };
 
@@ -63,7 +63,7 @@ pub enum IdentityError {
         /// The file.
         path: PathBuf,
     },
-    /// The file cannot be written, and was not created.
+    /// The file cannot be written or synced.
     #[error("cannot write {}: {error}", path.display())]
     Write {
         /// The file.
@@ -110,24 +110,26 @@ fn load_or_save(
     path: &Path,
     create: impl FnOnce() -> Result<Identity, IdentityError>,
 ) -> Result<Identity, IdentityError> {
-    match load_identity(path) {
+    match load_and_sync(path) {
         Err(IdentityError::Read { error, .. }) if error.kind() == ErrorKind::NotFound => {}
-        loaded => {
-            if loaded.is_ok() {
-                remove_leftovers(&OperatingSystem, path);
-                // The writer may have died before the name was on the disk. Not every folder can be synced.
-                let _ = OperatingSystem.sync_directory(directory(path));
-            }
-            return loaded;
-        }
+        loaded => return loaded,
     }
 
     let identity = create()?;
     match save_identity(path, &identity) {
         Ok(()) => Ok(identity),
-        Err(IdentityError::Exists { .. }) => load_identity(path),
+        Err(IdentityError::Exists { .. }) => load_and_sync(path),
         Err(error) => Err(error),
     }
+}
+
+/// Reads an identity whose writer may have died before its name was on the disk.
+fn load_and_sync(path: &Path) -> Result<Identity, IdentityError> {
+    let identity = load_identity(path)?;
+    remove_leftovers(&OperatingSystem, path);
+    let synced = where_possible(OperatingSystem.sync_directory(directory(path)));
+    synced.map_err(|error| IdentityError::Write { path: path.to_path_buf(), error })?;
+    Ok(identity)
 }
 
 /// Reads the identity in a file. Blocks.

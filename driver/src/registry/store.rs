@@ -12,7 +12,7 @@ use septa_mesh::registry::Saved;
 use super::error::RegistryError;
 use crate::{
     content::Files,
-    disk::{self, beside},
+    disk::{self, beside, where_possible},
 };
 
 const EXTENSION: &str = "index";
@@ -41,8 +41,8 @@ impl Store {
         if let Some(folder) = &folder {
             files.create_dir_all(folder).map_err(at(folder))?;
             // What is found counts as stored, even if its writer has died before these steps.
-            files.sync_folder(folder).map_err(at(folder))?;
-            files.sync_path(folder);
+            where_possible(files.sync_folder(folder)).map_err(at(folder))?;
+            files.sync_path(folder).map_err(at(folder))?;
 
             for entry in files.children(folder).map_err(at(folder))? {
                 let path = folder.join(entry.map_err(at(folder))?.name);

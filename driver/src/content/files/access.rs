@@ -190,23 +190,20 @@ impl Files {
         let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !self.exists(folder);
         let missing: Vec<_> = path.ancestors().take_while(is_missing).collect();
         self.create_dir_all(path)?;
-        for folder in missing {
-            self.sync_name(folder);
-        }
-        Ok(())
+        missing.into_iter().try_for_each(|folder| self.sync_name(folder))
     }
 
     /// Makes each name in a path durable, in case its creator has died before it did so.
-    pub(crate) fn sync_path(&self, path: &Path) {
-        path.ancestors().for_each(|name| self.sync_name(name));
+    pub(crate) fn sync_path(&self, path: &Path) -> io::Result<()> {
+        path.ancestors().try_for_each(|name| self.sync_name(name))
     }
 
     /// Makes a new name durable. The simulated disk, like ext4, does that by itself when a file below it is synced.
-    pub(super) fn sync_name(&self, path: &Path) {
-        if self.0.is_none() {
-            // Some folders can be written, but not opened or synced.
-            let _ = self.sync_folder(disk::directory(path));
+    pub(super) fn sync_name(&self, path: &Path) -> io::Result<()> {
+        if self.0.is_some() {
+            return Ok(());
         }
+        disk::where_possible(self.sync_folder(disk::directory(path)))
     }
 
     /// Fails if the name is taken.

@@ -57,7 +57,7 @@ impl Store {
         store.check_version()?;
         // What is found counts as stored, even if its writer has died before these steps.
         store.volume.sync_folder(&store.root)?;
-        store.volume.files.sync_path(&store.root);
+        store.volume.files.sync_path(&store.root).at(path)?;
 
         let mut ids = BTreeSet::<ContentId>::new();
         for child in store.volume.files.children(path).at(path)? {

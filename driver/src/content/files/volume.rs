@@ -46,9 +46,7 @@ impl Volume {
     /// Writes the first file of a new folder, and waits until it is on the disk with its name and that of the folder.
     pub(super) fn write_first(&self, path: &Path, bytes: &[u8]) -> Result<()> {
         self.write_whole(path, bytes)?;
-        self.files.sync_name(path);
-        self.files.sync_name(directory(path));
-        Ok(())
+        self.files.sync_name(path).and_then(|()| self.files.sync_name(directory(path))).at(path)
     }
 
     pub(super) fn sync_folder(&self, path: &Path) -> Result<()> {
