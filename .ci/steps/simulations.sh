@@ -21,8 +21,9 @@ sweeps() {
     workspace_tests --lib
 }
 
-# The search of calls on files, on Septa's own stores.
+# The search of calls on files, on planted mistakes and on Septa's own stores.
 stores() {
+    workspace_tests --lib -- --ignored storage_search::
     workspace_tests --test stores -- --ignored --test-threads 1
 }
 

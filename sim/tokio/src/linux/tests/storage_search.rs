@@ -167,7 +167,7 @@ fn a_crash_within_a_recovery_is_found() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation")]
+#[ignore = "slow; the step `stores` of .ci/run runs it"]
 fn ignored_errors_are_found() {
     assert_finds(Mistake::IgnoresSync, &["disk-error app", "call=sync"], 2);
     assert_finds(Mistake::RepeatsSync, &["disk-error app", "call=sync"], 2);
@@ -176,7 +176,7 @@ fn ignored_errors_are_found() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation")]
+#[ignore = "slow; the step `stores` of .ci/run runs it"]
 fn a_careful_store_passes_the_whole_search() {
     if has_trap() {
         assert_contains(&searched(&store(Mistake::None), &[]).unwrap(), "and 0 are left");
