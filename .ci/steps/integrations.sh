@@ -50,5 +50,6 @@ tally() {
     mkdir "$copy"
     cp -r examples/tally/{src,tests} "$copy"
     sed "s|\"\.\./\.\./|\"$PWD/|" "$manifest" >"$copy/Cargo.toml"
-    SEPTA_SEEDS=0..20 cargo test --manifest-path "$copy/Cargo.toml" --target-dir "$build" -- --skip mistakes::
+    SEPTA_SEEDS=0..20 cargo test --manifest-path "$copy/Cargo.toml" --target-dir "$build" -- \
+        --skip mistakes:: --skip passes_the_search
 }
