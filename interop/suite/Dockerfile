@@ -1,7 +1,7 @@
 # The node for libp2p's interop suite. The build context is the root of the repository.
 
 # Both stages are of one Debian release, so that their C libraries match.
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --locked --release --manifest-path interop/Cargo.toml --bin suite-node

@@ -76,7 +76,7 @@ fn a_response_with_edns_has_a_higher_limit() {
         for name in ["full.test", "long.test"] {
             let mut query = Packet::new_query(7);
             query.questions.push(Question::new(Name::new_unchecked(name), TYPE::TXT.into(), CLASS::IN.into(), false));
-            *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1_232, version: 0 });
+            *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1_232, version: 0, flags: 0 });
             socket.send_to(&query.build_bytes_vec().unwrap(), "127.0.0.53:53")?;
             assert_eq!(socket.recv(&mut [0; 2_000])?, 1_200);
         }
