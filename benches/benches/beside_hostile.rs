@@ -178,8 +178,8 @@ fn frames(to: SocketAddr, stop: &AtomicBool, make: impl Fn(u32) -> [u8; 12]) -> 
     let mut record = vec![0; BODY + RECORD_OVERHEAD];
     let mut n = 0;
     while !stop.load(Ordering::Relaxed) {
-        for place in record[2..2 + BODY].chunks_exact_mut(12) {
-            place.copy_from_slice(&make(n));
+        for place in record[2..2 + BODY].as_chunks_mut().0 {
+            *place = make(n);
             n += 1;
         }
         sealer.seal_in_place(&mut record, BODY)?;

@@ -11,6 +11,7 @@ use std::{
     path::{Component, Path},
 };
 
+#[allow(clippy::single_range_in_vec_init, reason = "a class is a list of ranges")]
 const CLASSES: [(&str, &[RangeInclusive<u8>]); 12] = [
     ("alnum", &[b'0'..=b'9', b'A'..=b'Z', b'a'..=b'z']),
     ("alpha", &[b'A'..=b'Z', b'a'..=b'z']),

@@ -84,7 +84,7 @@ async fn tick(meter: Arc<Meter>, output: Output) {
     // The first tick completes immediately.
     ticks.tick().await;
     let mut last = Progress::default();
-    for second in 1_u64.. {
+    for second in 1..=u64::MAX {
         ticks.tick().await;
         let now = meter.progress();
         let moved = now.uploaded - last.uploaded + (now.downloaded - last.downloaded);

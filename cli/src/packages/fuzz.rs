@@ -16,7 +16,7 @@ use crate::fuzz::assert_short;
 pub(crate) fn crate_file(data: &[u8]) {
     // Few mutations of a compressed file get past its inflation, and few of an archive past its checksum.
     let mut tar = data.to_vec();
-    for block in tar.chunks_exact_mut(512).filter(|block| block[257..].starts_with(b"ustar")) {
+    for block in tar.as_chunks_mut::<512>().0.iter_mut().filter(|block| block[257..].starts_with(b"ustar")) {
         let mut header = tar::Header::from_byte_slice(block).clone();
         header.set_cksum();
         block.copy_from_slice(header.as_bytes());

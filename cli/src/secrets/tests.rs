@@ -32,7 +32,7 @@ fn private_keys_are_recognised_under_any_name() {
         [sample("certificates/first.crt"), sample("certificates/first.key")].concat(),
         serde_json::json!({ "private_key": pem }).to_string().into(),
         pem.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        format!("# created today\nAGE-SECRET-KEY-1{}", &HEX[..58].to_uppercase()).into(),
+        format!("# created today\nAGE-SECRET-KEY-1{}", HEX[..58].to_uppercase()).into(),
         format!("/key/swarm/psk/1.0.0/\n/base16/\n{HEX}").into(),
         // Out of range for secp256k1, so that it is no identity.
         [&[8, 2, 0x12, 32][..], &[255; 32]].concat(),

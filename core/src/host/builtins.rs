@@ -229,7 +229,8 @@ impl Host {
         let local_ip = |id| Some(node.endpoints(id)?.local.socket()?.1.ip());
         let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
         let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));
-        let ends = (&endpoints.local, Some(&endpoints.remote).filter(|_| node.path(connection) == Some(Path::Direct)));
+        let is_direct = node.path(connection) == Some(Path::Direct);
+        let ends = (&endpoints.local, is_direct.then_some(&endpoints.remote));
         profile.encode(self.now, unix_time, info.clone(), ends, in_use).map(|(message, _)| message)
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn decode_up_to(bytes: &[u8], scope: Scope, limit: usize) -> Result<M
             (PROVIDER, value) if providers.len() < MAX_PROVIDERS => match decode_peer(value.bytes()?, scope) {
                 Some(provider) if provider.has_ip(Default::default()) => providers.push(provider),
                 Some(provider) if provider.addrs.iter().any(super::contact::has_ip) => {
-                    without_tcp.extend(Some(provider).filter(|_| without_tcp.len() < MAX_PROVIDERS));
+                    without_tcp.extend((without_tcp.len() < MAX_PROVIDERS).then_some(provider));
                 }
                 provider => others.extend(provider.filter(|_| others.len() < MAX_PROVIDERS)),
             },

@@ -328,8 +328,8 @@ impl<'a> Fields<'a> {
     }
 
     fn known(&self) -> Option<Known> {
-        let chunks = self.last(BYTES)?.bytes().ok()?.chunks_exact(size_of::<Digest>());
-        let mut digests = Vec::from_iter(chunks.flat_map(Digest::try_from));
+        let (digests, _) = self.last(BYTES)?.bytes().ok()?.as_chunks();
+        let mut digests: Vec<Digest> = digests.to_vec();
         digests.sort_unstable();
         Some(Known { digests, floor: self.last(FLOOR).and_then(|floor| floor.string().ok()?.parse().ok()) })
     }

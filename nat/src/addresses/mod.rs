@@ -197,7 +197,7 @@ impl Addresses {
     /// The addresses at which an observation suggests a listener: its own port, and ports that the NAT may forward.
     fn suggested(&self, Observation { local_port, addr }: Observation) -> BTreeSet<Socket> {
         let listeners = self.listeners.iter().filter(|own| own.is_ipv4() == addr.is_ipv4() && !own.ip().is_loopback());
-        let mapped = |own: &Socket| Some(addr).filter(|_| own.port() == local_port);
+        let mapped = |own: &Socket| (own.port() == local_port).then_some(addr);
         let addrs = listeners.flat_map(|own| [Some(own.at(addr.ip())), mapped(own)]).flatten();
         addrs.filter(|addr| allows(Scope::Global, addr.addr)).collect()
     }

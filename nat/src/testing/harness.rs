@@ -232,7 +232,7 @@ impl Harness {
         let stream = self.streams.get_mut(&id).unwrap();
         assert!(stream.is_open(), "the dialogue has ended already");
         stream.state = state;
-        self.unclaimed.extend(Some(id).filter(|_| state == State::HandedOver));
+        self.unclaimed.extend((state == State::HandedOver).then_some(id));
         self.nat.handle_ended(self.now, id, if let State::Failed(failure) = state { Err(failure) } else { Ok(()) });
     }
 

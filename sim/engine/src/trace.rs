@@ -140,8 +140,8 @@ impl Trace {
 fn head(kind: Kind, now: Instant, subject: u64, length: u64) -> [u8; 25] {
     let mut head = [0; 25];
     head[0] = kind as u8;
-    for (place, value) in head[1..].chunks_exact_mut(8).zip([now.as_nanos(), subject, length]) {
-        place.copy_from_slice(&value.to_be_bytes());
+    for (place, value) in head[1..].as_chunks_mut().0.iter_mut().zip([now.as_nanos(), subject, length]) {
+        *place = value.to_be_bytes();
     }
     head
 }

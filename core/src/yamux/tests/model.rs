@@ -239,9 +239,9 @@ impl World {
     }
 
     fn check_frames(&self) {
-        for side in 0..2 {
+        for (side, log) in self.logs.iter().enumerate() {
             let (mut opened, mut acked): (Vec<u32>, Vec<u32>) = (vec![], vec![]);
-            let mut log = &self.logs[side][..];
+            let mut log = &log[..];
             while let Some(bytes) = log.first_chunk::<HEADER_LEN>() {
                 let header = Header::decode(*bytes).unwrap();
                 let body = if header.kind == Kind::Data { header.length as usize } else { 0 };
@@ -532,9 +532,9 @@ fn echo(config: &Config, streams: usize, total: usize, sizes: (usize, usize), ro
     assert!(world.model.values().all(|direction| direction.bytes.is_empty() && direction.finished));
     world.check_credit();
     world.check_frames();
-    for side in 0..2 {
-        requests.keys().for_each(|id| world.sides[side].release(*id));
-        assert!(world.sides[side].is_idle() && world.sides[side].is_flushed());
+    for side in &mut world.sides {
+        requests.keys().for_each(|id| side.release(*id));
+        assert!(side.is_idle() && side.is_flushed());
     }
 }
 

@@ -255,7 +255,7 @@ impl Files {
 
 impl From<fs::Metadata> for Metadata {
     fn from(real: fs::Metadata) -> Self {
-        let modified = FileTime::from_last_modification_time(&real);
+        let modified = real.modified().map_or(FileTime::zero(), FileTime::from_system_time);
         Self {
             is_dir: real.is_dir(),
             is_file: real.is_file(),

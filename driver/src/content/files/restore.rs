@@ -180,6 +180,7 @@ fn allowed_mode(probe: &Path) -> io::Result<u16> {
     fs::remove_file(probe).map(|()| system::mode(&metadata))
 }
 
+#[allow(deprecated, reason = "`fs::set_times_nofollow` is younger than the oldest supported Rust")]
 fn set_attributes(path: &Path, item: &Item, allowed: u16, extra: u16) -> io::Result<()> {
     let time = FileTime::from_unix_time(item.modified.0, item.modified.1);
     // Windows counts from 1601 in 63 bits, and the conversion of other times would overflow.

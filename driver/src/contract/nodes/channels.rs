@@ -142,7 +142,6 @@ pub fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
                 alice.ping(bob).await;
                 assert_eq!(send.as_mut().now_or_never(), None);
             }
-            // A borrowed range in an async closure crashes Rust 1.88.
             assert!(matches!(near.stats().messages, 3..=HIGH), "{:?}", near.stats());
             assert_eq!(join(send, world.take(count + 1)).await.0, Ok(()));
             world.end().await;

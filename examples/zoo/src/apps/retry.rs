@@ -74,7 +74,7 @@ impl Retry {
     }
 
     async fn pay(&self, host: &Host) {
-        for number in 1.. {
+        for number in 1..=u64::MAX {
             host.cx.sleep(SECOND).await;
             host.cx.shared(|records: &mut Records| *records.paid.entry(host.number).or_default() += 1);
             let deposit = Deposit { client: host.number, id: (host.cx.restarts(), number) };

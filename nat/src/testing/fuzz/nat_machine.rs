@@ -47,7 +47,7 @@ pub fn nat_machine(data: &[u8]) {
     let relay = RelayConfig { max_reservations: 2, max_circuits: 2, ..RelayConfig::default() };
     let config = Config {
         relays: Some([1, 2].map(relay_addr).into()),
-        serve_relay: Some(relay).filter(|_| mode & 4 == 0),
+        serve_relay: (mode & 4 == 0).then_some(relay),
         hole_punching: mode & 8 == 0,
         ..Config::default()
     };

@@ -53,6 +53,6 @@ fn round_trip<M: PartialEq + Debug>(
     let message = decode(data).ok()?;
     // The encoders write some fields that a sender can leave out, so a message can outgrow the limit.
     let encoded = encode(&message);
-    assert_eq!(decode(&encoded).ok().as_ref(), Some(&message).filter(|_| encoded.len() <= max_len));
+    assert_eq!(decode(&encoded).ok().as_ref(), (encoded.len() <= max_len).then_some(&message));
     Some(message)
 }

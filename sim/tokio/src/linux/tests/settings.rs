@@ -65,7 +65,8 @@ fn a_port_stays_in_use_for_a_minute_after_its_server_has_closed_first() {
         for is_server_first in [true, false] {
             let listener = TcpListener::bind("127.0.0.1:0")?;
             let address = listener.local_addr()?;
-            let client = Some(TcpStream::connect(address)?).filter(|_| is_server_first);
+            let client = TcpStream::connect(address)?;
+            let client = is_server_first.then_some(client);
             drop((listener.accept()?, listener, client));
 
             assert_eq!((bind(address, false).is_err(), bind(address, true).is_err()), (is_server_first, false));
