@@ -1,7 +1,5 @@
 """Reads rustdoc JSON, and prints its types without the names that a user's program cannot depend on."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field, replace

@@ -69,9 +69,7 @@ def build_javascript(source: Path) -> list[str]:
     # The README names a fixed address, which cases that run at once cannot share.
     text = source.read_text()
     source.write_text(text.replace("'ws://127.0.0.1:4001'", "process.argv[2]"))
-    has_websocket = run("node", "--print", "typeof WebSocket").strip() == "function"
-    options = [] if has_websocket else ["--experimental-websocket"]
-    return ["node", *options, str(source)]
+    return ["node", str(source)]
 
 
 def build_shell(source: Path) -> list[str]:

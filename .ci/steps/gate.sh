@@ -89,8 +89,8 @@ scripts() {
     shellcheck --external-sources "${shell[@]}"
     [[ -x $tools/bin/pip ]] || python3 -m venv "$tools"
     "$tools/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy ruff
-    "$tools/bin/ruff" check --no-cache "${python[@]}"
-    "$tools/bin/ruff" format --no-cache --check "${python[@]}"
+    "$tools/bin/ruff" check --no-cache --target-version py315 "${python[@]}"
+    "$tools/bin/ruff" format --no-cache --target-version py315 --check "${python[@]}"
     "$tools/bin/mypy" --strict --scripts-are-modules --cache-dir "$tools/cache" "${python[@]}"
     # Peers are fetched from where each package manager is told to, which differs from machine to machine.
     ! grep -l '"resolved"' {interop/*,web}/package-lock.json || fail 'a lock file has download addresses'
@@ -210,7 +210,7 @@ c() {
 
 step_python() {
     finish_ahead bindings
-    unoptimised python/check --oldest
+    unoptimised python/check
 }
 
 # Programs of all releases keep their promises when their peer pauses, restarts or vanishes, and when they close.

@@ -68,7 +68,7 @@ interop_cargo() {
 
 # The peers in JavaScript and Python are linted if their tools are installed. The step `go` lints the one in Go.
 lint_peers() {
-    local peers=interop/target/peers
+    local peers=interop/target/peers venv=$CARGO_TARGET_DIR/python/venv
     local septa_users=(.ci/{faulty_peer.py,released_programs} benches/bindings
         interop/tests/peers/{close_early,bindings/jobs,bindings/refused}.py)
     if [[ -d interop/js/node_modules ]]; then
@@ -83,6 +83,7 @@ lint_peers() {
         # Here because they import the installed wheel.
         "$peers/py/bin/ruff" check --config benches/bindings/ruff.toml "${septa_users[@]}"
         "$peers/py/bin/ruff" format --check --config benches/bindings/ruff.toml "${septa_users[@]}"
-        "$peers/py/bin/mypy" --strict --python-executable "$CARGO_TARGET_DIR/python/venv/bin/python" "${septa_users[@]}"
+        "$venv/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy
+        "$venv/bin/mypy" --strict "${septa_users[@]}"
     fi
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The group `toolchains`: other compilers, interpreters and targets, and the oldest dependencies.
+# The group `toolchains`: other compilers and targets, and the oldest dependencies.
 
 msrv() {
     .ci/msrv
@@ -19,10 +19,6 @@ no_std() {
 
 platforms() {
     .ci/platforms
-}
-
-newest_python() {
-    unoptimised python/check --newest
 }
 
 web() {

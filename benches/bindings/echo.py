@@ -7,7 +7,6 @@ import asyncio
 import sys
 import time
 from collections.abc import Awaitable
-from typing import TypeAlias
 
 import septa
 
@@ -29,7 +28,7 @@ class TcpStream:
         return self._writer.drain()
 
 
-Stream: TypeAlias = septa.Stream | TcpStream
+type Stream = septa.Stream | TcpStream
 
 
 async def echo(stream: Stream) -> None:

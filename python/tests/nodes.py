@@ -6,11 +6,10 @@ import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import septa
 
-T = TypeVar("T")
 PROTOCOL = "/echo/1"
 EXAMPLE = Path(__file__).parents[1] / "examples/echo.py"
 KIB, MIB = 1 << 10, 1 << 20
@@ -63,7 +62,7 @@ def output_of(*arguments: str | Path) -> str:
     return done.stdout
 
 
-async def waiting(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+async def waiting[T](work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Return a task that has run until its first wait."""
     task = asyncio.create_task(work)
     await asyncio.sleep(0)

@@ -54,7 +54,7 @@ class Listener:
             for _ in range(BATCH):
                 tcp, _ = borrowed.accept()
                 self._sockets.adopt(tcp)
-        except (BlockingIOError, ConnectionAbortedError):
+        except BlockingIOError, ConnectionAbortedError:
             pass
         except OSError as error:
             self._pause(listening, error)

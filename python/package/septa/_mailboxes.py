@@ -3,14 +3,12 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
-from typing import Self, TypeVar
+from typing import Self
 
 from ._driver import Driver
 from ._native import Host
 from ._pacer import Pacer
 from .errors import ClosedError
-
-T = TypeVar("T")
 
 # The most calls on messages in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 32
@@ -71,12 +69,12 @@ class Mailboxes:
         """Return whether no further event will come."""
         return self._driver is not None and self._driver.sockets.aborted
 
-    async def retry(self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
+    async def retry[T](self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Return the first result of `attempt` that is not None. Nothing is lost if this is cancelled."""
         await self.pace()
         return await self.retry_unpaced(key, attempt)
 
-    async def retry_unpaced(self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
+    async def retry_unpaced[T](self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Work like `retry`, for a caller that has paced itself."""
         while (result := attempt(self.command())) is None:
             await self.wait(key)

@@ -93,7 +93,7 @@ class Sockets:
         task.add_done_callback(self.tasks.discard)
         return task
 
-    async def _dial(self, new: "Socket", ip: str, port: int, local_ports: list[int]) -> None:
+    async def _dial(self, new: Socket, ip: str, port: int, local_ports: list[int]) -> None:
         for left, local_port in enumerate(local_ports, 1 - len(local_ports)):
             try:
                 if local_port:

@@ -7,12 +7,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import GenericAlias
-from typing import TypeVar, cast
+from typing import cast
 
 from ._hosts import Life, Machine
 from ._sockets import NODE_PORT
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -79,7 +77,7 @@ class Context:
                 await self.chaos()
         return not self._chaos_ended.is_set()
 
-    def shared(self, kind: type[T]) -> T:
+    def shared[T](self, kind: type[T]) -> T:
         """Return the one `kind()` that all hosts of this run share. It survives crashes."""
         if not isinstance(kind, type | GenericAlias):
             raise TypeError(f"`shared` takes a class, not {kind!r}")

@@ -51,7 +51,7 @@ class ThreadsafeFuture(concurrent.futures.Future[Any]):
         return super().result()
 
     def _get_snapshot(self) -> Any:
-        # Python 3.15 calls this for `wrap_future`.
+        # `wrap_future` calls this.
         self._mark_as_seen()
         return vars(concurrent.futures.Future)["_get_snapshot"](self)
 

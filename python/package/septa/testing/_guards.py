@@ -25,7 +25,7 @@ def install(folder: Path, disks: Path) -> None:
         setattr(socket.socket, method, _refuse_socket)
     # Nor has the call by which `multiprocessing` starts a new interpreter.
     vars(sys.modules["_posixsubprocess"])["fork_exec"] = _refuse_process
-    # Early versions of Python 3.11 have none for threads.
+
     type.__setattr__(threading.Thread, "start", _refuse_thread)
     vars(_thread)["start_new_thread"] = _refuse_thread
 

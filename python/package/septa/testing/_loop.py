@@ -7,7 +7,7 @@ from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, NoReturn, TypeVarTuple
+from typing import Any, NoReturn
 from weakref import WeakSet
 
 from ._blocking import MAX_THREADS, Pool
@@ -15,8 +15,6 @@ from ._futures import Future, Work
 from ._hosts import Life
 from ._scheduler import MILLISECOND, SECOND
 from ._sockets import FIRST_DESCRIPTOR, Sockets
-
-Ts = TypeVarTuple("Ts")
 
 # This many turns without a wait take a millisecond. Otherwise a loop of `sleep(0)` would stop the clock.
 TURNS_PER_MILLISECOND = 100
@@ -85,12 +83,12 @@ class Loop(BaseSelectorEventLoop):
     def create_future(self) -> Future:
         return Future(loop=self)
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Any = None) -> asyncio.Handle:
+    def call_soon[*Ts](self, callback: Callable[[*Ts], object], *args: *Ts, context: Any = None) -> asyncio.Handle:
         # The caller can be another host, which completes a shared future.
         self._simulated_selector.interrupt()
         return super().call_soon(callback, *args, context=context)
 
-    def run_in_executor(self, executor: Any, func: Callable[[*Ts], Any], *args: *Ts) -> Any:
+    def run_in_executor[*Ts](self, executor: Any, func: Callable[[*Ts], Any], *args: *Ts) -> Any:
         executor = executor or vars(self)["_default_executor"]
         if executor not in self._pools:
             self._pools[executor] = self._create_pool(executor)
@@ -110,7 +108,7 @@ class Loop(BaseSelectorEventLoop):
         family, ip = self._network.resolve(self._life, name, family)
         return [(family, options.get("type") or socket.SOCK_STREAM, 0, "", (ip, int(port or 0)))]
 
-    def add_signal_handler(self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
+    def add_signal_handler[*Ts](self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
         self._life.signal_handlers[sig] = lambda *_: self.call_soon_threadsafe(callback, *args)
 
     def remove_signal_handler(self, sig: int) -> bool:
@@ -147,8 +145,5 @@ class Loop(BaseSelectorEventLoop):
 
 
 def _initializer(executor: Any) -> Callable[[], object] | None:
-    # Python 3.14 has moved it.
-    if hasattr(executor, "_create_worker_context"):
-        context = executor._create_worker_context()
-        return partial(context.initializer, *context.initargs) if context.initializer else None
-    return partial(executor._initializer, *executor._initargs) if executor._initializer else None
+    context = executor._create_worker_context()
+    return partial(context.initializer, *context.initargs) if context.initializer else None

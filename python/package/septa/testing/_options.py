@@ -5,9 +5,6 @@ import os
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 SEED_LIMIT = 1 << 64
 ONLY_IN_RUST = ["SEPTA_NODES", "SEPTA_THREADS", "SEPTA_SAVE_PLAN", "SEPTA_REPORT", "SEPTA_EXPORT"]
@@ -30,7 +27,7 @@ class Options:
         return (self.seeds or seeds)[index::count]
 
 
-def _read(name: str, parse: Callable[[str], T], form: str) -> T | None:
+def _read[T](name: str, parse: Callable[[str], T], form: str) -> T | None:
     # CI systems set unused variables to an empty text.
     text = os.environ.get(name, "").strip()
     try:

@@ -46,10 +46,10 @@ class Sockets:
         self.descriptors = itertools.count(FIRST_DESCRIPTOR)
         self.ports = itertools.cycle(EPHEMERAL_PORTS)
 
-    def create(self, family: int, type: int, proto: int = 0) -> "Socket":  # noqa: A002 - as in socket.socket
+    def create(self, family: int, type: int, proto: int = 0) -> Socket:  # noqa: A002 - as in socket.socket
         return (Tcp if type == socket.SOCK_STREAM else Udp)(self, caller(), family)
 
-    def listener(self, machine: Machine, address: Address) -> "Socket | None":
+    def listener(self, machine: Machine, address: Address) -> Socket | None:
         ip, port = address
         if port == NODE_PORT and (Tcp.type, address) not in self.listeners and machine.life and machine.life.node:
             found = re.search(r"([^/]+)/tcp/(\d+)/p2p/", " ".join(machine.life.node.addresses))
@@ -57,7 +57,7 @@ class Sockets:
                 ip, port = found[1], int(found[2])
         return self.listeners.get((Tcp.type, (ip, port)))
 
-    def connections(self) -> "list[Tcp]":
+    def connections(self) -> list[Tcp]:
         return [it for it in self.by_descriptor.values() if isinstance(it, Tcp) and it.peer]
 
 
@@ -189,7 +189,7 @@ class Tcp(Socket):
         self._pipe.send(partial(self._answer_dial, address))
         raise _error(errno.EINPROGRESS)
 
-    def accept(self) -> "tuple[Tcp, Address]":
+    def accept(self) -> tuple[Tcp, Address]:
         if not self._backlog:
             raise _error(errno.EAGAIN)
         accepted = self._backlog.popleft()

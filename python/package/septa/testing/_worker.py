@@ -23,7 +23,7 @@ from ._outcome import STACKS_FILE, Outcome, read_outcome
 from ._run import Run
 
 # None unless this process is a worker.
-parent: "Connection[Any, Any] | None" = None
+parent: Connection[Any, Any] | None = None
 
 
 @dataclass
@@ -50,7 +50,7 @@ def serve(test: Description, programs: dict[str, Program]) -> Verdict:
         parent.send(test)
         while not isinstance(request := parent.recv(), Verdict):
             parent.send(_play(test, programs, Plan(request)))
-    except (EOFError, ConnectionError):
+    except EOFError, ConnectionError:
         sys.exit()
     return request
 

@@ -63,7 +63,7 @@ class Worker:
     def _receive(self) -> Any:
         try:
             return self.connection.recv()
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             raise self._error("has ended early") from None
 
     def _error(self, event: str) -> RuntimeError:
