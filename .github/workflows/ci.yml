@@ -59,11 +59,11 @@ jobs:
       - if: contains(fromJSON('["gate", "peers", "releases", "toolchains"]'), matrix.group)
         uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
-      # For cargo-c, nextest, Kubo, linters, other Rust toolchains, and the oldest and newest CPython.
+          python-version-file: .python-version
+      # For cargo-c, nextest, Kubo, linters and other Rust toolchains.
       - uses: mamba-org/setup-micromamba@v3
       - uses: dtolnay/rust-toolchain@stable
         with:

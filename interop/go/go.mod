@@ -1,6 +1,6 @@
 module septa/interop/go
 
-go 1.26.6
+go 1.27
 
 require (
 	github.com/ipfs/go-cid v0.6.2

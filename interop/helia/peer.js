@@ -1,21 +1,17 @@
 // A stock Helia node with Bitswap over TCP, and without routing, gateways or discovery. Run it under interop/netns.
-import '../js/node20.js'
 import { readFile, writeFile } from 'node:fs/promises'
-import { register } from 'node:module'
+import { withBitswap } from '@helia/bitswap'
+import { withLibp2pLight } from '@helia/libp2p'
 import { identify } from '@libp2p/identify'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
 import { multiaddr } from '@multiformats/multiaddr'
+import { createHeliaLight } from 'helia'
 import { CID } from 'multiformats/cid'
 import * as raw from 'multiformats/codecs/raw'
 import { sha256 } from 'multiformats/hashes/sha2'
 import { answer } from '../js/commands.js'
-
-register('./without-defaults.js', import.meta.url)
-const { withBitswap } = await import('@helia/bitswap')
-const { withLibp2pLight } = await import('@helia/libp2p')
-const { createHeliaLight } = await import('helia')
 
 const helia = withBitswap(withLibp2pLight(createHeliaLight(), {
   addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },

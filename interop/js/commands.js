@@ -1,6 +1,5 @@
 // What the nodes of js-libp2p 3 and 2 share: the commands of interop/README.md and the protocols that they serve. It
 // imports no libp2p, as each has its own.
-import './node20.js'
 import { createInterface } from 'node:readline'
 
 /**

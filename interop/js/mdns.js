@@ -1,5 +1,4 @@
 // A stock js-libp2p 3 node that prints what mDNS finds. It dials no peer. Run it under interop/netns.
-import './node20.js'
 import { mdns } from '@libp2p/mdns'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'

@@ -1,5 +1,4 @@
 // A stock js-libp2p 3 node for the tests in interop/tests/peers.
-import './node20.js'
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { identify } from '@libp2p/identify'
 import { peerIdFromString } from '@libp2p/peer-id'

@@ -1,5 +1,4 @@
 // A stock js-libp2p 2 node for the tests in interop/tests/peers.
-import '../js/node20.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys'

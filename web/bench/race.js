@@ -33,7 +33,7 @@ async function echo(stream, length, count = 1) {
     for (let left = count; left > 0; left--) await stream.write(data)
   }
   async function read() {
-    for (let left = length * count; left > 0; ) {
+    for (let left = length * count; left > 0;) {
       const { value } = await stream.read()
       if (!value) throw new Error('the echo has ended early')
       left -= value.byteLength

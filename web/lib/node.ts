@@ -88,7 +88,7 @@ export class Node {
     const { identity, protocols = {}, relays = [], bootstrap = [], settings = {}, wasm: _, ...others } = options
     for (const name of Object.keys(others)) throw new SeptaError('Invalid', `createNode has no option "${name}"`)
     if (typeof WebSocket === 'undefined') {
-      throw new SeptaError('State', 'there is no WebSocket here; use Node.js 22, or 20 with --experimental-websocket')
+      throw new SeptaError('State', 'there is no WebSocket here; use a browser or Node.js 26')
     }
     this.#driver = new Driver(instance)
     this.#peers = new Peers(this.#driver)

@@ -141,7 +141,7 @@ export class Stream {
 
   async #write(data: Data): Promise<void> {
     try {
-      for (let rest = bytesOf(data); rest.length > 0; ) {
+      for (let rest = bytesOf(data); rest.length > 0;) {
         const taken = this.#call('write', rest.subarray(0, MAX_WRITE))
         if (taken === BLOCKED) await this.#driver.wait('writable', this.#handle)
         else rest = rest.subarray(taken)

@@ -7,13 +7,6 @@ import { webSockets } from '@libp2p/websockets'
 import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
 
-// Node.js 20 lacks it.
-Promise.withResolvers ??= /** @template T */ () => {
-  const resolvers = /** @type {PromiseWithResolvers<T>} */ ({})
-  resolvers.promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }))
-  return resolvers
-}
-
 const node = await createLibp2p({
   addresses: { listen: ['/ip4/127.0.0.1/tcp/0/ws'] },
   transports: [webSockets()],

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
+// Version 7 lacks this API, so the package stays with 6.
 import ts from 'typescript'
 
 const root = process.argv[2] ?? '.'

@@ -10,7 +10,7 @@ const echoServer = async () => (await program('listen', '--echo', '/echo')).addr
 
 /** @param {string} script */
 function outputOfNode(script) {
-  const args = [...('WebSocket' in globalThis ? [] : ['--experimental-websocket']), '--input-type=module', '-e', script]
+  const args = ['--input-type=module', '-e', script]
   return promisify(execFile)(process.execPath, ['--no-warnings', ...args], { timeout: 60_000 })
 }
 

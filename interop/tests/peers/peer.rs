@@ -72,12 +72,7 @@ impl Program {
         match self {
             Self::Go => Command::new(built("go")),
             Self::Helia => script(Path::new("node"), "helia/peer.js"),
-            Self::Js => {
-                let mut node = Command::new("node");
-                // Node.js 20 cannot dial `/ws` without it.
-                node.arg("--experimental-websocket").arg(here.join("js/peer.js"));
-                node
-            }
+            Self::Js => script(Path::new("node"), "js/peer.js"),
             Self::Js2 => script(Path::new("node"), "js2/peer.js"),
             Self::OldGo => Command::new(built("old_go")),
             Self::Py => script(&built("py/bin/python"), "py/peer.py"),
