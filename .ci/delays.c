@@ -27,11 +27,11 @@ enum { SHORT_ONE_IN = 20, SHORT_MAX_MICROS = 3000, LONG_ONE_IN = 500, LONG_MAX_M
     })
 
 // SplitMix64. Each thread has a sequence of its own.
-static uint64_t draw(void) {
+static uint64_t draw() {
     static __thread uint64_t state;
     if (!state) {
         const char *seed = getenv("SEPTA_DELAY_SEED");
-        state = (seed ? strtoull(seed, NULL, 10) << 32 : 0) + (uint64_t)gettid();
+        state = (seed ? strtoull(seed, nullptr, 10) << 32 : 0) + (uint64_t)gettid();
     }
     uint64_t value = state += 0x9e3779b97f4a7c15;
     value = (value ^ value >> 30) * 0xbf58476d1ce4e5b9;
@@ -39,7 +39,7 @@ static uint64_t draw(void) {
     return value ^ value >> 31;
 }
 
-static void maybe_delay(void) {
+static void maybe_delay() {
     uint64_t micros;
     if (draw() % LONG_ONE_IN == 0) {
         micros = draw() % LONG_MAX_MICROS;
@@ -51,7 +51,7 @@ static void maybe_delay(void) {
 
     int saved = errno;
     // A program with the simulator defines a nanosleep of its own, which would pass virtual time.
-    ORIGINAL(nanosleep, &(struct timespec){.tv_nsec = (long)micros * 1000}, NULL);
+    ORIGINAL(nanosleep, &(struct timespec){.tv_nsec = (long)micros * 1000}, nullptr);
     errno = saved;
 }
 

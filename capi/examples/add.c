@@ -38,7 +38,7 @@ static void handle(const septa_event *event) {
     while (receive(requests, &message)) answer(message.request);
 
     if (receive(own_request, &message)) {
-        printf("2 + 3 = %lu\n", strtoul(data, NULL, 10));
+        printf("2 + 3 = %lu\n", strtoul(data, nullptr, 10));
         check(septa_close(host, own_request));
         own_request = 0;
         check(septa_shutdown_gracefully(host, now(), 5000));
@@ -48,7 +48,7 @@ static void handle(const septa_event *event) {
 int main(int argc, char **argv) {
     if (argc != 2) errx(2, "usage: add PEER_ADDRESS");
 
-    check(septa_new(NULL, 0, NULL, &host));
+    check(septa_new(nullptr, 0, nullptr, &host));
     check(septa_start(host, now()));
     struct pollfd watched = {.fd = (int)check(septa_open_sockets(host)), .events = POLLIN};
     check(septa_keep(host, now(), argv[1]));

@@ -12,7 +12,7 @@ static bool ended;
 static bool wants_input = true;
 
 /* Reads on only when the lines so far have left. A line waits for a peer and for room. */
-static void publish_lines(void) {
+static void publish_lines() {
     wants_input = false;
     while (true) {
         uint8_t *end = memchr(input, '\n', filled);
@@ -30,7 +30,7 @@ static void publish_lines(void) {
     else wants_input = true;
 }
 
-static void read_input(void) {
+static void read_input() {
     ssize_t len = read(STDIN_FILENO, input + filled, sizeof input - filled);
     if (len < 0) err(1, "cannot read the input");
 
@@ -40,7 +40,7 @@ static void read_input(void) {
     publish_lines();
 }
 
-static void print_lines(void) {
+static void print_lines() {
     septa_message line;
     while (septa_receive(host, topic, data, sizeof data, &line) == 0) {
         /* The peer chooses this text, so it must not control the terminal. 0xc2 begins the C1 controls. */
@@ -60,7 +60,7 @@ int main(int argc, char **argv) {
     if (argc != 3) errx(2, "usage: chat RELAY_ADDRESS PEER_ADDRESS");
     setlinebuf(stdout);
 
-    check(septa_new(NULL, 0, NULL, &host));
+    check(septa_new(nullptr, 0, nullptr, &host));
     check(septa_relays(host, argv[1]));
     check(septa_start(host, now()));
     int descriptor = (int)check(septa_open_sockets(host));

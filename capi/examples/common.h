@@ -5,7 +5,6 @@
 #define _GNU_SOURCE
 #include <err.h>
 #include <septa.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +12,7 @@
 
 static septa_host *host;
 
-static uint64_t now(void) {
+static uint64_t now() {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;

@@ -52,7 +52,7 @@ static void run_server(uint64_t stream, struct backlog *backlog) {
 }
 
 /* Reads while it writes. Otherwise a large message would fill the windows of both directions. */
-static void run_client(void) {
+static void run_client() {
     ptrdiff_t len;
     while ((len = check(septa_read(host, client, buffer, CHUNK))) > 0) {
         if (memcmp(buffer, pattern + received % PERIOD, (size_t)len) != 0) errx(1, "the echo differs");
@@ -84,7 +84,7 @@ static void handle(const septa_event *event) {
     case SEPTA_PONG:
         printf("ping %.2f ms\n", (double)event->value / 1e6);
         started = now();
-        check(septa_open(host, now(), event->peer, protocol, NULL, &client));
+        check(septa_open(host, now(), event->peer, protocol, nullptr, &client));
         run_client();
         break;
     case SEPTA_IDENTIFIED:
@@ -112,12 +112,12 @@ static size_t number(const char *text, size_t min, size_t max) {
 }
 
 /* Returns a descriptor that becomes readable at SIGTERM or SIGALRM. */
-static int catch_signals(void) {
+static int catch_signals() {
     sigset_t set;
     sigemptyset(&set);
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGALRM);
-    sigprocmask(SIG_BLOCK, &set, NULL);
+    sigprocmask(SIG_BLOCK, &set, nullptr);
     return signalfd(-1, &set, 0);
 }
 
@@ -139,7 +139,7 @@ int main(int argc, char **argv) {
     setlinebuf(stdout);
 
     int signals = catch_signals();
-    check(septa_new(NULL, 0, NULL, &host));
+    check(septa_new(nullptr, 0, nullptr, &host));
     check(septa_start(host, now()));
     int descriptor = (int)check(septa_open_sockets(host));
     if (dialing) {

@@ -15,7 +15,7 @@ static uint8_t buffer[SEPTA_BUFFER];
 static int fd;      /* the only socket */
 static uint64_t id; /* the host's number for it */
 
-static uint64_t now(void) {
+static uint64_t now() {
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
     return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
@@ -47,12 +47,12 @@ static void handle(const septa_event *event) {
         break;
     case SEPTA_SEND: /* A blocking socket takes everything. If it is broken, read() reports that. */
         send(fd, buffer, event->value, MSG_NOSIGNAL);
-        check(septa_sent(host, now(), id, NULL, 0));
+        check(septa_sent(host, now(), id, nullptr, 0));
         break;
     case SEPTA_SHUTDOWN: shutdown(fd, SHUT_WR); break;
     case SEPTA_CLOSE: close(fd); break;
     case SEPTA_OPENED:
-        check(septa_open(host, now(), event->peer, "/echo/1", NULL, &stream));
+        check(septa_open(host, now(), event->peer, "/echo/1", nullptr, &stream));
         check(septa_write(host, stream, (const uint8_t *)"hello\n", 6));
         check(septa_finish(host, stream));
         break;
@@ -71,7 +71,7 @@ int main(int argc, char **argv) {
     if (argc != 2) errx(2, "usage: own_socket /ip4/IP/tcp/PORT/p2p/PEER");
     fd = socket(AF_INET, SOCK_STREAM, 0);
     if (fd < 0) err(1, "socket");
-    check(septa_new(NULL, 0, NULL, &host));
+    check(septa_new(nullptr, 0, nullptr, &host));
     check(septa_start(host, now()));
     check(septa_connect(host, now(), argv[1]));
     septa_event event;

@@ -11,7 +11,7 @@ static uv_prepare_t before_sleep;
 static uv_signal_t terminated;
 static uv_timer_t next_ping;
 
-/* The peer to ping, or NULL in a listener. */
+/* The peer to ping, or nullptr in a listener. */
 static const char *target;
 static int pongs;
 
@@ -60,14 +60,14 @@ static void on_before_sleep(uv_prepare_t *prepare) {
 
 static void close_handle(uv_handle_t *each, void *unused) {
     (void)unused;
-    uv_close(each, NULL);
+    uv_close(each, nullptr);
 }
 
 int main(int argc, char **argv) {
     if (argc != 2) errx(2, "usage: uv_ping listen | uv_ping ADDRESS");
     setlinebuf(stdout);
 
-    check(septa_new(NULL, 0, NULL, &host));
+    check(septa_new(nullptr, 0, nullptr, &host));
     check(septa_start(host, now()));
     int descriptor = (int)check(septa_open_sockets(host));
 
@@ -94,7 +94,7 @@ int main(int argc, char **argv) {
     uv_run(loop, UV_RUN_DEFAULT);
 
     /* libuv must forget the descriptor before the host closes it. */
-    uv_walk(loop, close_handle, NULL);
+    uv_walk(loop, close_handle, nullptr);
     uv_run(loop, UV_RUN_DEFAULT);
     uv_loop_close(loop);
     septa_free(host);

@@ -8,14 +8,13 @@
 #include <sched.h>
 #include <septa.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* The library stores a socket's number in `*socket` by an ordinary write, which only instrumentation sees. */
 static septa_host *accept_into(uint64_t *socket) {
     septa_host *host;
-    if (septa_new(NULL, 0, NULL, &host) < 0 || septa_start(host, 0) < 0) abort();
+    if (septa_new(nullptr, 0, nullptr, &host) < 0 || septa_start(host, 0) < 0) abort();
     if (septa_accepted(host, 0, "192.0.2.1", 1, socket) < 0) abort();
     return host;
 }
@@ -44,10 +43,10 @@ int main(int argc, char **argv) {
         sum += argc;
     } else if (strcmp(fault, "race") == 0) {
         pthread_t thread;
-        if (pthread_create(&thread, NULL, store_later, NULL) != 0) abort();
+        if (pthread_create(&thread, nullptr, store_later, nullptr) != 0) abort();
         septa_host *host = accept_into(&shared);
         atomic_store_explicit(&stored, true, memory_order_relaxed);
-        pthread_join(thread, NULL);
+        pthread_join(thread, nullptr);
         septa_free(host);
     }
     return EXIT_SUCCESS;

@@ -82,7 +82,7 @@ static char *choose_text(struct world *world, const struct side *side, enum text
     if (type == PEER) peer = rarely(world) ? side->peer : side->other->peer;
     size_t len = (size_t)snprintf(text, sizeof text, "%s%s", plausible_text(world, type), peer);
     switch (choose(world, 32)) {
-    case 1: *invalid = true; return NULL;
+    case 1: *invalid = true; return nullptr;
     case 2: /* not UTF-8 */
         *invalid = true;
         text[len++] = '\xff';
@@ -155,9 +155,9 @@ static void choose_buffer(struct world *world, const struct signature *signature
 struct arguments choose_arguments(struct world *world, const struct side *side, const struct signature *signature) {
     struct arguments arguments = {0};
     size_t mistake = choose(world, 64);
-    arguments.host = mistake == 1 ? NULL : side->host;
+    arguments.host = mistake == 1 ? nullptr : side->host;
     arguments.now = mistake == 2 ? world->now / 2 : world->now;
-    arguments.out = mistake == 3 ? NULL : allocate(signature->out_size);
+    arguments.out = mistake == 3 ? nullptr : allocate(signature->out_size);
     arguments.invalid = !arguments.host || (signature->out_size && !arguments.out);
     arguments.value = PICK(world, VALUES);
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): a wild pointer, so that following it crashes. */
@@ -166,7 +166,8 @@ struct arguments choose_arguments(struct world *world, const struct side *side, 
         arguments.number = choose_number(world, side, signature->handle, signature->role);
         arguments.handle = find_handle(side, signature->handle, arguments.number);
         if (!arguments.handle) arguments.handle = find_handle(side, signature->other_handle, arguments.number);
-        if (arguments.handle && signature->role && arguments.handle->role != signature->role) arguments.handle = NULL;
+        if (arguments.handle && signature->role && arguments.handle->role != signature->role)
+            arguments.handle = nullptr;
     }
     for (int i = 0; i < 2 && signature->texts[i]; i++)
         arguments.texts[i] = choose_text(world, side, signature->texts[i], &arguments.invalid);

@@ -409,7 +409,7 @@ void call_each_function(struct world *world, struct side *side) {
 static void call_without_host(struct world *world, const struct side *side) {
     CHECK(strcmp(septa_version(), SEPTA_VERSION) == 0);
     check_text(septa_strerror((int)choose(world, 64) - 32), SEPTA_TEXT_SIZE);
-    CHECK(septa_new(NULL, 0, NULL, NULL) == SEPTA_INVALID);
+    CHECK(septa_new(nullptr, 0, nullptr, nullptr) == SEPTA_INVALID);
 
     uint8_t stored[SEPTA_KEY_SIZE + 8] = {0};
     CHECK(septa_key(side->host, stored, SEPTA_KEY_SIZE) == SEPTA_KEY_SIZE);
@@ -418,7 +418,7 @@ static void call_without_host(struct world *world, const struct side *side) {
     if (mistake == 2) stored[choose(world, len)] ^= 1;
     uint8_t *key = memcpy(allocate(len), stored, len);
     septa_host *host;
-    int result = septa_new(key, len, NULL, &host);
+    int result = septa_new(key, len, nullptr, &host);
     free(key);
     char peer[SEPTA_PEER_SIZE];
     if (result == SEPTA_OK) {

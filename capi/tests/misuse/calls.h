@@ -5,7 +5,7 @@
 #include "world.h"
 
 /* Makes the calls that `input` encodes on two new hosts, and aborts if a promise of septa.h is broken.
- * Adds to `coverage`, which can be NULL. */
+ * Adds to `coverage`, which can be nullptr. */
 void misuse_run(const uint8_t *input, size_t len, struct coverage *coverage);
 
 /* Calls each function that takes a host once. */

@@ -60,7 +60,7 @@ static void set_up(struct fixture *fixture) {
     world_create(world);
     world_connect(world);
     fixture->host = world->sides[0].host;
-    CHECK(septa_open(fixture->host, world->now, world->sides[1].peer, PROTOCOL, NULL, &fixture->stream) == SEPTA_OK);
+    CHECK(septa_open(fixture->host, world->now, world->sides[1].peer, PROTOCOL, nullptr, &fixture->stream) == SEPTA_OK);
     add_handle(&world->sides[0], STREAM, fixture->stream);
 }
 
@@ -81,7 +81,7 @@ static void check_disabled(struct fixture *fixture, int error) {
     world->sides[0].disabled = error;
     while (world->input_len > 0) call_each_function(world, &world->sides[0]);
     world_free(world);
-    run_seed(0, NULL); /* new hosts work */
+    run_seed(0, nullptr); /* new hosts work */
 }
 
 /* Continues until the threads have collided. The flag is relaxed, so that only the library orders their accesses. */
@@ -99,23 +99,23 @@ static void *contend(void *argument) {
             sched_yield();
         }
         /* Errors are stored in the host too. */
-        CHECK(septa_serve(fixture->host, NULL) < 0);
+        CHECK(septa_serve(fixture->host, nullptr) < 0);
     }
-    run_seed(0, NULL); /* hosts of one thread are never busy */
-    return NULL;
+    run_seed(0, nullptr); /* hosts of one thread are never busy */
+    return nullptr;
 }
 
-static void two_threads(void) {
+static void two_threads() {
     struct fixture fixture;
     set_up(&fixture);
     pthread_t threads[2];
-    for (int i = 0; i < 2; i++) CHECK(pthread_create(&threads[i], NULL, contend, &fixture) == 0);
-    for (int i = 0; i < 2; i++) CHECK(pthread_join(threads[i], NULL) == 0);
-    CHECK(septa_set_user(fixture.host, fixture.stream, NULL) == SEPTA_OK);
+    for (int i = 0; i < 2; i++) CHECK(pthread_create(&threads[i], nullptr, contend, &fixture) == 0);
+    for (int i = 0; i < 2; i++) CHECK(pthread_join(threads[i], nullptr) == 0);
+    CHECK(septa_set_user(fixture.host, fixture.stream, nullptr) == SEPTA_OK);
     tear_down(&fixture, COUNT(threads) * WRITES_PER_THREAD);
 }
 
-static void forced_panic(void) {
+static void forced_panic() {
     struct fixture fixture;
     set_up(&fixture);
     CHECK(septa_test_panic(fixture.host) == SEPTA_BROKEN);
@@ -124,7 +124,7 @@ static void forced_panic(void) {
 }
 
 /* A byte is waiting to be encrypted, which only the parent may do. */
-static void forked_child(void) {
+static void forked_child() {
     struct fixture fixture;
     set_up(&fixture);
     CHECK(septa_write(fixture.host, fixture.stream, (const uint8_t *)"x", 1) == 1);
@@ -152,7 +152,7 @@ static int flush(struct world *world, struct side *side, uint64_t channel) {
     add_mailbox(side, A_FLUSH, handle);
     pass_seconds(world, 1);
     septa_message message;
-    return septa_receive(side->host, handle, NULL, 0, &message);
+    return septa_receive(side->host, handle, nullptr, 0, &message);
 }
 
 /* Events that need minutes and a certain order, and a buffer that is too short. */
@@ -175,7 +175,7 @@ static void late_peer(struct coverage *coverage) {
     for (int i = 0; i < 8; i++) pass_seconds(&world, 60);
     septa_message message;
     uint8_t *data = allocate(5);
-    CHECK(septa_receive(late->host, theirs, NULL, 5, &message) == SEPTA_INVALID);
+    CHECK(septa_receive(late->host, theirs, nullptr, 5, &message) == SEPTA_INVALID);
     CHECK(septa_receive(late->host, theirs, data + 1, 4, &message) == SEPTA_LIMIT && message.len == 5);
     CHECK(septa_take_returned(side->host, channel, data + 2, 3, &message) == SEPTA_LIMIT && message.len == 4);
     CHECK(septa_take_returned(side->host, channel, data + 1, 4, &message) == 0 && memcmp(data + 1, "lost", 4) == 0);
@@ -199,7 +199,7 @@ static int first_result(struct world *world, uint64_t query, uint8_t *data, size
 }
 
 /* Wrong arguments of the DHT, and a value in a buffer that ends where it does. */
-static void dht_queries(void) {
+static void dht_queries() {
     static const uint8_t KEY[] = {'k', 0, 'y'};
     struct coverage coverage = {0};
     struct world world = {.coverage = &coverage};
@@ -209,22 +209,22 @@ static void dht_queries(void) {
     CHECK(septa_dht(host, 0, "office", SEPTA_DHT_CLIENT, &dht) == SEPTA_STATE);
     world_connect(&world);
     CHECK(septa_dht(world.sides[1].host, world.now, "office", SEPTA_DHT_SERVER, &dht) == SEPTA_OK);
-    CHECK(septa_dht(host, world.now, NULL, SEPTA_DHT_CLIENT, &dht) == SEPTA_INVALID);
+    CHECK(septa_dht(host, world.now, nullptr, SEPTA_DHT_CLIENT, &dht) == SEPTA_INVALID);
     CHECK(septa_dht(host, world.now, "office", -1, &dht) == SEPTA_INVALID);
     CHECK(septa_dht(host, world.now, "office", SEPTA_DHT_CLIENT, &dht) == SEPTA_OK);
     pass_seconds(&world, 5);
 
-    CHECK(septa_dht_put(host, world.now, dht, KEY, sizeof KEY, NULL, 1, 1, &query) == SEPTA_INVALID);
-    CHECK(septa_dht_get(host, world.now, dht, KEY, sizeof KEY, 0, NULL) == SEPTA_INVALID);
+    CHECK(septa_dht_put(host, world.now, dht, KEY, sizeof KEY, nullptr, 1, 1, &query) == SEPTA_INVALID);
+    CHECK(septa_dht_get(host, world.now, dht, KEY, sizeof KEY, 0, nullptr) == SEPTA_INVALID);
     CHECK(septa_dht_provide(host, world.now, dht, KEY, SIZE_MAX, &query) == SEPTA_INVALID);
     CHECK(septa_dht_find_providers(host, world.now, dht + 1, KEY, sizeof KEY, 1, &query) == SEPTA_UNKNOWN);
-    CHECK(septa_dht_find_peer(host, world.now, dht, NULL, &query) == SEPTA_INVALID);
-    CHECK(septa_dht_withdraw(host, dht, NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_dht_find_peer(host, world.now, dht, nullptr, &query) == SEPTA_INVALID);
+    CHECK(septa_dht_withdraw(host, dht, nullptr, 0) == SEPTA_INVALID);
 
     septa_message message;
     uint8_t *data = allocate(5);
     CHECK(septa_dht_put(host, world.now, dht, KEY, sizeof KEY, (const uint8_t *)"hello", 5, 1, &query) == SEPTA_OK);
-    CHECK(first_result(&world, query, NULL, 0, &message) == SEPTA_OK);
+    CHECK(first_result(&world, query, nullptr, 0, &message) == SEPTA_OK);
     CHECK(septa_dht_withdraw(host, dht, KEY, sizeof KEY) == SEPTA_OK);
     CHECK(septa_dht_get(host, world.now, dht, KEY, sizeof KEY, 0, &query) == SEPTA_OK);
     CHECK(first_result(&world, query, data + 1, 4, &message) == SEPTA_LIMIT && message.len == 5);
@@ -235,7 +235,7 @@ static void dht_queries(void) {
 }
 
 /* Wrong arguments, and datagrams of random bytes in buffers that end where they do. */
-static void wrong_datagrams(void) {
+static void wrong_datagrams() {
     struct coverage coverage = {0};
     struct world world = {.coverage = &coverage};
     world_create(&world);
@@ -243,23 +243,23 @@ static void wrong_datagrams(void) {
     uint64_t socket;
     CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, &socket) == SEPTA_STATE);
     CHECK(septa_start(host, 0) == SEPTA_OK);
-    CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/ws", NULL, "") == SEPTA_INVALID);
+    CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/ws", nullptr, "") == SEPTA_INVALID);
     CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/tls/ws", "", "") == SEPTA_INVALID);
     CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/ws", "example.com", "::1 10.0.0.0/8") == SEPTA_OK);
-    CHECK(septa_udp_socket(NULL, "192.0.2.1", 4001, 1, &socket) == SEPTA_INVALID);
-    CHECK(septa_udp_socket(host, NULL, 4001, 1, &socket) == SEPTA_INVALID);
-    CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, NULL) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(nullptr, "192.0.2.1", 4001, 1, &socket) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(host, nullptr, 4001, 1, &socket) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, nullptr) == SEPTA_INVALID);
     CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, &socket) == SEPTA_OK);
-    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, NULL, 1) == SEPTA_INVALID);
-    CHECK(septa_udp_recv(host, 0, socket, NULL, 1, NULL, 0) == SEPTA_INVALID);
-    CHECK(septa_udp_recv(host, 0, socket + 1, "192.0.2.2", 1, NULL, 0) == SEPTA_UNKNOWN);
-    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, NULL, 0) == SEPTA_OK);
-    CHECK(septa_udp_recv_at(host, 0, socket, "192.0.2.2", 1, NULL, NULL, 0) == SEPTA_INVALID);
-    CHECK(septa_udp_source(host, NULL, 1) == SEPTA_INVALID);
+    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, nullptr, 1) == SEPTA_INVALID);
+    CHECK(septa_udp_recv(host, 0, socket, nullptr, 1, nullptr, 0) == SEPTA_INVALID);
+    CHECK(septa_udp_recv(host, 0, socket + 1, "192.0.2.2", 1, nullptr, 0) == SEPTA_UNKNOWN);
+    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, nullptr, 0) == SEPTA_OK);
+    CHECK(septa_udp_recv_at(host, 0, socket, "192.0.2.2", 1, nullptr, nullptr, 0) == SEPTA_INVALID);
+    CHECK(septa_udp_source(host, nullptr, 1) == SEPTA_INVALID);
     CHECK(septa_udp_may_fragment(host, 0) == SEPTA_OK);
-    CHECK(septa_swarm_key(host, NULL, 32) == SEPTA_INVALID);
-    CHECK(septa_noise_protocol(host, NULL) == SEPTA_INVALID);
-    CHECK(septa_protocol_version(host, NULL) == SEPTA_INVALID);
+    CHECK(septa_swarm_key(host, nullptr, 32) == SEPTA_INVALID);
+    CHECK(septa_noise_protocol(host, nullptr) == SEPTA_INVALID);
+    CHECK(septa_protocol_version(host, nullptr) == SEPTA_INVALID);
     uint8_t input[INPUT_SIZE], *out = allocate(1452);
     int replies = 0;
     for (size_t len = 1; len <= INPUT_SIZE; len += 7) {
@@ -278,27 +278,27 @@ static void wrong_datagrams(void) {
     world_free(&world);
 }
 
-static septa_host *started_host(void) {
+static septa_host *started_host() {
     septa_host *host;
-    CHECK(septa_new(NULL, 0, NULL, &host) == SEPTA_OK && septa_start(host, 0) == SEPTA_OK);
+    CHECK(septa_new(nullptr, 0, nullptr, &host) == SEPTA_OK && septa_start(host, 0) == SEPTA_OK);
     return host;
 }
 
 /* The calls for the library's sockets, out of order, with wrong arguments, and mixed with those for one's own. */
-static void library_sockets_misused(void) {
+static void library_sockets_misused() {
     septa_host *host;
     septa_event event;
     uint64_t socket;
     char address[SEPTA_TEXT_SIZE], *cut = allocate(5);
-    CHECK(septa_open_sockets(NULL) == SEPTA_INVALID);
-    CHECK(septa_listen(NULL, "127.0.0.1:0", NULL, 0) == SEPTA_INVALID);
-    CHECK(septa_pump(NULL, 0, &event) == SEPTA_INVALID);
+    CHECK(septa_open_sockets(nullptr) == SEPTA_INVALID);
+    CHECK(septa_listen(nullptr, "127.0.0.1:0", nullptr, 0) == SEPTA_INVALID);
+    CHECK(septa_pump(nullptr, 0, &event) == SEPTA_INVALID);
 
-    CHECK(septa_new(NULL, 0, NULL, &host) == SEPTA_OK);
+    CHECK(septa_new(nullptr, 0, nullptr, &host) == SEPTA_OK);
     CHECK(septa_open_sockets(host) == SEPTA_STATE);
     CHECK(septa_start(host, 0) == SEPTA_OK);
     CHECK(septa_pump(host, 0, &event) == SEPTA_STATE);
-    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 0) == SEPTA_STATE);
+    CHECK(septa_listen(host, "127.0.0.1:0", nullptr, 0) == SEPTA_STATE);
     CHECK(septa_accepted(host, 0, "192.0.2.1", 1, &socket) == SEPTA_OK);
     CHECK(septa_open_sockets(host) == SEPTA_STATE);
     septa_free(host);
@@ -309,23 +309,24 @@ static void library_sockets_misused(void) {
     CHECK(septa_poll(host, 0, (uint8_t *)address, sizeof address, &event) == SEPTA_STATE);
     CHECK(septa_accepted(host, 0, "192.0.2.1", 1, &socket) == SEPTA_STATE);
     CHECK(septa_udp_socket(host, "192.0.2.1", 1, 1, &socket) == SEPTA_STATE);
-    CHECK(septa_recv(host, 0, 1, NULL, 0) == SEPTA_UNKNOWN);
-    CHECK(septa_pump(host, 0, NULL) == SEPTA_INVALID);
+    CHECK(septa_recv(host, 0, 1, nullptr, 0) == SEPTA_UNKNOWN);
+    CHECK(septa_pump(host, 0, nullptr) == SEPTA_INVALID);
     CHECK(septa_pump(host, UINT64_MAX, &event) == SEPTA_INVALID);
 
-    CHECK(septa_listen(host, NULL, NULL, 0) == SEPTA_INVALID);
-    CHECK(septa_listen(host, "no address", NULL, 0) == SEPTA_INVALID);
-    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 1) == SEPTA_INVALID);
-    CHECK(septa_listen(host, "/ip4/127.0.0.1/tcp/0/tls/ws", NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, nullptr, nullptr, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "no address", nullptr, 0) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "127.0.0.1:0", nullptr, 1) == SEPTA_INVALID);
+    CHECK(septa_listen(host, "/ip4/127.0.0.1/tcp/0/tls/ws", nullptr, 0) == SEPTA_INVALID);
     CHECK(septa_listen(host, "tcp://127.0.0.1:0", cut, 5) > 5 && strcmp(cut, "/ip4") == 0);
     CHECK(septa_listen(host, "tcp://127.0.0.1:0", address, sizeof address) > 0);
     *strstr(address, "/p2p/") = 0;
-    CHECK(septa_listen(host, address, NULL, 0) == SEPTA_SYSTEM);
-    for (int listeners = 2; listeners <= 28; listeners++) CHECK(septa_listen(host, "tcp://127.0.0.1:0", NULL, 0) > 0);
-    CHECK(septa_listen(host, "tcp://127.0.0.1:0", NULL, 0) == SEPTA_LIMIT);
+    CHECK(septa_listen(host, address, nullptr, 0) == SEPTA_SYSTEM);
+    for (int listeners = 2; listeners <= 28; listeners++)
+        CHECK(septa_listen(host, "tcp://127.0.0.1:0", nullptr, 0) > 0);
+    CHECK(septa_listen(host, "tcp://127.0.0.1:0", nullptr, 0) == SEPTA_LIMIT);
 
     CHECK(septa_announce(host, "") == SEPTA_OK && septa_shutdown(host, INT64_MAX) == SEPTA_OK);
-    CHECK(septa_listen(host, "127.0.0.1:0", NULL, 0) == SEPTA_DENIED);
+    CHECK(septa_listen(host, "127.0.0.1:0", nullptr, 0) == SEPTA_DENIED);
     CHECK(septa_timeout_ms(host, 0) == 0 && septa_pump(host, 0, &event) == SEPTA_STOPPED);
     CHECK(septa_pump(host, 0, &event) == 0);
     CHECK(septa_test_panic(host) == SEPTA_BROKEN && septa_pump(host, 0, &event) == SEPTA_BROKEN);
@@ -334,7 +335,7 @@ static void library_sockets_misused(void) {
 }
 
 /* A child shares the descriptors of its parent, whose sockets must still work after the child has freed its copy. */
-static void library_sockets_after_fork(void) {
+static void library_sockets_after_fork() {
     septa_host *hosts[] = {started_host(), started_host()};
     struct pollfd watched[2];
     septa_event event;
@@ -348,7 +349,7 @@ static void library_sockets_after_fork(void) {
     CHECK(child >= 0);
     if (child == 0) {
         CHECK(septa_open_sockets(hosts[0]) == SEPTA_FORKED && septa_pump(hosts[0], 0, &event) == SEPTA_FORKED);
-        CHECK(septa_listen(hosts[0], "127.0.0.1:0", NULL, 0) == SEPTA_FORKED);
+        CHECK(septa_listen(hosts[0], "127.0.0.1:0", nullptr, 0) == SEPTA_FORKED);
         for (int i = 0; i < 2; i++) septa_free(hosts[i]);
         exit(EXIT_SUCCESS);
     }
@@ -367,7 +368,7 @@ static void library_sockets_after_fork(void) {
 }
 
 int main(int argc, char **argv) {
-    uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 0;
+    uint64_t runs = argc > 1 ? strtoull(argv[1], nullptr, 10) : 0;
     if (runs == 0) {
         (void)fputs("usage: misuse RUNS [FILE...]\n", stderr);
         return EXIT_FAILURE;

@@ -14,7 +14,7 @@ _Noreturn void check_failed(const char *file, int line, const char *condition) {
 }
 
 void *allocate(size_t size) {
-    if (size == 0) return NULL;
+    if (size == 0) return nullptr;
     void *memory = malloc(size);
     CHECK(memory);
     return memory;
@@ -132,7 +132,7 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     case SEPTA_CLOSE:
         handle = subject(side, SOCKET, event);
         handle->stale = event->kind == SEPTA_CLOSE;
-        deliver(world, side, handle, NULL, 0);
+        deliver(world, side, handle, nullptr, 0);
         break;
     case SEPTA_OPENED:
     case SEPTA_IDENTIFIED: CHECK(strcmp(event->peer, side->other->peer) == 0); break;
@@ -157,7 +157,7 @@ static bool run_loop(struct world *world, struct side *side) {
     if (!side->started) return false;
     for (struct handle *socket = side->handles; socket; socket = socket->older) {
         if (socket->stale) continue;
-        if (socket->unanswered) CHECK(septa_sent(side->host, world->now, socket->number, NULL, 0) == SEPTA_OK);
+        if (socket->unanswered) CHECK(septa_sent(side->host, world->now, socket->number, nullptr, 0) == SEPTA_OK);
         if (socket->full) CHECK(septa_writable(side->host, world->now, socket->number) == SEPTA_OK);
         socket->unanswered = socket->full = false;
     }
@@ -184,7 +184,7 @@ static void check_receivers(const struct side *side) {
     for (const struct handle *mailbox = side->handles; mailbox; mailbox = mailbox->older) {
         if (mailbox->stale || !mailbox->awaits_receivable) continue;
         septa_message message;
-        int result = septa_receive(side->host, mailbox->number, NULL, 0, &message);
+        int result = septa_receive(side->host, mailbox->number, nullptr, 0, &message);
         CHECK(result == SEPTA_BLOCKED || (result == SEPTA_ENDED && mailbox->role != OWN_REQUEST));
     }
 }
@@ -208,7 +208,7 @@ void world_create(struct world *world) {
         struct side *side = &world->sides[i];
         const uint8_t seed[SEPTA_SEED_SIZE] = {(uint8_t)i};
         side->other = &world->sides[1 - i];
-        CHECK(septa_new(NULL, 0, seed, &side->host) == SEPTA_OK);
+        CHECK(septa_new(nullptr, 0, seed, &side->host) == SEPTA_OK);
         CHECK(septa_peer_id(side->host, side->peer, sizeof side->peer) > 0);
         CHECK(septa_serve(side->host, PROTOCOL) == 0);
     }

@@ -3,7 +3,6 @@
 #define WORLD_H
 
 #include <septa.h>
-#include <stdbool.h>
 
 #define CHECK(condition) ((condition) ? (void)0 : check_failed(__FILE__, __LINE__, #condition))
 #define COUNT(array) (sizeof(array) / sizeof *(array))
