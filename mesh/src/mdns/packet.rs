@@ -8,7 +8,8 @@ use core::{
 
 use septa_core::{Multiaddr, PeerId, multiaddr::Transport};
 use simple_dns::{
-    CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, TYPE, header_buffer,
+    CLASS, Name, OPCODE, Packet, PacketFlag, ParsingOptions, QTYPE, Question, RCODE, ResourceRecord, TYPE,
+    WritingOptions, header_buffer,
     rdata::{RData, SRV, TXT},
 };
 
@@ -50,7 +51,8 @@ pub(super) fn decode(Service(service): &Service, bytes: &[u8]) -> Option<Content
     if bytes.len() > MAX_PACKET_LEN || counts.into_iter().sum::<Option<usize>>()? > MAX_RECORDS {
         return None;
     }
-    let packet = Packet::parse(bytes).ok()?;
+    let options = ParsingOptions::new().mdns(true).with_derived_budget(bytes.len());
+    let packet = Packet::parse_with(bytes, options).ok()?;
     // RFC 6762, sections 18.3 and 18.11.
     if packet.opcode() != OPCODE::StandardQuery || packet.rcode() != RCODE::NoError {
         return None;
@@ -149,7 +151,7 @@ fn response<'a>(answer: ResourceRecord<'a>, additional: Vec<ResourceRecord<'a>>)
     packet.set_flags(PacketFlag::AUTHORITATIVE_ANSWER);
     packet.answers.push(answer);
     packet.additional_records = additional;
-    packet.build_bytes_vec_compressed().ok()
+    packet.build_bytes_vec_with(WritingOptions::new().mdns(true).compression(true)).ok()
 }
 
 fn pointer<'a>(from: &'a str, to: &'a str, ttl: Duration) -> ResourceRecord<'a> {

@@ -33,12 +33,11 @@ fn a_packet_cannot_aim_dials_beyond_the_link() {
 
 #[test]
 fn an_address_expires_two_minutes_after_its_last_answer() {
+    // A longer one counts as zero, by RFC 2181.
+    let longest_ttl = Duration::from_secs((1 << 31) - 1);
     let mut rig = Rig::new();
     for _ in 0..2 {
-        rig.hear(
-            NEIGHBOUR,
-            &packet::answer(&Service::default(), 0, peer(2), &tcp("10.1.0.2:7"), Duration::MAX).unwrap(),
-        );
+        rig.hear(NEIGHBOUR, &packet::answer(&Service::default(), 0, peer(2), &tcp("10.1.0.2:7"), longest_ttl).unwrap());
         rig.run(119_999);
         assert_eq!(rig.found(), "10.1.0.2:7");
     }
