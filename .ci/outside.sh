@@ -38,7 +38,7 @@ forget_other_commits() {
     local commit
     commit=$(git rev-parse HEAD)
     [[ ! -e $OUTSIDE/built-$commit ]] || return 0
-    rm -rf "$OUTSIDE"/built-* "$CARGO_TARGET_DIR"/debug/.fingerprint/{septa,futures-timer}-*
+    rm -rf "$OUTSIDE"/built-* "$CARGO_TARGET_DIR"/debug/build/{septa,futures-timer}*
     mkdir -p "$OUTSIDE"
     touch "$OUTSIDE/built-$commit"
 }

@@ -135,6 +135,9 @@ class Printer:
         match kind:
             case "resolved_path":
                 return "Self" if (path := self.path(inner)) == self.self_type else path
+            case "primitive" if inner == "never":
+                # They are one type, and the listings of the releases have this name.
+                return "std::convert::Infallible"
             case "generic" | "primitive":
                 return str(self.names.get(inner, inner))
             case "tuple":

@@ -112,7 +112,7 @@ test('a socket gets no more while over 1 MiB is buffered', async () => {
       get bufferedAmount() {
         return link.backlog
       }
-      /** @override @param {Uint8Array} data */
+      /** @override @param {Uint8Array<ArrayBuffer>} data */
       send(data) {
         if (link.backlog > 0) link.sends++
         super.send(data)
