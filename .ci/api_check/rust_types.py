@@ -127,6 +127,8 @@ class Printer:
         return f"{qualifiers}fn{parameters}({', '.join(inputs)}){inner._output(signature['output'])}{where}"
 
     def _output(self, output: Json) -> str:
+        if output == {"primitive": "never"}:
+            return " -> never"
         return f" -> {self.type(output)}" if output else ""
 
     def type(self, json: Json) -> str:
@@ -136,7 +138,7 @@ class Printer:
             case "resolved_path":
                 return "Self" if (path := self.path(inner)) == self.self_type else path
             case "primitive" if inner == "never":
-                # They are one type, and the listings of the releases have this name.
+                # They are one type, and the listings of the releases have this name except after an arrow.
                 return "std::convert::Infallible"
             case "generic" | "primitive":
                 return str(self.names.get(inner, inner))
