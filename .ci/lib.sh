@@ -49,3 +49,8 @@ conda_program() {
         fail "micromamba is not found, or cannot install $1 $2"
     echo "$root/bin/$1"
 }
+
+# Prints the options with which rustc finds the crates in this file of cargo's JSON messages. Each has its own folder.
+dependency_options() {
+    grep -oE '/[^"]*\.(rmeta|so|dylib)"' "$1" | sed 's|/[^/]*$||; s|^|-Ldependency=|' | sort -u
+}

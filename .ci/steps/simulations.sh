@@ -29,14 +29,16 @@ stores() {
 
 # The tools that people use beside the simulator. Only the small programs are instrumented, so nothing is built again.
 debugging() {
-    local work=$CARGO_TARGET_DIR/debugging library
+    local work=$CARGO_TARGET_DIR/debugging library options
     command -v gdb >/dev/null || install_package gdb
     workspace_tests --lib -- --ignored gdb_stops
 
-    library=$(workspace_tests --no-run --message-format json | grep -o '[^"]*/libsepta-[0-9a-f]*\.rlib' | tail -n 1)
-    local compile=(rustc --test --edition 2024 -L "dependency=${library%/*}" --extern "septa=$library" .ci/instrumented.rs)
     rm -rf "$work"
     mkdir "$work"
+    workspace_tests --no-run --message-format json >"$work/build.json"
+    library=$(grep -o '[^"]*/libsepta-[0-9a-f]*\.rlib' "$work/build.json" | tail -n 1)
+    mapfile -t options < <(dependency_options "$work/build.json")
+    local compile=(rustc --test --edition 2024 "${options[@]}" --extern "septa=$library" .ci/instrumented.rs)
 
     "${compile[@]}" -C instrument-coverage -o "$work/covered"
     LLVM_PROFILE_FILE=$work/%m.profraw "$work/covered" simulated
