@@ -40,6 +40,8 @@
 //! stream is open; ping's streams do not count) drops the connection: the other side sees the end of the
 //! TCP stream and no GoAway.
 
+#![allow(unreachable_code, reason = "in what `NetworkBehaviour` derives")]
+
 use std::{fmt, time::Duration};
 
 use futures::StreamExt as _;

@@ -1,5 +1,7 @@
 //! A rust-libp2p node with Kademlia.
 
+#![allow(unreachable_code, reason = "in what `NetworkBehaviour` derives")]
+
 use futures::StreamExt as _;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,

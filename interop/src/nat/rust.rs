@@ -1,5 +1,7 @@
 //! A rust-libp2p node with relays and hole punching.
 
+#![allow(unreachable_code, reason = "in what `NetworkBehaviour` derives")]
+
 use std::collections::HashMap;
 
 use futures::StreamExt as _;
