@@ -76,6 +76,6 @@ pub(crate) fn certificate() -> PathBuf {
 fn new_certificate() -> NamedTempFile {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1", "10.1.0.1", "10.2.0.1"].map(String::from)).unwrap();
     let file = NamedTempFile::new().unwrap();
-    fs::write(&file, made.cert.pem() + &made.key_pair.serialize_pem()).unwrap();
+    fs::write(&file, made.cert.pem() + &made.signing_key.serialize_pem()).unwrap();
     file
 }

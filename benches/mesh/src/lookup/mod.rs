@@ -101,9 +101,9 @@ impl Network {
         self.hang(silent).await?;
         // A key that this node has not looked up before.
         let wanted_by = |node: usize| (node + size / 2 + silent) % size;
-        for process in 0..alive {
-            let names: Vec<_> = (process..size).step_by(PROCESSES).map(|node| wanted_by(node).to_string()).collect();
-            self.processes[process].write(&format!("find {}", names.join(" "))).await?;
+        for (first, process) in self.processes[..alive].iter_mut().enumerate() {
+            let names: Vec<_> = (first..size).step_by(PROCESSES).map(|node| wanted_by(node).to_string()).collect();
+            process.write(&format!("find {}", names.join(" "))).await?;
             tokio::time::sleep(node::SPACING / u32::try_from(alive)?).await;
         }
         let seekers = || (0..size).filter(|node| node % PROCESSES < alive);

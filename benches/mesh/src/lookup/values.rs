@@ -54,10 +54,9 @@ impl Network {
         let size = self.ids.len();
         let name = |node: usize| ((node + size / 2 + round) % size).to_string();
         let kind = |node: usize| (node + round) % QUORUMS.len();
-        for process in 0..alive {
-            let gets =
-                (process..size).step_by(PROCESSES).map(|node| format!(" {} {}", name(node), QUORUMS[kind(node)]));
-            self.processes[process].write(&format!("get{}", String::from_iter(gets))).await?;
+        for (first, process) in self.processes[..alive].iter_mut().enumerate() {
+            let gets = (first..size).step_by(PROCESSES).map(|node| format!(" {} {}", name(node), QUORUMS[kind(node)]));
+            process.write(&format!("get{}", String::from_iter(gets))).await?;
             tokio::time::sleep(GET_SPACING / u32::try_from(alive)?).await;
         }
 
