@@ -15,7 +15,7 @@ const types = /** @type {const} */ ({ rsa: 'RSA', secp256k1: 'secp256k1' })
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.
 const privateKey = keyType === 'ed25519'
   ? await generateKeyPairFromSeed('Ed25519', new Uint8Array(32).fill(Number(seed)))
-  : await generateKeyPair(types[/** @type {keyof types} */ (keyType)])
+  : await generateKeyPair(types[/** @type {keyof typeof types} */ (keyType)])
 
 const node = await createLibp2p({
   privateKey,
