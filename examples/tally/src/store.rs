@@ -37,12 +37,8 @@ pub struct Store {
 impl Store {
     pub fn open(path: &Path, synchronous: &str) -> septa::Result<Self> {
         let connection = Connection::open(path)?;
-        connection.pragma_update(None, "journal_mode", "WAL")?;
-        // If the disk fails during the change, that call succeeds all the same, and the old mode stays.
-        let mode: String = connection.pragma_query_value(None, "journal_mode", |row| row.get(0))?;
-        if mode != "wal" {
-            return Err(format!("the journal mode is still {mode}").into());
-        }
+        // `pragma_update` stops at the first row, and so misses the error of the commit that follows it.
+        connection.pragma(None, "journal_mode", "WAL", |_| Ok(()))?;
         connection.pragma_update(None, "synchronous", synchronous)?;
         connection.execute_batch(SCHEMA)?;
         // A killed process can leave a commit that is visible but not synced. A retry of that vote writes nothing, so

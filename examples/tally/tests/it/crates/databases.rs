@@ -126,12 +126,8 @@ fn serve_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<()> {
 
 fn of_sqlite(journal_mode: &str, synchronous: &str) -> septa::Result<Tickets> {
     let connection = rusqlite::Connection::open("tickets.db")?;
-    connection.pragma_update(None, "journal_mode", journal_mode)?;
-    // If the disk fails during the change, that call succeeds all the same, and the old mode stays.
-    let mode: String = connection.pragma_query_value(None, "journal_mode", |row| row.get(0))?;
-    if !mode.eq_ignore_ascii_case(journal_mode) {
-        return Err(format!("the journal mode is still {mode}").into());
-    }
+    // `pragma_update` stops at the first row, and so misses the error of the commit that follows it.
+    connection.pragma(None, "journal_mode", journal_mode, |_| Ok(()))?;
     connection.pragma_update(None, "synchronous", synchronous)?;
     // The default is more pages than a run writes.
     connection.pragma_update(None, "wal_autocheckpoint", 8)?;
