@@ -37,13 +37,13 @@ pub(super) async fn every_key_type(program: Program, role: Role) {
     }
 }
 
-/// rustls sends key shares for X25519MLKEM768 and P-384. Septa has only X25519, and must ask for that.
+/// rustls and Go send key shares for X25519MLKEM768 and P-384. Septa has only X25519, and must ask for that.
 ///
 /// js does not take part: its key share depends on the OpenSSL of Node.js.
-pub(super) async fn only_a_rust_dialer_repeats_its_hello(program: Program, role: Role) {
+pub(super) async fn only_a_stock_dialer_repeats_its_hello(program: Program, role: Role) {
     let (mut peer, tap) = (stock(program, "tls").await, Tap::default());
     Pair::tapped(septa_with_tls(), role, &mut peer, &tap).await.echo(1000).await;
-    assert_eq!(tap.client_hellos(), if (program, role) == (Program::Rust, Role::Listener) { 2 } else { 1 });
+    assert_eq!(tap.client_hellos(), if role == Role::Listener { 2 } else { 1 });
 }
 
 pub(super) async fn the_muxer_is_agreed_early_if_the_peer_can(program: Program, role: Role) {

@@ -59,7 +59,7 @@ macro_rules! common {
 
 mod go {
     common!(Go);
-    both_roles! { Go: connections::only_a_rust_dialer_repeats_its_hello }
+    both_roles! { Go: connections::only_a_stock_dialer_repeats_its_hello }
     once! { Go:
         choice::a_default_dialer_prefers_tls
         refusal::an_alert_tells_that_the_certificate_was_refused
@@ -74,7 +74,7 @@ mod js {
 mod rust {
     common!(Rust);
     both_roles! { Rust:
-        connections::only_a_rust_dialer_repeats_its_hello
+        connections::only_a_stock_dialer_repeats_its_hello
         renewal::septa_answers_requests_to_renew
     }
 }
