@@ -95,7 +95,8 @@ impl<'a> Fetch<'a> {
     /// and a crash at that moment leaves it empty.
     ///
     /// # Errors
-    /// `path` exists, the peers do not deliver, or the disk fails. Nothing is overwritten.
+    /// `path` exists, the peers do not deliver, or the disk fails. Nothing is overwritten. If only the last sync
+    /// fails, `path` is there, and the error says so.
     pub async fn save(self, path: impl AsRef<Path>) -> Result<Info, ContentError> {
         self.restore(path.as_ref(), None).await
     }

@@ -75,6 +75,25 @@ fn the_content_store() {
 
 #[test]
 #[ignore = "slow; the step `stores` of .ci/run runs it"]
+fn a_saved_file() {
+    search(|cx| async move {
+        let bytes = vec![7; 3000];
+        for path in cx.shared(|saved: &mut Vec<String>| saved.clone()) {
+            assert!(fs::exists(&path)?, "a saved file is lost");
+            assert!(fs::read(&path)? == bytes, "other content");
+        }
+
+        let files = Content::builder(&septa::start().await?).open().await?;
+        let id = files.add_bytes(bytes).await?;
+        let path = format!("saved/{}", cx.restarts());
+        files.fetch(id).save(&path).await?;
+        cx.shared(|saved: &mut Vec<String>| saved.push(path));
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "slow; the step `stores` of .ci/run runs it"]
 fn the_registry() {
     search(|cx| async move {
         let node = septa::start_node(Node::builder(cx.identity())).await?;

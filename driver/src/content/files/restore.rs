@@ -3,8 +3,9 @@
 //! Links are made after the last byte is written, and only in folders of the manifest, so none is ever followed.
 
 use std::{
+    collections::BTreeSet,
     fmt, fs,
-    io::{self, ErrorKind},
+    io::{self, ErrorKind, Write},
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
@@ -13,6 +14,7 @@ use filetime::FileTime;
 use septa_mesh::folder::{Item, ItemKind, Manifest};
 
 use super::{
+    access::Files,
     long_path::reach,
     names::{native, place, staged_paths},
     system,
@@ -20,7 +22,7 @@ use super::{
 };
 use crate::{
     content::error::{At, ContentError, Result},
-    disk::directory,
+    disk::{directory, where_possible},
 };
 
 /// A way in which saved files differ from the sender's.
@@ -107,6 +109,7 @@ impl Restoring {
     fn give_names(&self, data: &Path) -> Result<(Vec<PathBuf>, Vec<usize>)> {
         let mut paths = staged_paths(&self.manifest);
         let mut link_files = Vec::new();
+        let mut changed = BTreeSet::new();
         for (index, item) in self.manifest.items().iter().enumerate().skip(1) {
             let parent = &paths[self.manifest.parent(item).unwrap_or_default()];
             let folder = data.join(parent);
@@ -117,13 +120,22 @@ impl Restoring {
                 ItemKind::Link(target) => place(&folder, name, true, |path| system::link(target, path)).or_else(|_| {
                     link_files.push(index);
                     place(&folder, name, true, |path| {
-                        io::Write::write_all(&mut fs::File::create_new(&*reach(path)?)?, target)
+                        let mut file = fs::File::create_new(&*reach(path)?)?;
+                        file.write_all(target).and_then(|()| file.sync_all())
                     })
                 }),
                 _ if staged.file_name().is_some_and(|staged| staged.as_encoded_bytes() == name) => Ok(staged.clone()),
                 _ => place(&folder, name, true, |path| system::rename_new(&staged, path)),
             };
-            paths[index] = parent.join(path.at(&staged)?.file_name().unwrap_or_default());
+            let path = path.at(&staged)?;
+            if path != staged || matches!(item.kind, ItemKind::Link(_)) {
+                changed.insert(folder);
+            }
+            paths[index] = parent.join(path.file_name().unwrap_or_default());
+        }
+
+        for folder in changed {
+            where_possible(Files::default().sync_folder(&folder)).at(&folder)?;
         }
         Ok((paths, link_files))
     }

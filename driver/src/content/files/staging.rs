@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     content::error::{At, ContentError, Result},
-    disk::directory,
+    disk::{directory, where_possible},
 };
 
 const LOCK: &str = "lock";
@@ -248,9 +248,16 @@ impl Staging {
             (body, _) => self.rename(&body, layout).map(|()| body)?,
         };
         self.release();
-        // The content is in place, so an error would mislead. A drop box can be written but not opened.
-        let _ = volume.sync_folder(directory(destination));
-        Ok(body)
+        self.sync_name().map(|()| body)
+    }
+
+    /// A failure is never `DiskFull`, after which a caller would free space and try again.
+    fn sync_name(&self) -> Result<()> {
+        let sync = |folder| where_possible(self.volume.files.sync_folder(folder));
+        self.volume.change(directory(&self.destination), sync).or_else(|error| {
+            let text = format!("it is in place, but a power loss could still take it: {error}");
+            Err(io::Error::other(text)).at(&self.destination)
+        })
     }
 
     fn rename(&self, body: &Body, layout: Layout) -> Result<()> {

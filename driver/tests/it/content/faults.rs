@@ -31,9 +31,13 @@ fn a_crash_at_any_write_leaves_the_right_bytes_or_none() {
                 published = Some(bob.add(&own).copy().await?);
                 bob.fetch(evicted).keep().await?;
                 bob.fetch(id).save(&copy).await?;
+                assert!(!has_crashed(), "{at}: the save has succeeded without its last sync");
                 bob.fetch(id).keep().await
             });
-            assert!(matches!(result, Ok(_) | Err(ContentError::DiskFull(_))), "{at}: {result:?}");
+            match &result {
+                Ok(_) | Err(ContentError::DiskFull(_)) => {}
+                Err(error) => assert!(copy.exists() && error.to_string().contains("power loss"), "{at}: {error}"),
+            }
             assert!(!copy.exists() || snapshot(&copy) == snapshot(&source), "{at}");
             bob.iter().for_each(|bob| row.run(bob.shutdown()));
 
