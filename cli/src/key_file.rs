@@ -8,7 +8,7 @@ use std::{
 
 use septa_core::{SwarmKey, group::Key};
 
-use crate::{failure::Failure, output::warn, small_file};
+use crate::{failure::Failure, output::warn, small_file, whole_file::sync_name};
 
 /// Maximum length of a key file, in bytes.
 const MAX_LEN: usize = 4096;
@@ -90,5 +90,6 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path)?;
-    writeln!(file, "{text}").and_then(|()| file.sync_all()).inspect_err(|_| _ = fs::remove_file(path))
+    let saved = writeln!(file, "{text}").and_then(|()| file.sync_all()).and_then(|()| sync_name(path));
+    saved.inspect_err(|_| _ = fs::remove_file(path))
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io::{self, ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -22,7 +22,19 @@ pub(crate) fn replace_with(path: &Path, create: impl FnOnce(&Path) -> Result<(),
     let temporary = remove_leftover(path);
     let replaced =
         create(&temporary).and_then(|()| fs::rename(&temporary, path).map_err(|error| cannot_write(path, error)));
-    replaced.inspect_err(|_| _ = fs::remove_file(&temporary))
+    replaced.inspect_err(|_| _ = fs::remove_file(&temporary))?;
+    sync_name(path).map_err(|error| cannot_write(path, error))
+}
+
+/// Waits until the name of a new or renamed file is on the disk.
+pub(crate) fn sync_name(path: &Path) -> io::Result<()> {
+    // Windows opens no folder, and a drop box can only be written.
+    let Ok(folder) = File::open(std::path::absolute(path)?.with_file_name(".")) else { return Ok(()) };
+    match folder.sync_all() {
+        // Network shares and the shared folders of virtual machines cannot do it.
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Deletes the temporary file that a killed process may have left of `path`, and returns its name.

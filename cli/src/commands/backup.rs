@@ -18,7 +18,7 @@ use crate::{
     output::{Output, warn},
     shell,
     table::{cell, items},
-    whole_file::cannot_write,
+    whole_file::{cannot_write, sync_name},
 };
 
 /// The first bytes of every snapshot.
@@ -132,5 +132,5 @@ fn replace(file: &Path, snapshot: &[u8]) -> io::Result<()> {
     temporary.write_all(snapshot)?;
     temporary.as_file().sync_all()?;
     temporary.persist(&file)?;
-    if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
+    sync_name(&file)
 }

@@ -88,6 +88,7 @@ impl Job<'_> {
             if repairs {
                 fs::rename(&copy, scratch.path().join("replaced"))?;
                 fs::rename(&published, &copy)?;
+                whole_file::sync_name(&copy)?;
                 return Ok(found.unwrap_or_else(|_| Differences::everything()));
             }
             found

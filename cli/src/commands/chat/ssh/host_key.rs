@@ -9,7 +9,14 @@ use septa_core::Seed;
 use ssh_key::{LineEnding, PrivateKey, private::Ed25519Keypair};
 use zeroize::Zeroizing;
 
-use crate::{failure::Failure, identity_file, output::warn, packages::Home, small_file, whole_file::cannot_write};
+use crate::{
+    failure::Failure,
+    identity_file,
+    output::warn,
+    packages::Home,
+    small_file,
+    whole_file::{cannot_write, sync_name},
+};
 
 /// Maximum length of the file, in bytes. An RSA key of 16,384 bits fits.
 const MAX_LEN: usize = 16 * 1024;
@@ -53,6 +60,8 @@ fn create(file: &Path, mut seed: Seed) -> Result<(), Failure> {
         temporary.write_all(text.as_bytes()).and_then(|()| temporary.as_file().sync_all())?;
         temporary.persist_noclobber(file).map(drop).map_err(|failed| failed.error)
     });
-    created
-        .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(cannot_write(file, error)) })
+    match created {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(cannot_write(file, error)),
+        _ => sync_name(file).map_err(|error| cannot_write(file, error)),
+    }
 }
