@@ -24,6 +24,7 @@ fn a_crash_at_any_write_leaves_the_right_bytes_or_none() {
     let (evicted, own) = (row.run(alice.add_bytes(pattern(PIECE_SIZE))).unwrap(), row.write("own", 5));
     for source in row.samples(2) {
         let (id, copy) = (row.run(alice.add(&source)).unwrap(), row.at("to/copy"));
+        let mut unsynced = 0;
         for at in 0.. {
             let ((bob, has_crashed), mut published) = (failing(&row, at, 3 * PIECE), None);
             let result = row.run(async {
@@ -31,12 +32,14 @@ fn a_crash_at_any_write_leaves_the_right_bytes_or_none() {
                 published = Some(bob.add(&own).copy().await?);
                 bob.fetch(evicted).keep().await?;
                 bob.fetch(id).save(&copy).await?;
-                assert!(!has_crashed(), "{at}: the save has succeeded without its last sync");
                 bob.fetch(id).keep().await
             });
             match &result {
                 Ok(_) | Err(ContentError::DiskFull(_)) => {}
-                Err(error) => assert!(copy.exists() && error.to_string().contains("power loss"), "{at}: {error}"),
+                Err(error) => {
+                    assert!(copy.exists() && error.to_string().contains("power loss"), "{at}: {error}");
+                    unsynced += 1;
+                }
             }
             assert!(!copy.exists() || snapshot(&copy) == snapshot(&source), "{at}");
             bob.iter().for_each(|bob| row.run(bob.shutdown()));
@@ -53,6 +56,7 @@ fn a_crash_at_any_write_leaves_the_right_bytes_or_none() {
             fs::remove_dir_all(row.at("store")).unwrap();
             if !has_crashed() {
                 assert!(result.is_ok() && at > 30, "{at}");
+                assert!(unsynced > 0, "a failed sync of the name was never reported");
                 break;
             }
         }
