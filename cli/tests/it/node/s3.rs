@@ -160,6 +160,8 @@ fn unpack_image(root: &Path) {
     let copy = |from: &str, to: &str| {
         let to = root.join(to.trim_start_matches('/'));
         fs::create_dir_all(to.parent().unwrap()).unwrap();
+        // Copying onto an earlier link would empty the original.
+        assert!(!to.exists(), "{to:?} is in the image twice");
         fs::hard_link(fs::canonicalize(from).unwrap(), &to).or_else(|_| fs::copy(from, &to).map(drop)).unwrap();
     };
     for line in dockerfile.rsplit("\nFROM ").next().unwrap().lines() {
@@ -171,11 +173,14 @@ fn unpack_image(root: &Path) {
         }
     }
     let libraries = stdout(&command_of("ldd", &[PROGRAM]).output().unwrap());
+    // The image has no list of this machine's other folders, such as that of a newer compiler.
+    let (folder, _) = libraries.split_whitespace().find_map(|word| word.split_once("/libc.so")).unwrap();
     for library in libraries.split_whitespace().filter(|word| word.starts_with('/')) {
         let name = library.rsplit('/').next().unwrap();
         let is_in_base = ["ld-linux", "libc.so", "libm.so", "libgcc_s.so"].iter().any(|known| name.starts_with(known));
         assert!(is_in_base, "the base image may lack {library}");
-        copy(library, library);
+        let to = if name.starts_with("ld-linux") { library.into() } else { format!("{folder}/{name}") };
+        copy(library, &to);
     }
     // The container's runtime writes this one.
     fs::create_dir_all(root.join("etc")).unwrap();
