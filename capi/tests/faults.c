@@ -39,7 +39,7 @@ int main(int argc, char **argv) {
         /* Several, because a pointer to the last can remain on the stack. */
         for (int i = 0; i < 4; i++) accept_into(&shared);
     } else if (strcmp(fault, "overflow") == 0) {
-        volatile int sum = INT_MAX;
+        [[maybe_unused]] volatile int sum = INT_MAX;
         sum += argc;
     } else if (strcmp(fault, "race") == 0) {
         pthread_t thread;
