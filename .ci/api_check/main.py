@@ -59,7 +59,9 @@ def released_tree() -> Tree:
     subprocess.run([ROOT / ".ci/build-release", RELEASE], check=True)
     target = TARGET / "releases" / RELEASE
     sources = target / "sources"
-    return Tree(sources, rust.document(sources, target), target / "debug/septa")
+    # As for a dependency from git. A newer compiler denies more.
+    documents = rust.document(sources, target, RUSTFLAGS="--cap-lints=allow")
+    return Tree(sources, documents, target / "debug/septa")
 
 
 def require_kept(released: Listings, current: Listings) -> None:

@@ -30,7 +30,7 @@ def published(root: Path) -> list[Json]:
     ]
 
 
-def document(root: Path, target: Path) -> dict[str, Path]:
+def document(root: Path, target: Path, **variables: str) -> dict[str, Path]:
     """Write the rustdoc JSON of each published library, and return the files by package."""
     files = {
         package["name"]: target / "doc" / f"{each['name']}.json"
@@ -39,7 +39,7 @@ def document(root: Path, target: Path) -> dict[str, Path]:
         if {"lib", "rlib"} & set(each["kind"])
     }
     command = ["cargo", "doc", "--quiet", "--locked", "--no-deps", "--lib", "--all-features", f"--target-dir={target}"]
-    variables = {"RUSTDOC": str(Path(__file__).with_name("rustdoc")), "RUSTDOCFLAGS": RUSTDOC_FLAGS}
+    variables |= {"RUSTDOC": str(Path(__file__).with_name("rustdoc")), "RUSTDOCFLAGS": RUSTDOC_FLAGS}
     subprocess.run([*command, "--workspace"], cwd=root, env=os.environ | variables, check=True)
     return files
 

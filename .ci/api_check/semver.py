@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 # Reads versions 57, 60 and 61 of rustdoc JSON. A compiler that writes another needs a later one.
-VERSION = "0.51.0"
+VERSION = "0.52.0"
 # Optimising the tool takes longer than it saves.
 PROFILE = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0"}
 # The tool reads one crate, so it misses an item that is re-exported from another. The listings, which follow
