@@ -1,13 +1,13 @@
 //! Connections through relays: how they are dialed and admitted, and when a direct one replaces them.
 
 use core::time::Duration;
-use std::{boxed::Box, format, vec::Vec};
+use std::{format, vec::Vec};
 
 use super::driver::{Driver, addr, ordered, peer};
 use crate::{
     ConnectionId, ExpectedPeer, Link, Multiaddr, PeerId,
     connection::{CloseReason, codes},
-    link::{ConnectionMessage, NodeMessage, Query, Report},
+    link::{ConnectionMessage, NodeMessage, Query},
     node::{
         Circuit, Config, Endpoints, Event, Intent, MAX_PENDING_CIRCUITS, Path, PeerState, Provenance, Route, Scope,
     },
@@ -52,11 +52,6 @@ impl Driver {
         let id = self.incoming(number);
         self.open(id, peer);
         id
-    }
-
-    fn answer_probe(&mut self, id: ConnectionId) {
-        let Some(ConnectionMessage::Query(Query::Probe(probe))) = self.take(id) else { panic!("no probe") };
-        self.tell(id, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
     }
 
     fn take_paths(&mut self) -> Vec<Path> {

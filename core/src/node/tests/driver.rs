@@ -134,6 +134,12 @@ impl Driver {
         }
     }
 
+    /// Answers the probe that waits for a connection.
+    pub(super) fn answer_probe(&mut self, id: ConnectionId) {
+        let Some(ConnectionMessage::Query(Query::Probe(probe))) = self.take(id) else { panic!("it is not asked") };
+        self.tell(id, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
+    }
+
     pub(super) fn secure(&mut self, id: ConnectionId, peer: PeerId) {
         self.tell(id, NodeMessage::Secured { peer });
     }

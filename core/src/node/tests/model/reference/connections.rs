@@ -480,28 +480,35 @@ impl Reference {
             return;
         };
         let (old, new) = (*old, *new);
-        let is_alive = self.connections[&old].alive == self.connections[&old].asked;
+        let is_alive = |number| self.connections[&number].alive == self.connections[&number].asked;
+        let deadline_of = |number, least| self.now.saturating_add((self.connections[&number].rtt * 4).max(least));
+        let only_old = Settling { deadline: deadline_of(old, Duration::from_secs(1)), asked: Some(old), awaited: None };
+        let both = Settling { deadline: deadline_of(new, self.config.settle_timeout), awaited: Some(new), ..only_old };
         match self.peers[peer].settling {
             _ if self.decides(peer) && self.connections[&old].role == self.connections[&new].role => {
                 self.keep_only(peer, new);
             }
-            Some(Settling { asked: Some(asked), .. }) if self.decides(peer) && asked == old => {
-                if is_alive {
-                    let kept = self.better(peer, old, new);
-                    self.keep_only(peer, kept);
+            Some(Settling { asked, .. }) if asked == Some(old) && is_alive(old) => {
+                let kept = self.better(peer, old, new);
+                self.keep_only(peer, kept);
+            }
+            Some(Settling { asked, awaited: None, .. }) if asked == Some(old) => {}
+            Some(Settling { asked, awaited, .. }) if (asked, awaited) == (Some(old), Some(new)) => {
+                if is_alive(new) {
+                    self.peers[peer].settling = Some(only_old);
                 }
             }
             _ if self.decides(peer) => {
-                let connection = self.connections.get_mut(&old).unwrap();
-                connection.asked += 1;
-                let timeout = (connection.rtt * 4).max(Duration::from_secs(1));
-                let deadline = self.now.saturating_add(timeout);
-                self.peers[peer].settling = Some(Settling { deadline, asked: Some(old) });
+                let settling = if self.better(peer, old, new) == old { both } else { only_old };
+                for number in [settling.asked, settling.awaited].into_iter().flatten() {
+                    self.connections.get_mut(&number).unwrap().asked += 1;
+                }
+                self.peers[peer].settling = Some(settling);
             }
             Some(_) => {}
             None => {
                 let deadline = self.now.saturating_add(self.config.settle_timeout);
-                self.peers[peer].settling = Some(Settling { deadline, asked: None });
+                self.peers[peer].settling = Some(Settling { deadline, asked: None, awaited: None });
             }
         }
     }
@@ -509,6 +516,9 @@ impl Reference {
     pub(super) fn expire_settling(&mut self, peer: usize) {
         let Some(settling) = self.peers[peer].settling.filter(|settling| settling.deadline <= self.now) else { return };
         self.peers[peer].settling = None;
+        if settling.awaited.is_some() {
+            return self.settle(peer);
+        }
         let open = self.open(peer);
         let [old, .., new] = open.as_slice() else { return };
         let same = self.connections[old].role == self.connections[new].role;
