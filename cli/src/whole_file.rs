@@ -28,8 +28,11 @@ pub(crate) fn replace_with(path: &Path, create: impl FnOnce(&Path) -> Result<(),
 
 /// Waits until the name of a new or renamed file is on the disk.
 pub(crate) fn sync_name(path: &Path) -> io::Result<()> {
-    // Windows opens no folder, and a drop box can only be written.
-    let Ok(folder) = File::open(std::path::absolute(path)?.with_file_name(".")) else { return Ok(()) };
+    let folder = match File::open(std::path::absolute(path)?.with_file_name(".")) {
+        // Windows opens no folder, and a drop box can only be written.
+        Err(error) if cfg!(windows) || error.kind() == ErrorKind::PermissionDenied => return Ok(()),
+        opened => opened?,
+    };
     match folder.sync_all() {
         // Network shares and the shared folders of virtual machines cannot do it.
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
