@@ -1,5 +1,7 @@
 //! A `Swarm` that stays connected to its neighbours, as an application's would.
 
+#![allow(unreachable_code, reason = "in what `NetworkBehaviour` derives")]
+
 use std::{pin::pin, time::Duration};
 
 use futures::StreamExt;
