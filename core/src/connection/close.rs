@@ -104,6 +104,14 @@ impl Connection {
         }
     }
 
+    /// Cancels a retirement, so that this end can open streams again. A close that has begun continues.
+    pub(super) fn reinstate(&mut self) {
+        if let Phase::Open(streams) = &mut self.phase {
+            streams.retiring = None;
+            self.timers.stop(Timer::Retire);
+        }
+    }
+
     /// Checks whether the streams of a retiring connection still carry data, and drains it if they do not.
     pub(super) fn retire_timed_out(&mut self) {
         let Phase::Open(streams) = &mut self.phase else { return };

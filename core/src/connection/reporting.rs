@@ -86,6 +86,7 @@ impl Connection {
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Confirm => self.confirm_now(),
             ConnectionMessage::Retire { code } => self.retire(now, code),
+            ConnectionMessage::Reinstate => self.reinstate(),
             ConnectionMessage::Close { code: code @ (SHUTDOWN | RESOURCE_LIMIT) } if self.may_have_early_calls() => {
                 self.close_when_secured(code);
             }
@@ -308,6 +309,7 @@ impl Connection {
             probe,
             is_twin,
             lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
+            is_closing: !self.is_open(),
             losses: self.streams().map(|streams| streams.losses.clone()).unwrap_or_default(),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),

@@ -111,6 +111,8 @@ pub(crate) struct Report {
     pub(crate) is_twin: bool,
     /// Whether this end has used up its stream IDs.
     pub(crate) lacks_ids: bool,
+    /// Whether a close has begun. A retirement alone does not count.
+    pub(crate) is_closing: bool,
     pub(crate) losses: Losses,
     /// Set while the peer does not answer.
     pub(crate) silence: Option<Silence>,
@@ -166,6 +168,8 @@ pub(crate) enum ConnectionMessage {
     Retire {
         code: u32,
     },
+    /// Cancel a retirement.
+    Reinstate,
     /// Close gracefully with this code.
     Close {
         code: u32,
@@ -227,6 +231,7 @@ impl Slotted for ToConnection {
             ConnectionMessage::Query(_) => 2,
             ConnectionMessage::Confirm
             | ConnectionMessage::Retire { .. }
+            | ConnectionMessage::Reinstate
             | ConnectionMessage::Close { .. }
             | ConnectionMessage::CloseBy { .. }
             | ConnectionMessage::Abandon

@@ -123,7 +123,7 @@ use store::ban_age::BanAge;
 ///
 /// Both ends can dial at the same time. The end with the larger peer id decides which connection to keep. The other end
 /// closes the duplicate only if no decision arrives within [`Config::settle_timeout`]. A duplicate is always drained,
-/// never aborted.
+/// never aborted. If the preferred connection is silent, the other one takes over until it answers or has closed.
 ///
 /// If a peer dials again later, it has usually lost the old connection. Whichever end decides, this node probes that
 /// connection, and closes it after 3 s of silence without waiting for its streams.

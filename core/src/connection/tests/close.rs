@@ -416,6 +416,16 @@ fn pings_do_not_keep_a_connection_that_retires() {
 }
 
 #[test]
+fn a_reinstated_connection_takes_streams_and_stays_open() {
+    let mut pair = open_pair();
+    let now = pair.now;
+    pair.dialer.connection.retire(now, 7);
+    pair.dialer.connection.reinstate();
+    pair.run_for(Duration::from_secs(20));
+    assert!(pair.dialer.connection.takes_streams());
+}
+
+#[test]
 fn a_close_overtakes_a_retirement() {
     let mut pair = open_pair();
     open_stream(&mut pair, End::Dialer);

@@ -247,7 +247,7 @@ impl Node {
         entry.peer.filter(|peer| !self.is_kept(peer) && !self.is_pinned(peer))?;
         match entry.phase {
             Phase::Open { since, .. } => Some(since.saturating_add(self.config.trim_grace)),
-            Phase::Retiring { since } => Some(since),
+            Phase::Retiring { since, .. } => Some(since),
             Phase::Upgrading | Phase::Admitted | Phase::Leaving { .. } => None,
         }
     }

@@ -93,7 +93,7 @@ pub(crate) enum PathOverlap {
     Relayed,
 }
 
-/// The phase of a connection, which only advances.
+/// The phase of a connection. It only advances, except that a silent connection can return from `Retiring` to `Open`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Phase {
     /// The handshake is in progress.
@@ -107,6 +107,8 @@ pub(crate) enum Phase {
     /// Another connection replaces it, and its streams can finish.
     Retiring {
         since: Instant,
+        /// The probe that it did not answer in time, if that is the only reason.
+        missed_probe: Option<u32>,
     },
     /// This node is closing it. `since` is when it opened, if it did.
     Leaving {
@@ -186,7 +188,7 @@ impl Entry {
 
     pub(crate) fn since(&self) -> Option<Instant> {
         match self.phase {
-            Phase::Open { since, .. } | Phase::Retiring { since } => Some(since),
+            Phase::Open { since, .. } | Phase::Retiring { since, .. } => Some(since),
             Phase::Leaving { since } => since,
             Phase::Upgrading | Phase::Admitted => None,
         }

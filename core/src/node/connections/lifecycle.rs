@@ -143,6 +143,7 @@ impl Node {
         self.store_report(id, report);
         self.trim_after_report(id);
         if let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) {
+            self.reinstate_if_answered(peer, id);
             self.settle_duplicates(peer);
             self.settle_failover(peer);
             self.settle_peer(peer);
@@ -280,7 +281,7 @@ impl Node {
     pub(in crate::node) fn retire_connection(&mut self, id: ConnectionId, code: u32) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
         let Phase::Open { since, .. } = entry.phase else { return };
-        self.connections.set_phase(id, Phase::Retiring { since });
+        self.connections.set_phase(id, Phase::Retiring { since, missed_probe: None });
         self.connections.send(id, ConnectionMessage::Retire { code });
     }
 

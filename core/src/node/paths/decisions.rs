@@ -18,8 +18,6 @@ pub(crate) struct Settling {
 pub(super) enum Asked {
     /// This node decides, once it knows whether the older connection is alive.
     Alive { old: ConnectionId, probe: u32 },
-    /// As `Alive`, but the peer prefers the older connection. Its silence counts only once the newer one has answered.
-    Both { old: ConnectionId, probe: u32, new: ConnectionId, probe_of_new: u32 },
     /// The peer decides.
     Peer,
     /// A direct connection replaces the circuits once it has answered.

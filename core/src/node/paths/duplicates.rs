@@ -37,7 +37,7 @@ impl Node {
     /// Checks for duplicate connections to a peer and takes the next step towards resolving them.
     ///
     /// Only the side with the larger peer id decides, so that both sides keep the same connection. It keeps the newest
-    /// if only that one answers a probe, or if one side dialed both and has therefore abandoned the old one.
+    /// if the old one does not answer a probe, or if one side dialed both and has therefore abandoned the old one.
     /// Otherwise it prefers a connection that is ready, and then the one that it dialed itself.
     pub(in crate::node) fn settle_duplicates(&mut self, id: PeerId) {
         if self.settle_paths(id) {
@@ -53,19 +53,12 @@ impl Node {
         let settling = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied());
         match settling.map(|settling| settling.asked) {
             _ if decides && self.role(old) == self.role(new) => self.keep_only(id, new),
-            Some(Asked::Alive { old: asked, probe } | Asked::Both { old: asked, probe, .. })
-                if asked == old && self.has_answered(old, probe) =>
-            {
-                self.keep_only(id, self.better(old, new));
-            }
-            Some(Asked::Alive { old: asked, .. }) if asked == old => {}
-            Some(Asked::Both { old: older, probe, new: newer, probe_of_new }) if (older, newer) == (old, new) => {
-                if self.has_answered(new, probe_of_new) {
-                    let deadline = self.probe_deadline(old, MIN_PROBE_TIMEOUT);
-                    self.set_settling(id, Settling { deadline, asked: Asked::Alive { old, probe } });
+            Some(Asked::Alive { old: asked, probe }) if decides && asked == old => {
+                if self.connections.get(&old).is_some_and(|entry| entry.has_answered(probe)) {
+                    let kept = self.better(old, new);
+                    self.keep_only(id, kept);
                 }
             }
-            _ if decides && self.better(old, new) == old => self.probe_both(id, old, new),
             _ if decides => self.send_probe(id, old, MIN_PROBE_TIMEOUT, |probe| Asked::Alive { old, probe }),
             Some(Asked::Peer) => {}
             _ => {
@@ -118,12 +111,15 @@ impl Node {
             Asked::Direct { direct, probe } => {
                 // One that has answered is still in the application's handshake, which has its own deadline.
                 if self.connections.get(&direct).is_some_and(|entry| !entry.has_answered(probe)) {
-                    self.retire_connection(direct, codes::connection::SUPPLANTED);
+                    self.retire_until_answered(direct, probe);
                 }
                 return self.settle_duplicates(id);
             }
+            Asked::Alive { old: asked, probe } if asked == old && self.better(old, new) == old => {
+                self.retire_until_answered(old, probe);
+                new
+            }
             Asked::Alive { .. } => new,
-            Asked::Both { .. } => return self.settle_duplicates(id),
             // Keep the connection that the peer would have chosen if the old one had answered its probe.
             Asked::Peer if self.role(old) == self.role(new) => new,
             Asked::Peer => self.better(new, old),
@@ -131,16 +127,30 @@ impl Node {
         self.keep_only(id, kept);
     }
 
-    /// A pause of the whole network must not change the choice. The peer would make the other one, and each end would
-    /// keep open the connection that its peer has retired.
-    fn probe_both(&mut self, id: PeerId, old: ConnectionId, new: ConnectionId) {
-        let Some((probe, _)) = self.probe(old, MIN_PROBE_TIMEOUT) else { return };
-        let asked = |probe_of_new| Asked::Both { old, probe, new, probe_of_new };
-        self.send_probe(id, new, self.config.settle_timeout, asked);
+    /// Retires a connection that the peer prefers, because it has not answered a probe in time.
+    fn retire_until_answered(&mut self, id: ConnectionId, probe: u32) {
+        let phase = self.connections.get(&id).map(|entry| entry.phase);
+        self.retire_connection(id, codes::connection::SUPPLANTED);
+        // A connection that is not ready closes at once.
+        if let Some(Phase::Open { since, is_ready: true }) = phase {
+            self.connections.set_phase(id, Phase::Retiring { since, missed_probe: Some(probe) });
+        }
     }
 
-    fn has_answered(&self, id: ConnectionId, probe: u32) -> bool {
-        self.connections.get(&id).is_some_and(|entry| entry.has_answered(probe))
+    /// Takes back a connection that was retired for its silence, if the network had only paused.
+    ///
+    /// The peer cannot see a retirement, so it keeps this connection and retires the other one. Each end would then
+    /// hold open with its streams the connection that its peer wants to close.
+    pub(in crate::node) fn reinstate_if_answered(&mut self, peer: PeerId, id: ConnectionId) {
+        let Some(entry) = self.connections.get(&id) else { return };
+        let Phase::Retiring { since, missed_probe: Some(probe) } = entry.phase else { return };
+        let is_usable = entry.report.as_ref().is_some_and(|report| !report.is_closing && !report.lacks_ids);
+
+        // Without another connection, the peer counts as lost and the next dial replaces this one.
+        if is_usable && entry.has_answered(probe) && !self.present(&peer).is_empty() {
+            self.connections.set_phase(id, Phase::Open { since, is_ready: true });
+            self.connections.send(id, ConnectionMessage::Reinstate);
+        }
     }
 
     fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
@@ -162,14 +172,11 @@ impl Node {
         min_timeout: Duration,
     ) -> Option<(u32, Instant)> {
         let probe = self.new_id() as u32;
-        self.connections.get(&to)?;
+        let entry = self.connections.get_mut(&to)?;
+        let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
         self.connections.send(to, ConnectionMessage::Query(query(probe)));
-        Some((probe, self.probe_deadline(to, min_timeout)))
-    }
-
-    fn probe_deadline(&self, to: ConnectionId, min_timeout: Duration) -> Instant {
-        let rtt = self.connections.get(&to).and_then(|entry| entry.report.as_ref()?.rtt).unwrap_or_default();
-        self.now.saturating_add(rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout))
+        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout);
+        Some((probe, self.now.saturating_add(timeout)))
     }
 
     /// Prefers the connection that is ready, and on a tie the one that the deciding side dialed.

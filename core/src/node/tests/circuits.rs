@@ -107,6 +107,21 @@ fn a_circuit_replaces_a_direct_connection_that_is_silent() {
 }
 
 #[test]
+fn a_direct_connection_that_answers_late_replaces_the_circuit_again() {
+    for (mut driver, remote) in both_ends() {
+        let (direct, relayed) = (driver.direct(1, remote), driver.relayed(circuit(), remote));
+        driver.wait(Duration::from_secs(2));
+        assert_eq!(driver.node.connection_to(&remote), Some(relayed));
+
+        driver.answer_probe(direct);
+        assert_eq!(driver.take(direct), Some(RETIRE));
+        driver.answer_probe(direct);
+        assert_eq!((driver.take(direct), driver.take(relayed)), (Some(ConnectionMessage::Reinstate), Some(RETIRE)));
+        assert_eq!(driver.take_paths(), [Path::Relayed(circuit()), Path::Direct]);
+    }
+}
+
+#[test]
 fn a_circuit_stays_in_use_until_the_direct_connection_is_ready() {
     for (mut driver, remote) in both_ends() {
         let (relayed, direct) = (driver.relayed(circuit(), remote), driver.incoming(1));

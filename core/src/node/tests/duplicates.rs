@@ -342,13 +342,32 @@ fn a_silent_connection_gives_way_to_a_new_one() {
     driver.open(old, small);
     let new = driver.incoming(1);
     driver.open(new, small);
-    let Some(ConnectionMessage::Query(Query::Probe(probe))) = driver.take(old) else { panic!("it is not asked") };
-    driver.answer_probe(new);
+    assert!(matches!(driver.take(old), Some(ConnectionMessage::Query(Query::Probe(_)))));
     assert_eq!(driver.sleep(), Some(Duration::from_secs(1)));
     assert_eq!(driver.take(old), Some(ConnectionMessage::Retire { code: 0x1004 }));
-    // An answer that comes late does not bring it back.
-    driver.tell(old, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
-    assert_eq!(driver.take(new), None);
+    assert_eq!((driver.node.connection_to(&small), driver.take(new)), (Some(new), None));
+}
+
+#[test]
+fn a_preferred_connection_that_answers_late_is_taken_back() {
+    let (mut driver, peer, [old, new]) = giving_way();
+    driver.answer_probe(old);
+    assert_eq!(driver.take(old), Some(ConnectionMessage::Retire { code: 0x1004 }));
+    assert_eq!(driver.node.connection_to(&peer), Some(old));
+
+    driver.answer_probe(old);
+    assert_eq!(driver.take(old), Some(ConnectionMessage::Reinstate));
+    assert_eq!(driver.take(new), Some(ConnectionMessage::Retire { code: 0x1004 }));
+}
+
+#[test]
+fn a_late_answer_changes_nothing_if_its_connection_cannot_take_streams() {
+    let reports = [Report { is_closing: true, ..Report::default() }, Report { lacks_ids: true, ..Report::default() }];
+    for report in reports {
+        let (mut driver, peer, [old, new]) = giving_way();
+        driver.tell(old, NodeMessage::Report(Box::new(Report { probe: u32::MAX, ..report })));
+        assert_eq!((driver.node.connection_to(&peer), driver.take(new)), (Some(new), None));
+    }
 }
 
 #[test]
@@ -363,25 +382,7 @@ fn a_slow_connection_is_given_four_round_trips() {
     driver.tell(old, NodeMessage::Report(Box::new(Report { rtt, ..Report::default() })));
     let new = driver.incoming(1);
     driver.open(new, small);
-    driver.answer_probe(new);
     assert_eq!(driver.sleep(), Some(Duration::from_millis(1600)));
-}
-
-#[test]
-fn a_pause_on_both_connections_does_not_change_which_one_stays() {
-    let (small, large) = ordered();
-    let mut driver = Driver::of(large, Config::default());
-    driver.call(|node, now| node.add_peer(now, small, &[addr(1)], Intent::Persistent)).unwrap();
-    let attempt = driver.only_dial();
-    let ours = driver.dialed(attempt).unwrap().id().unwrap();
-    driver.open(ours, small);
-    let theirs = driver.incoming(1);
-    driver.open(theirs, small);
-
-    driver.wait(Duration::from_secs(5));
-    driver.answer_probe(theirs);
-    driver.answer_probe(ours);
-    assert_eq!((driver.take(ours), driver.take(theirs)), (None, Some(ConnectionMessage::Retire { code: 0x1004 })));
 }
 
 #[test]
@@ -470,7 +471,6 @@ fn giving_way() -> (Driver, PeerId, [ConnectionId; 2]) {
     driver.open(old, small);
     let new = driver.incoming(1);
     driver.open(new, small);
-    driver.answer_probe(new);
     // The old one is silent and is to retire, which may take long.
     driver.sleep();
     (driver, small, [old, new])
@@ -511,9 +511,6 @@ fn dialed_again(decides: bool, has_dialed: bool) -> (Driver, [ConnectionId; 2], 
     let new = driver.incoming(2);
     driver.open(new, other);
     let Some(ConnectionMessage::Query(Query::Probe(probe))) = driver.take(old) else { panic!("it is not asked") };
-    if decides && has_dialed {
-        driver.answer_probe(new);
-    }
     (driver, [old, new], probe)
 }
 

@@ -464,7 +464,7 @@ fn phase_of(entry: &entry::Entry) -> Phase {
         entry::Phase::Upgrading => Phase::Upgrading,
         entry::Phase::Admitted => Phase::Admitted,
         entry::Phase::Open { since, is_ready } => Phase::Open { since, is_ready },
-        entry::Phase::Retiring { since } => Phase::Leaving { since: Some(since) },
+        entry::Phase::Retiring { since, .. } => Phase::Leaving { since: Some(since) },
         entry::Phase::Leaving { since } => Phase::Leaving { since },
     }
 }

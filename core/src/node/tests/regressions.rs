@@ -196,8 +196,9 @@ fn the_sign_of_life_of_one_connection_says_nothing_about_another() {
     let Some(ConnectionMessage::Query(Query::Probe(probe))) = driver.take(old) else { panic!("it is not asked") };
     let stranger = driver.incoming(2);
     driver.open(stranger, peer(9));
-    driver.answer_probe(new);
-    driver.tell(stranger, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
+    for id in [new, stranger] {
+        driver.tell(id, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
+    }
     driver.sleep();
     assert_eq!(driver.node.connection_to(&small), Some(new), "the old one is silent");
 }

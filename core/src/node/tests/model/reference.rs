@@ -103,8 +103,6 @@ struct Settling {
     deadline: Instant,
     /// The connection that is asked whether it is alive; nobody if the peer decides.
     asked: Option<usize>,
-    /// The newer connection, while its answer must come before the silence of the older one counts.
-    awaited: Option<usize>,
 }
 
 /// What a command or an input returns.

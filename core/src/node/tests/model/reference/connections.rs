@@ -29,6 +29,8 @@ pub(in super::super) struct Connection {
     is_reserved: bool,
     /// It gives way to another one, but its streams may go on.
     is_retiring: bool,
+    /// It retires only because it has not answered this question in time.
+    missed: Option<u32>,
     pub(in super::super) phase: Phase,
     /// How often it was asked whether the peer is alive, and up to which question the peer was.
     asked: u32,
@@ -368,7 +370,17 @@ impl Reference {
             }
         }
         if let Some(peer) = peer {
+            self.reinstate(peer, number);
             self.settle(peer);
+        }
+    }
+
+    fn reinstate(&mut self, peer: usize, number: usize) {
+        let is_present = self.is_present(peer);
+        let connection = self.connections.get_mut(&number).unwrap();
+        if is_present && connection.missed.take_if(|missed| connection.alive >= *missed).is_some() {
+            connection.phase = Phase::Open { since: connection.since().unwrap(), is_ready: true };
+            connection.is_retiring = false;
         }
     }
 
@@ -443,6 +455,7 @@ impl Reference {
     pub(super) fn close(&mut self, number: usize) {
         let connection = self.connections.get_mut(&number).unwrap();
         connection.is_retiring = false;
+        connection.missed = None;
         if !matches!(connection.phase, Phase::Leaving { .. }) {
             connection.phase = Phase::Leaving { since: connection.since() };
         }
@@ -480,35 +493,28 @@ impl Reference {
             return;
         };
         let (old, new) = (*old, *new);
-        let is_alive = |number| self.connections[&number].alive == self.connections[&number].asked;
-        let deadline_of = |number, least| self.now.saturating_add((self.connections[&number].rtt * 4).max(least));
-        let only_old = Settling { deadline: deadline_of(old, Duration::from_secs(1)), asked: Some(old), awaited: None };
-        let both = Settling { deadline: deadline_of(new, self.config.settle_timeout), awaited: Some(new), ..only_old };
+        let is_alive = self.connections[&old].alive == self.connections[&old].asked;
         match self.peers[peer].settling {
             _ if self.decides(peer) && self.connections[&old].role == self.connections[&new].role => {
                 self.keep_only(peer, new);
             }
-            Some(Settling { asked, .. }) if asked == Some(old) && is_alive(old) => {
-                let kept = self.better(peer, old, new);
-                self.keep_only(peer, kept);
-            }
-            Some(Settling { asked, awaited: None, .. }) if asked == Some(old) => {}
-            Some(Settling { asked, awaited, .. }) if (asked, awaited) == (Some(old), Some(new)) => {
-                if is_alive(new) {
-                    self.peers[peer].settling = Some(only_old);
+            Some(Settling { asked: Some(asked), .. }) if self.decides(peer) && asked == old => {
+                if is_alive {
+                    let kept = self.better(peer, old, new);
+                    self.keep_only(peer, kept);
                 }
             }
             _ if self.decides(peer) => {
-                let settling = if self.better(peer, old, new) == old { both } else { only_old };
-                for number in [settling.asked, settling.awaited].into_iter().flatten() {
-                    self.connections.get_mut(&number).unwrap().asked += 1;
-                }
-                self.peers[peer].settling = Some(settling);
+                let connection = self.connections.get_mut(&old).unwrap();
+                connection.asked += 1;
+                let timeout = (connection.rtt * 4).max(Duration::from_secs(1));
+                let deadline = self.now.saturating_add(timeout);
+                self.peers[peer].settling = Some(Settling { deadline, asked: Some(old) });
             }
             Some(_) => {}
             None => {
                 let deadline = self.now.saturating_add(self.config.settle_timeout);
-                self.peers[peer].settling = Some(Settling { deadline, asked: None, awaited: None });
+                self.peers[peer].settling = Some(Settling { deadline, asked: None });
             }
         }
     }
@@ -516,14 +522,16 @@ impl Reference {
     pub(super) fn expire_settling(&mut self, peer: usize) {
         let Some(settling) = self.peers[peer].settling.filter(|settling| settling.deadline <= self.now) else { return };
         self.peers[peer].settling = None;
-        if settling.awaited.is_some() {
-            return self.settle(peer);
-        }
         let open = self.open(peer);
         let [old, .., new] = open.as_slice() else { return };
         let same = self.connections[old].role == self.connections[new].role;
         let kept = if settling.asked.is_some() || same { *new } else { self.better(peer, *new, *old) };
+        let is_ready = matches!(self.connections[old].phase, Phase::Open { is_ready: true, .. });
+        let is_only_silent = settling.asked == Some(*old) && is_ready && self.better(peer, *old, *new) == *old;
         self.keep_only(peer, kept);
+
+        let old = self.connections.get_mut(old).unwrap();
+        old.missed = is_only_silent.then_some(old.asked);
     }
 
     /// The one that is ready if the other is not; else the one that the decider has dialed, if one is: else the second.
@@ -640,6 +648,7 @@ fn new(role: Role, host: u8) -> Connection {
         created: Instant::EPOCH,
         is_reserved: false,
         is_retiring: false,
+        missed: None,
         phase: Phase::Upgrading,
         asked: 0,
         alive: 0,
