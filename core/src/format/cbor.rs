@@ -92,10 +92,7 @@ impl enc::Write for Writer {
         // Each element of a `Vec<u8>` takes one or two bytes. Copying a slice of unknown length is a call.
         match *input {
             [byte] => self.0.push(byte),
-            [first, second] => {
-                self.0.push(first);
-                self.0.push(second);
-            }
+            [first, second] => self.0.extend([first, second]),
             _ => self.0.extend_from_slice(input),
         }
         Ok(())
