@@ -92,7 +92,7 @@ impl Node {
             id
         });
         let _call = Call { opener, id };
-        let outcome = opener.wait(|_| opener.take_event(id).ok_or(id)).await;
+        let outcome = opener.completion(id).await;
         match outcome.result {
             Ok(stream) => Ok(opener.take_stream(stream).ok_or(ShutDown)?),
             Err(failure) => Err(self.open_error(failure)),

@@ -1,6 +1,6 @@
 //! Frequent typed requests share a stream, and behave as they do on streams of their own.
 
-use std::{iter::from_fn, time::Duration};
+use std::{future::poll_fn, iter::from_fn, pin::pin, task::Poll, time::Duration};
 
 use septa::{
     Bytes, Event, Format, InboundLimits, Node, PeerId, Rate, RequestError, RequestOptions, Result, TypedRequests,
@@ -93,6 +93,37 @@ async fn serve(cx: Context, jobs: TypedRequests<Job, Bytes>) -> Result<()> {
         });
     }
     Ok(())
+}
+
+#[test]
+fn a_lone_call_on_the_shared_stream_is_sent_without_a_turn_of_another_task() {
+    on_a_line(|cx, server| async move {
+        let client = cx.node();
+        let calls = client.typed_requests::<u8, u8>("/echo/1", Format::Cbor)?;
+        let served = server.typed_requests::<u8, u8>("/echo/1", Format::Cbor)?;
+        let sent = |from: &Node, to: &Node| from.connection(&to.peer_id()).unwrap().stats().bytes_sent;
+
+        for number in 0..10 {
+            let (response, ()) = tokio::join!(calls.request(server.peer_id(), &number), async {
+                let (request, responder) = served.next().await.unwrap();
+                responder.respond(&request);
+            });
+            response?;
+        }
+        cx.sleep(10 * MILLI).await;
+
+        let before = sent(client, &server);
+        let mut call = pin!(calls.request(server.peer_id(), &10));
+        assert!(poll_fn(|cx| Poll::Ready(call.as_mut().poll(cx))).await.is_pending());
+        assert!(sent(client, &server) > before);
+
+        let (request, responder) = served.next().await.unwrap();
+        let before = sent(&server, client);
+        responder.respond(&request);
+        assert!(sent(&server, client) > before);
+        assert_eq!(call.await?, 10);
+        Ok(())
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 mod bulk_writers;
 mod cancellation;
+mod cork;
 mod dispatch;
 mod guesses;
 mod handle;
@@ -27,12 +28,8 @@ mod wire;
 mod worker;
 mod writing;
 
-pub use self::{
-    handle::Connection,
-    stream::Stream,
-    typed::{TypedReceiver, TypedSender, TypedStream, TypedStreamError},
-};
 pub(crate) use self::{
+    cork::Cork,
     handle::Handle,
     inner::{Fetched, Inner},
     owner::{Owner, Report},
@@ -40,4 +37,9 @@ pub(crate) use self::{
     shared::Shared,
     stream::Loan,
     wire::{Ends, Wire},
+};
+pub use self::{
+    handle::Connection,
+    stream::Stream,
+    typed::{TypedReceiver, TypedSender, TypedStream, TypedStreamError},
 };

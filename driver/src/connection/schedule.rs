@@ -20,6 +20,7 @@ pub(super) const BULK: usize = 16 * 1024;
 /// | a handle [`transferred`](Self::transferred) data | `Idle`, output | `Active` | wake the task |
 /// | a handle [`commanded`](Self::commanded) | `Idle`, output | `Active` | wake the task |
 /// | | urgent | | wake the task |
+/// | a handle that will flush [`claim`](Self::claim)s | `Idle`, output | `Active` | flush, or report `flushed` |
 /// | a handle [`flushed`](Self::flushed), with work left | `Blocked` | | wake the task |
 /// | | | `Idle` | as `commanded` |
 /// | a buffer was [`framed`](Self::framed) | output, or bulk | `Active` | `Write` |
@@ -208,8 +209,8 @@ impl Schedule {
         woken.extend(self.task.clone());
     }
 
-    /// Assigns output that has no writer to the task. True if there is such output.
-    fn claim(&mut self, core: &impl Demand) -> bool {
+    /// Assigns output that has no writer. If there is such output, the caller must send it or wake the task.
+    pub(super) fn claim(&mut self, core: &impl Demand) -> bool {
         let is_unclaimed = self.writer == Writer::Idle && core.has_output();
         if is_unclaimed {
             self.writer = Writer::Active;

@@ -170,14 +170,20 @@ impl Shared {
 
     /// Writes with `write`, then [flushes](Self::flush). If all is sent, the task is not woken.
     pub(crate) fn flush_after<T>(self: &Arc<Self>, write: impl FnOnce(&mut Inner) -> Poll<T>) -> Poll<T> {
+        // The holder of the output may not check it again, so the task is woken if it was not already.
+        self.try_flush_after(write).unwrap_or_else(|write| self.transfer(write))
+    }
+
+    /// Works like [`flush_after`](Self::flush_after), but returns `write` uncalled if the output is in use or blocked.
+    pub(super) fn try_flush_after<T, F: FnOnce(&mut Inner) -> T>(self: &Arc<Self>, write: F) -> Result<T, F> {
         // Declared first, so that a panic unlocks the output before it wakes the task.
         let _on_panic = WakeOnPanic(self);
-        // The holder of the output may not check it again, so the task is woken if it was not already.
-        let Some(mut output) = self.try_output() else { return self.transfer(write) };
+        let Some(mut output) = self.try_output() else { return Err(write) };
         if !output.can_flush() {
             self.release_output(output);
-            return self.transfer(write);
+            return Err(write);
         }
+
         let mut worker = Worker::take();
         let (written, next) = output.flush_after(write, self, &mut worker.scratch[..FLUSH_LEN]);
         worker.put_back();
@@ -185,7 +191,7 @@ impl Shared {
         if next != TaskStep::Sleep {
             self.leave_to_task();
         }
-        written
+        Ok(written)
     }
 
     /// Leaves unsent output and new work to the task.

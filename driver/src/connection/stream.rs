@@ -20,7 +20,7 @@ use septa_core::{
     connection::{self as core, Priority, ReadError, StreamId, Tracking, WriteError},
 };
 
-use super::{cancellation::cancelled, handle::Handle, inner::Inner, shared::Shared};
+use super::{cancellation::cancelled, cork::Cork, handle::Handle, inner::Inner, shared::Shared};
 use crate::{budget::Budget, error::OpenStreamError, waiters::Woken};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
@@ -416,6 +416,17 @@ impl Stream {
 
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
+    }
+
+    /// Calls `write` for a machine. With a cork, the connection's task is not woken for the output.
+    pub(crate) fn poll_write_corked<T>(
+        &self,
+        cx: &mut Context<'_>,
+        cork: Option<&mut Cork>,
+        write: impl FnOnce(&mut core::Stream<'_>) -> Result<T, WriteError>,
+    ) -> Poll<Result<T, WriteError>> {
+        let Some(cork) = cork else { return self.poll_write_with(cx, write) };
+        cork.transfer(&self.shared, |inner| inner.write_or_wait(self.id, cx, write)).map_err(|error| *error)
     }
 
     /// Runs a call of the application. The node's own tasks limit their turns themselves.

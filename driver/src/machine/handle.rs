@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     ops::{ControlFlow, Deref},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
 };
 
 use septa_core::{
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     budget::Budget,
-    connection::Stream,
+    connection::{Cork, Stream},
     node::{Closing, Node},
     runtime::Runtime,
     waiters::{Waiters, Woken},
@@ -186,29 +186,41 @@ impl<M: Handled> Handle<M> {
 
     /// Gives the machine a command and then a round, which saves waking its task.
     pub(crate) fn with_round<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
-        self.with_round_if(command, |_| true)
+        let mut state = self.shared.lock();
+        let State { carrier, transport, .. } = &mut *state;
+        let now = self.shared.runtime.now();
+        let result = command(carrier.machine_mut(), now);
+        if let Some(transport) = transport {
+            // The deadline tells whether another round is needed.
+            let _ = carrier.drive(now, transport);
+        }
+
+        let deadline = carrier.poll_timeout();
+        self.settle(state, deadline);
+        result
     }
 
-    /// Works like [`with_round`](Self::with_round), but the commands of a [busy](Handled::is_busy) machine share a round.
+    /// Works like [`with_round`](Self::with_round), and also sends the output, which saves waking the connection's task.
+    ///
+    /// The commands of a [busy](Handled::is_busy) machine share a later round and its system call instead.
     pub(crate) fn with_round_if_idle<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
-        self.with_round_if(command, |machine| !machine.is_busy())
-    }
-
-    fn with_round_if<T>(&self, command: impl FnOnce(&mut M, Instant) -> T, is_due: impl FnOnce(&M) -> bool) -> T {
         let mut state = self.shared.lock();
         let State { carrier, transport, wakes_at, .. } = &mut *state;
         let now = self.shared.runtime.now();
         let result = command(carrier.machine_mut(), now);
+
+        let mut cork = Cork::default();
         if let Some(transport) = transport
-            && is_due(carrier.machine())
+            && !carrier.machine().is_busy()
         {
-            // The deadline tells whether another round is needed.
-            let _ = carrier.drive(now, transport);
+            cork = transport.corked(|transport| _ = carrier.drive(now, transport));
         } else if *wakes_at != Instant::EPOCH {
             self.shared.wakeups.gather();
         }
+
         let deadline = carrier.poll_timeout();
         self.settle(state, deadline);
+        cork.flush();
         result
     }
 
@@ -236,12 +248,29 @@ impl<M: Handled> Handle<M> {
                 Err(interest) => {
                     let waiting = &mut *self.futures.lock();
                     waiting.forget(entry.registered);
-                    waiting.last_key += 1;
-                    entry.registered = Some((interest, waiting.last_key));
-                    waiting.wakers.entry(interest).or_default().wait(&mut Some(waiting.last_key), cx.waker());
+                    entry.registered = Some(waiting.register(interest, cx.waker()));
                     Poll::Pending
                 }
             })
+        })
+        .await
+    }
+
+    /// Waits for the event that [completes](Effect::Completes) an interest, without taking the machine's lock.
+    ///
+    /// The machine must complete every interest, also when it closes.
+    pub(crate) async fn completion(&self, interest: M::Interest) -> M::Event {
+        poll_fn(|cx| self.poll_proceed(cx)).await;
+
+        let mut entry = Entry { futures: &self.futures, registered: None };
+        poll_fn(|cx| {
+            let mut waiting = self.futures.lock();
+            waiting.forget(entry.registered.take());
+            let Some(event) = waiting.events.remove(&interest) else {
+                entry.registered = Some(waiting.register(interest, cx.waker()));
+                return Poll::Pending;
+            };
+            Poll::Ready(event)
         })
         .await
     }
@@ -332,6 +361,13 @@ impl<M: Handled> Waiting<M> {
             }
         }
         self.has_ended
+    }
+
+    /// Returns the entry to [forget](Self::forget).
+    fn register(&mut self, interest: M::Interest, waker: &Waker) -> (M::Interest, u64) {
+        self.last_key += 1;
+        self.wakers.entry(interest).or_default().wait(&mut Some(self.last_key), waker);
+        (interest, self.last_key)
     }
 
     fn forget(&mut self, registered: Option<(M::Interest, u64)>) {

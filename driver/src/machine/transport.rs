@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
-    connection::{DenyReason, Priority, ReadError, Tracking, WriteError},
+    connection::{self, DenyReason, Priority, ReadError, Tracking, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
     node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope, Standing},
@@ -19,7 +19,7 @@ use septa_core::{
 
 use super::wakeups::{Source, Wakeups};
 use crate::{
-    connection::{Connection, Stream},
+    connection::{Connection, Cork, Stream},
     error::OpenStreamError,
     lines::{Lines, Ticket},
     node::Node,
@@ -34,6 +34,8 @@ pub(super) struct NodeTransport {
     pub(super) is_shutting_down: bool,
     /// The deadline of the shutdown.
     pub(super) deadline: Option<Instant>,
+    /// Set during a round whose caller sends the output by itself.
+    cork: Option<Cork>,
     /// The connections that the carrier was told about, until they close.
     connections: BTreeMap<ConnectionId, Watched>,
     /// The streams that the carrier holds, by their [`key`].
@@ -59,6 +61,7 @@ impl NodeTransport {
             lost_events: 0,
             is_shutting_down: false,
             deadline: None,
+            cork: None,
             connections: BTreeMap::new(),
             streams: BTreeMap::new(),
             tickets: BTreeMap::new(),
@@ -73,6 +76,13 @@ impl NodeTransport {
 
     pub(super) fn remove(&mut self, id: StreamId) -> Option<Stream> {
         self.streams.remove(&key(id)).map(|(stream, _)| stream)
+    }
+
+    /// Runs a round, and returns its output for the caller to flush.
+    pub(super) fn corked(&mut self, round: impl FnOnce(&mut Self)) -> Cork {
+        self.cork = Some(Cork::default());
+        round(self);
+        self.cork.take().unwrap_or_default()
     }
 
     /// Returns the peer of a connection if it has sent new identify information, or has refused to.
@@ -96,6 +106,15 @@ impl NodeTransport {
     fn stream(&mut self, id: StreamId) -> Result<(&mut Stream, Context<'_>), Failure> {
         let (stream, waker) = self.streams.get_mut(&key(id)).ok_or(Failure::Disconnected)?;
         Ok((stream, Context::from_waker(waker)))
+    }
+
+    fn write<T>(
+        &mut self,
+        id: StreamId,
+        write: impl FnOnce(&mut connection::Stream<'_>) -> Result<T, WriteError>,
+    ) -> Poll<Result<T, Failure>> {
+        let (stream, waker) = self.streams.get(&key(id)).ok_or(Failure::Disconnected)?;
+        stream.poll_write_corked(&mut Context::from_waker(waker), self.cork.as_mut(), write).map_err(Failure::from)
     }
 }
 
@@ -335,13 +354,11 @@ impl Transport for NodeTransport {
     }
 
     fn poll_write_slice(&mut self, id: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
-        let (stream, mut cx) = self.stream(id)?;
-        stream.poll_write_slice(&mut cx, data).map_err(Failure::from)
+        self.write(id, |stream| stream.write(data))
     }
 
     fn poll_write(&mut self, id: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
-        let (stream, mut cx) = self.stream(id)?;
-        stream.poll_write_chunk(&mut cx, chunk).map_ok(drop).map_err(Failure::from)
+        self.write(id, |stream| stream.write_chunk(chunk)).map_ok(drop)
     }
 
     fn poll_lost(&mut self, id: StreamId) -> Poll<Failure> {

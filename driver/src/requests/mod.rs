@@ -217,12 +217,10 @@ impl Requests {
     /// Waits for the response to a request. Dropping the future after its first poll cancels the request.
     async fn response(&self, id: OutboundId) -> Result<Bytes, RequestError> {
         let mut call = Call { machine: &self.machine, id: Some(id) };
-        let response = |_: &mut Machine| match self.machine.take_event(Interest::Response(id)) {
-            Some(Event::Response { result, .. }) => Ok(result),
-            _ => Err(Interest::Response(id)),
-        };
-        let result = self.machine.wait(response).await;
+        let event = self.machine.completion(Interest::Response(id)).await;
         call.id = None;
+
+        let Event::Response { result, .. } = event else { unreachable!("only its response completes a request") };
         result
     }
 
@@ -256,6 +254,20 @@ impl Requests {
             request => Ok(request),
         };
         self.machine.wait(next).await.map(|request| Request::new(Handle::clone(&self.machine), request))
+    }
+
+    /// Works like [`next`](Self::next), but takes up to `max` requests under one lock.
+    async fn next_many(&self, max: usize) -> Option<impl Iterator<Item = Request>> {
+        let next = |requests: &mut Machine| {
+            let taken: Vec<_> = std::iter::from_fn(|| requests.next_request()).take(max).collect();
+            match (taken.is_empty(), requests.is_closed()) {
+                (false, _) => Ok(Some(taken)),
+                (true, true) => Ok(None),
+                (true, false) => Err(Interest::Request),
+            }
+        };
+        let taken = self.machine.wait(next).await?;
+        Some(taken.into_iter().map(|request| Request::new(Handle::clone(&self.machine), request)))
     }
 
     /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active

@@ -14,6 +14,8 @@ use crate::{
 
 /// As in rust-libp2p.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Requests that a server takes at once. Its handlers need the same lock for their responses.
+const REQUESTS_PER_LOCK: usize = 32;
 
 /// [`Requests`] of the type `Q` with responses of the type `R`, to and from each peer of a node. Cheap to clone.
 ///
@@ -195,12 +197,14 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
         Q: Send + 'static,
         R: 'static,
     {
-        let server = self.clone();
+        let server = Arc::new(self.clone());
         let handler = Arc::new(handler);
         self.requests.node.spawn("request server", async move {
-            while let Some(request) = server.requests.next().await {
-                let task = server.clone().answer(request, handler.clone());
-                server.requests.node.spawn("request handler", task);
+            while let Some(requests) = server.requests.next_many(REQUESTS_PER_LOCK).await {
+                for request in requests {
+                    let task = server.clone().answer(request, handler.clone());
+                    server.requests.node.spawn("request handler", task);
+                }
             }
         });
     }
@@ -231,7 +235,7 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
         }
     }
 
-    async fn answer<F: Future<Output = R>>(self, request: Request, handler: Arc<impl Fn(PeerId, Q) -> F>) {
+    async fn answer<F: Future<Output = R>>(self: Arc<Self>, request: Request, handler: Arc<impl Fn(PeerId, Q) -> F>) {
         let Some((request, responder)) = self.decode(request) else { return };
         #[cfg(feature = "tracing")]
         let span = responder.request.span();
