@@ -192,6 +192,28 @@ fn a_client_above_the_total_rate_is_told_of_the_overload_and_not_banned() {
     });
 }
 
+#[test]
+fn a_patient_call_is_sent_again_when_a_server_refuses_it_for_the_timeouts_of_others() {
+    with_server(|cx, server| async move {
+        let served = server.typed_requests::<(), ()>("/job/1", Format::Json)?;
+        served.set_max_handlers(1);
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+        let first = jobs.with_timeout(60 * SECOND).request(server.peer_id(), &());
+        cx.spawn(async move { Ok(first.await?) });
+        let (_, running) = served.next().await.unwrap();
+
+        for _ in 0..5 {
+            assert!(jobs.with_timeout(SECOND).request(server.peer_id(), &()).await.is_err());
+        }
+        let (patient, ()) = tokio::join!(jobs.with_timeout(60 * SECOND).request(server.peer_id(), &()), async {
+            cx.sleep(3 * SECOND).await;
+            running.respond(&());
+            served.serve(|_peer, ()| ready(()));
+        });
+        Ok(patient?)
+    });
+}
+
 // On tokio, whose ciphers are faster.
 #[tokio::test]
 async fn a_request_can_have_1_mib_and_a_response_10() -> Result<()> {

@@ -19,7 +19,7 @@ use septa_core::{
 
 use super::wakeups::{Source, Wakeups};
 use crate::{
-    connection::{Connection, Cork, Stream},
+    connection::{Connection, Cork, Shared, Stream},
     error::OpenStreamError,
     lines::{Lines, Ticket},
     node::Node,
@@ -103,6 +103,14 @@ impl NodeTransport {
         self.wakeups.wake(Source::Connection(id));
     }
 
+    /// Finds a connection. A machine that only answers never asks for a peer's status, and knows it only by its streams.
+    fn shared(&self, id: ConnectionId) -> Option<&Shared> {
+        match self.streams.range((id, 0)..=(id, u32::MAX)).next() {
+            Some((_, (stream, _))) => Some(&stream.shared),
+            None => Some(self.connections.get(&id)?.connection.handle().shared()),
+        }
+    }
+
     fn stream(&mut self, id: StreamId) -> Result<(&mut Stream, Context<'_>), Failure> {
         let (stream, waker) = self.streams.get_mut(&key(id)).ok_or(Failure::Disconnected)?;
         Ok((stream, Context::from_waker(waker)))
@@ -171,22 +179,16 @@ impl Transport for NodeTransport {
     }
 
     fn may_have_backlog(&mut self, id: ConnectionId) -> bool {
-        let Some(watched) = self.connections.get(&id) else { return false };
-        watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.may_have_backlog()))
+        let Some(shared) = self.shared(id) else { return false };
+        shared.with_lock(|inner| inner.core().is_ok_and(|core| core.may_have_backlog()))
     }
 
     fn protocol_stats(&mut self, id: ConnectionId) -> Option<Vec<septa_core::connection::ProtocolStats>> {
-        self.connections
-            .get(&id)?
-            .connection
-            .handle()
-            .shared()
-            .with_lock(|inner| Some(inner.core().ok()?.protocol_stats()))
+        self.shared(id)?.with_lock(|inner| Some(inner.core().ok()?.protocol_stats()))
     }
 
     fn count_messages(&mut self, peer: &PeerId, id: ConnectionId, messages: MessageCounts) {
-        let any_stream = self.streams.range((id, 0)..=(id, u32::MAX)).next();
-        if !any_stream.is_some_and(|(_, (stream, _))| stream.shared.tally.add(peer, messages)) {
+        if !self.shared(id).is_some_and(|shared| shared.tally.add(peer, messages)) {
             self.node.count_messages(peer, id, messages);
         }
     }
@@ -227,8 +229,7 @@ impl Transport for NodeTransport {
     }
 
     fn is_septa(&mut self, id: ConnectionId) -> bool {
-        let Some(watched) = self.connections.get(&id) else { return false };
-        watched.connection.handle().shared().with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa()))
+        self.shared(id).is_some_and(|shared| shared.with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa())))
     }
 
     fn stale_until(&mut self, now: Instant, id: ConnectionId) -> Option<Instant> {
@@ -236,8 +237,7 @@ impl Transport for NodeTransport {
         if self.node.is_waking(now) {
             return Some(now + WAKE_TIME);
         }
-        let watched = self.connections.get(&id)?;
-        watched.connection.handle().shared().with_lock(|inner| inner.core().ok()?.stale_until(now))
+        self.shared(id)?.with_lock(|inner| inner.core().ok()?.stale_until(now))
     }
 
     fn takes_rejections(&mut self, id: StreamId) -> bool {
