@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa::{
-    Endpoints, Format, Multiaddr, Node, NodeBuilder, PeerId, PeerState, Pipe, Received, Result,
+    Endpoints, Event, Format, Multiaddr, Node, NodeBuilder, PeerId, PeerState, Pipe, Received, Result,
     error::{DenyReason, KeepError},
 };
 use tokio::{
@@ -106,6 +106,34 @@ async fn the_closure_gets_each_address_as_it_was_given() -> Result<()> {
         client.open(format!("{given}/p2p/{}", server.peer_id()), "/ipfs/ping/1.0.0").await?;
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn a_stream_that_ends_without_a_close_reports_the_unconfirmed_output_of_a_dropped_handler() -> Result<()> {
+    let server = septa::start().await?;
+    let mut events = server.events();
+    server.serve_with_cancellation("/feed/1", |_peer, mut stream| async move {
+        stream.send(b"7").await?;
+        std::future::pending().await
+    })?;
+
+    let (near, mut proxy_in) = duplex(1000);
+    let (mut proxy_out, far) = duplex(1000);
+    let proxy = tokio::spawn(async move { tokio::io::copy_bidirectional(&mut proxy_in, &mut proxy_out).await });
+    server.adopt(plain(far), in_memory())?;
+    let near = Mutex::new(Some(plain(near)));
+    let dial = move |_| std::future::ready(near.lock().unwrap().take().ok_or(io::Error::other("the proxy is gone")));
+    let client = septa::start_node(builder().dial_with(dial)).await?;
+
+    let mut stream = client.open(format!("/memory/1/p2p/{}", server.peer_id()), "/feed/1").await?;
+    stream.read_chunk().await?;
+    proxy.abort();
+    loop {
+        if let Some(Event::Undelivered(report)) = timeout(DEADLINE, events.next()).await? {
+            assert_eq!(report.protocol.unwrap().as_str(), "/feed/1");
+            return Ok(());
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,13 +1,13 @@
 //! What long sessions on streams need: cancellation, confirmation, two halves, and a server that restarts slowly.
 
-use std::{future::pending, time::Duration};
+use std::{collections::BTreeSet, future::pending, time::Duration};
 
 use septa::{
     Bytes, Event, Format, Node, ProtocolId, Stream, TypedStream, UndeliveredCause,
     sim::{Context, Test, Transport},
 };
 
-use crate::graceful::on_both_transports;
+use crate::{graceful::on_both_transports, typed::with_server_in};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// More than a connection has at once.
@@ -109,6 +109,28 @@ fn a_handler_learns_at_once_that_its_caller_is_gone_or_is_dropped_then() {
     }
     on_both_transports(|cx, server| leave(cx, server, false));
     on_both_transports(|cx, server| leave(cx, server, true));
+}
+
+#[test]
+fn a_broken_connection_reports_the_unconfirmed_output_of_a_dropped_handler_and_of_frequent_calls() {
+    with_server_in(Test::new().listen_on(&[Transport::Tcp]), |cx, server| async move {
+        let counter = cx.clone();
+        server.serve_with_cancellation("/feed/1", move |_peer, stream| feed(Alive::new(&counter), stream, false))?;
+        server.typed_requests::<(), ()>("/job/1", Format::Json)?.serve(|_peer, ()| async {});
+        let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
+        for _ in 0..10 {
+            jobs.request(server.peer_id(), &()).await?;
+        }
+        let mut stream = cx.node().open(server.peer_id(), "/feed/1").await?;
+        stream.read_chunk().await?;
+
+        let reports = reports(&cx, &server);
+        cx.isolate("server").await;
+        cx.sleep(60 * SECOND).await;
+        let protocols = BTreeSet::from_iter(reports.await.into_iter().map(|(protocol, _)| protocol));
+        assert_eq!(Vec::from_iter(protocols), ["/feed/1", "/job/1"]);
+        Ok(())
+    });
 }
 
 #[test]

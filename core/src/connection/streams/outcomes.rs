@@ -80,7 +80,9 @@ impl Streams {
     }
 
     pub(super) fn report(&mut self, loss: Option<Loss>) {
-        if let Some(loss) = loss {
+        if let Some(mut loss) = loss {
+            // The application knows a shared stream only by the protocol of its requests.
+            loss.protocol = loss.protocol.map(|protocol| protocol.listed_form().unwrap_or(protocol));
             self.losses.push(loss);
             self.has_new_loss = true;
         }
@@ -121,6 +123,9 @@ impl Streams {
         lost.extend(self.unseen_rejections());
         if is_orderly {
             lost.extend(self.overtaken());
+        }
+        if !is_orderly || *reason == CloseReason::Eof {
+            lost.extend(self.watched_in_doubt());
         }
         if self.draining.is_some() && !has_peer_closed {
             lost.extend(self.endangered());

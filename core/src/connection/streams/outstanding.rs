@@ -163,6 +163,17 @@ impl Streams {
         held.map(|(id, _)| *id).chain(released).collect()
     }
 
+    /// The streams with unconfirmed output whose owners wait for their end.
+    ///
+    /// Any other owner of an unfinished stream learns of a loss from its next call. These may make none.
+    pub(super) fn watched_in_doubt(&self) -> Vec<StreamId> {
+        let is_in_doubt = |id: StreamId, entry: &Entry| {
+            self.session.outstanding(id, entry.current_purpose(id, &self.session)) >= Outstanding::Unconfirmed
+        };
+        let watched = self.entries.iter().filter(|(_, entry)| entry.is_watched && !entry.finished);
+        watched.filter(|(id, entry)| is_in_doubt(**id, entry)).map(|(id, _)| *id).collect()
+    }
+
     /// Whether an end without a close can lose output. True without a look if there are more than `max_streams`.
     pub(in crate::connection) fn may_have_undelivered(&self, max_streams: usize) -> bool {
         let is_outstanding = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
