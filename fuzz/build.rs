@@ -7,5 +7,5 @@ fn main() {
     println!("cargo::rerun-if-changed={SOURCES}");
     println!("cargo::rerun-if-changed={INCLUDE}");
     let files = ["arguments.c", "calls.c", "world.c"].map(|file| format!("{SOURCES}/{file}"));
-    cc::Build::new().std("c11").include(INCLUDE).files(files).compile("misuse");
+    cc::Build::new().std("c23").include(INCLUDE).files(files).compile("misuse");
 }
