@@ -109,7 +109,8 @@ fn a_circuit_replaces_a_direct_connection_that_is_silent() {
 #[test]
 fn a_direct_connection_that_answers_late_replaces_the_circuit_again() {
     for (mut driver, remote) in both_ends() {
-        let (direct, relayed) = (driver.direct(1, remote), driver.relayed(circuit(), remote));
+        let direct = driver.direct(1, remote);
+        let relayed = driver.relayed(circuit(), remote);
         driver.wait(Duration::from_secs(2));
         assert_eq!(driver.node.connection_to(&remote), Some(relayed));
 
