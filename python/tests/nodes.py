@@ -4,7 +4,7 @@ import asyncio
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +43,31 @@ async def stream_pair() -> AsyncIterator[tuple[septa.Node, septa.Stream, septa.S
         near = await client.open(server.addresses[0], PROTOCOL)
         await near.readexactly(1)
         yield client, near, await accepted.get()
+
+
+@asynccontextmanager
+async def router_to(address: str) -> AsyncIterator[tuple[str, set[asyncio.StreamWriter]]]:
+    """Yield an address that forwards to this one, and its table. A connection that is not in it is silent."""
+    parts = address.split("/")
+    table: set[asyncio.StreamWriter] = set()
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError):
+            while data := await reader.read(65536):
+                if writer in table:
+                    writer.write(data)
+        writer.close()
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        far_reader, far_writer = await asyncio.open_connection(parts[2], parts[4])
+        table.update([writer, far_writer])
+        await asyncio.gather(copy(reader, far_writer), copy(far_reader, writer))
+
+    router = await asyncio.start_server(forward, "127.0.0.1", 0)
+    try:
+        yield f"/ip4/127.0.0.1/tcp/{router.sockets[0].getsockname()[1]}/p2p/{parts[-1]}", table
+    finally:
+        router.close()
 
 
 @contextmanager

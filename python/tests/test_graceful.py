@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 import septa
-from nodes import PROTOCOL, served, settle, stream_pair, until, waiting
+from nodes import PROTOCOL, router_to, served, settle, stream_pair, until, waiting
 from septa.testing import Context, Test
 
 
@@ -163,6 +163,33 @@ async def test_a_handler_ends_with_its_subscriber(with_cancellation: bool) -> No
 
         client.disconnect(server.peer_id)
         await until(lambda: not running)
+
+
+async def test_a_broken_connection_reports_the_unconfirmed_output_of_a_cancelled_handler() -> None:
+    seen: list[septa.events.PeerEvent] = []
+
+    async def feed(stream: septa.Stream) -> None:
+        await stream.read()
+        sockets = list(table)
+        table.clear()
+        await stream.write(b"7")
+        for socket in sockets:
+            socket.close()
+        await asyncio.Event().wait()
+
+    def dropped() -> list[str | None]:
+        return [event.protocol for event in seen if isinstance(event, septa.events.Dropped)]
+
+    async with (
+        septa.Node(on_event=seen.append) as server,
+        router_to(server.addresses[0]) as (address, table),
+        septa.Node(listen=None) as client,
+    ):
+        server.serve(PROTOCOL, feed, with_cancellation=True)
+        async with await client.open(address, PROTOCOL) as stream:
+            await stream.write(b"key")
+            await until(dropped)
+    assert dropped() == [PROTOCOL]
 
 
 async def test_data_that_the_peer_resets_is_not_confirmed() -> None:
