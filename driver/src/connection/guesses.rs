@@ -11,7 +11,8 @@ use septa_core::{
 
 use super::{
     inner::{Inner, StreamState},
-    stream::{Loan, Stream},
+    loan::Loan,
+    stream::Stream,
 };
 
 /// How long a stream can be on its way from the task that has accepted it to the one that handles it.

@@ -11,6 +11,7 @@ mod guesses;
 mod handle;
 mod handshake;
 mod inner;
+mod loan;
 mod output;
 mod owner;
 mod port;
@@ -32,10 +33,10 @@ pub(crate) use self::{
     cork::Cork,
     handle::Handle,
     inner::{Fetched, Inner},
+    loan::Loan,
     owner::{Owner, Report},
     port::Port,
     shared::Shared,
-    stream::Loan,
     wire::{Ends, Wire},
 };
 pub use self::{

@@ -4,12 +4,11 @@ use std::{
     convert::Infallible,
     fmt,
     future::poll_fn,
-    mem,
     sync::{
         Arc, OnceLock, Weak,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
-    task::{Context, Poll, Waker},
+    task::{Context, Poll},
 };
 
 use bytes::Bytes;
@@ -59,8 +58,8 @@ pub struct Stream {
     /// Whether the connection has taken the stream back. Another handle may have it by now.
     is_deferred: bool,
     keeps_open: Handle,
-    /// Receives the stream when this handle is dropped during a [`Loan`].
-    lender: Weak<OnceLock<Stream>>,
+    /// Receives the stream when this handle is dropped while it is [lent](Self::lend).
+    pub(super) lender: Weak<OnceLock<Stream>>,
     budget: Budget,
     /// Set if a shutdown waits for the stream: the address of the task that has last used it.
     pub(super) user: Option<AtomicUsize>,
@@ -78,16 +77,6 @@ impl Stream {
             budget: Budget::default(),
             user: None,
         }
-    }
-
-    /// Keeps the stream open after this handle is dropped, as long as the result lives.
-    pub(crate) fn lend(&mut self, borrower: &Waker) -> Loan {
-        // The lender watches that task, so only another one has to be noted.
-        self.user = Some(AtomicUsize::new(borrower.data().addr()));
-
-        let returned = Arc::default();
-        self.lender = Arc::downgrade(&returned);
-        Loan { shared: self.shared.clone(), id: self.id, returned }
     }
 
     /// The stream's ID on its connection.
@@ -522,42 +511,5 @@ impl Drop for Stream {
 impl fmt::Debug for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Stream").field("id", &self.id).field("protocol", &self.protocol()).finish_non_exhaustive()
-    }
-}
-
-/// Lets the caller of a handler decide how a stream ends, although the handler owns it.
-pub(crate) struct Loan {
-    pub(super) shared: Arc<Shared>,
-    pub(super) id: StreamId,
-    pub(super) returned: Arc<OnceLock<Stream>>,
-}
-
-impl Loan {
-    /// Waits until the stream is reset, or its connection has ended.
-    pub(crate) fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
-        cancelled(self.shared.clone(), self.id)
-    }
-
-    /// Keeps a shutdown from waiting for the stream, because the borrower waits for that shutdown.
-    pub(crate) fn excuse(&self) {
-        self.shared.update(|inner| {
-            if let Ok(core) = inner.core() {
-                core.stream(self.id).set_tracking(Tracking::Reported);
-            }
-        });
-    }
-
-    /// Returns the stream if the borrower has dropped it. Otherwise it is the borrower's from now on.
-    pub(crate) fn end(mut self) -> Option<Stream> {
-        Arc::into_inner(mem::take(&mut self.returned))?.into_inner()
-    }
-}
-
-impl Drop for Loan {
-    fn drop(&mut self) {
-        // Without a call of `end`, the borrower has panicked.
-        if let Some(stream) = self.returned.get() {
-            stream.cut_off(core::codes::stream::HANDLER_FAILED);
-        }
     }
 }
