@@ -27,6 +27,11 @@ use crate::{
     waiters::{Waiters, Woken},
 };
 
+/// Attempts to take a contended lock before the thread sleeps. More have gained nothing in the race of streams.
+const LOCK_RETRIES: u32 = 8;
+/// Spaces the attempts, because each takes the lock's cache line from its holder.
+const PAUSES_PER_RETRY: u32 = 8;
+
 /// One connection, shared by its task and its handles.
 ///
 /// The lock of `inner` is held only for calls into the core, never across an await, a system call or the encryption of
@@ -334,6 +339,25 @@ impl Shared {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
+        if let Ok(inner) = self.inner.try_lock() {
+            return inner;
+        }
+        self.wait_for_lock()
+    }
+
+    /// Retries before it sleeps, because the lock is held only briefly. std's mutex spins too, but not after a thread has
+    /// slept on it, and both threads then make system calls.
+    #[cold]
+    fn wait_for_lock(&self) -> MutexGuard<'_, Inner> {
+        for _ in 0..LOCK_RETRIES {
+            for _ in 0..PAUSES_PER_RETRY {
+                std::hint::spin_loop();
+            }
+            if let Ok(inner) = self.inner.try_lock() {
+                return inner;
+            }
+        }
+
         self.inner.lock().unwrap_or_else(|poisoned| {
             let mut inner = PoisonError::into_inner(poisoned);
             inner.panicked();
