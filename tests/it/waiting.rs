@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use septa::{Format, sim::Test};
+use septa::{Format, Node, NodeConfig, sim::Test};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -38,4 +38,21 @@ fn calls_wait_for_a_stopped_server_as_they_are_told() {
             Ok(())
         })
         .check(0..1);
+}
+
+#[tokio::test]
+async fn a_call_that_does_not_wait_for_a_full_server_names_the_limits() -> septa::Result<()> {
+    let config = NodeConfig { max_per_prefix: 1, ..NodeConfig::default() };
+    let server = septa::start_node(Node::builder(septa::new_identity()?).config(config)).await?;
+    let address = server.bind("/ip4/127.0.0.1/tcp/0").await?;
+    let first = septa::start().await?;
+    first.connect_to(&address).await?;
+
+    let second = septa::start().await?;
+    let connected = second.connect_to(&address).await.unwrap_err().to_string();
+    let opened = second.open_with_wait_for_ready(&address, "/feed/1", false).await.unwrap_err().to_string();
+    for error in [connected, opened] {
+        assert!(error.contains("at its limit or rate of connections"), "{error}");
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@ use std::{fmt, time::Duration};
 use septa_core::{
     AddressError, InvalidProtocolId, Multiaddr, PeerId, ProtocolId,
     connection::CloseReason,
+    machine::Unreached,
     multiaddr::Transport,
     node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
 };
@@ -272,6 +273,5 @@ fn list(attempts: &[FailedAttempt]) -> String {
     if attempts.is_empty() {
         return format!("no address is known; {NO_ADDRESS_HINT}");
     }
-    let each = attempts.iter().map(|attempt| format!("{}: {}", attempt.addr, attempt.why));
-    each.collect::<Vec<_>>().join("; ")
+    Unreached::Failed { attempts: attempts.to_vec(), retry_at: None }.to_string()
 }
