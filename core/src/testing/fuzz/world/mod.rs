@@ -15,16 +15,16 @@ mod wire;
 use alloc::{boxed::Box, vec::Vec};
 use core::{mem, time::Duration};
 
-#[cfg(feature = "typed")]
-pub(super) use self::mutate::Values;
 pub(super) use self::{
     cause::{Cause, catch, check_tasks},
-    edit::{Edit, EditKind, read_count},
+    edit::{Edit, EditKind},
     log::{Line, Log, Who},
     mutate::{Format, Mutator, position},
     step::{Change, Fault, Manner, Message, Route, Step, Tamper},
     subject::{Hooks, Hosted, Subject},
 };
+#[cfg(feature = "typed")]
+pub(super) use self::{edit::read_count, mutate::Values};
 use self::{
     side::{Side, choose},
     wire::Wire,
