@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use septa::{
     Format, Identity, Multiaddr, Node, RequestOptions, Result,
+    nat::RelayConfig,
     sim::{Context, Test},
 };
 use tokio::time::sleep;
@@ -134,4 +135,65 @@ fn calls_go_to_the_new_server_while_the_old_one_drains() {
         Ok(())
     }
     Test::new().faults([]).client("machine", deploy).check(0..2);
+}
+
+#[test]
+fn a_client_with_a_session_can_be_called_again_after_its_second_run() {
+    async fn run_twice(listen: &str) -> Result<()> {
+        for (server_key, client_key) in [(1, 2), (2, 1)] {
+            let server = start(server_key).await?;
+            serve_jobs(&server)?;
+            let address = server.bind(listen).await?;
+
+            let client = start(client_key).await?;
+            serve_jobs(&client)?;
+            let _session = client.open(&address, "/plain/1").await?;
+            sleep(4 * SECOND).await;
+            run_client(client_key, address, Call::Exchange, 20).await?;
+
+            sleep(SECOND).await;
+            server.open(client.peer_id(), "/plain/1").await?;
+        }
+        Ok(())
+    }
+    for listen in ["tcp://0.0.0.0:0", "quic://0.0.0.0:0"] {
+        Test::new().faults([]).client("machine", move |_: Context| run_twice(listen)).check(0..1);
+    }
+}
+
+#[test]
+fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
+    async fn behind(relay: &Multiaddr, key: u8) -> Result<Node> {
+        let builder = Node::builder(Identity::from_ed25519_seed([key; 32]));
+        let node = septa::start_node(builder.relays([relay.clone()]).hole_punching(false)).await?;
+        serve_jobs(&node)?;
+        Ok(node)
+    }
+
+    async fn deploy(_: Context) -> Result<()> {
+        for (relay_key, server_key) in [(1, 2), (2, 1)] {
+            let server = Identity::from_ed25519_seed([server_key; 32]).peer_id();
+            let builder = Node::builder(Identity::from_ed25519_seed([relay_key; 32]));
+            let relay = septa::start_node(builder.serve_relay(RelayConfig::allowing([server]))).await?;
+            let relay_address = relay.bind("127.0.0.1:0").await?;
+
+            let old = behind(&relay_address, server_key).await?;
+            let long = tokio::spawn(run_client(3, old.bind("127.0.0.1:0").await?, Call::Exchange, 60));
+            sleep(4 * SECOND).await;
+            let shutdown = tokio::spawn(async move { old.shutdown_gracefully(TIMEOUT).await });
+            let new = behind(&relay_address, server_key).await?;
+            let circuit = new.relay_addrs().await?.remove(0);
+            let _session = start(4).await?.open(&circuit, "/plain/1").await?;
+
+            for client_key in 10..20 {
+                sleep(10 * SECOND).await;
+                let client = start(client_key).await?;
+                client.open_with_wait_for_ready(&circuit, "/plain/1", false).await?.reset(0);
+            }
+            long.await??;
+            shutdown.await??;
+        }
+        Ok(())
+    }
+    Test::new().faults([]).client("machine", deploy).check(0..1);
 }

@@ -109,6 +109,7 @@ impl Connection {
         if let Phase::Open(streams) = &mut self.phase {
             streams.retiring = None;
             self.timers.stop(Timer::Retire);
+            self.events.push(Event::OpenUnblocked);
         }
     }
 

@@ -18,6 +18,9 @@ macro_rules! forward_protocol {
         fn note_node_event(&mut self, event: &$crate::node::Event) {
             self.$inner.note_node_event(event);
         }
+        fn note_draining(&mut self) {
+            self.$inner.note_draining();
+        }
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);

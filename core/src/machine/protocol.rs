@@ -65,6 +65,10 @@ pub trait Protocol {
     #[doc(hidden)]
     fn note_node_event(&mut self, event: &Event) {}
 
+    /// Notes that a shutdown has begun, so that the node refuses new work. It can be called more than once.
+    #[doc(hidden)]
+    fn note_draining(&mut self) {}
+
     /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each change of bans.
     #[doc(hidden)]
     fn drop_banned(&mut self, node: &Node) {}

@@ -182,6 +182,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 Source::Incoming => self.accept(incoming, carrier, transport),
                 Source::Shutdown => {
                     let stage = self.participant.stage();
+                    if stage >= Stage::Draining {
+                        carrier.machine_mut().note_draining();
+                    }
                     transport.is_shutting_down = stage >= Stage::Delivering;
                     transport.deadline = self.participant.deadline();
                     *should_stop |= stage == Stage::Stopping;

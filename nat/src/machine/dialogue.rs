@@ -228,6 +228,10 @@ impl Protocol for Nat {
         self.circuits.handle_dialed(&mut self.cx, outcome);
     }
 
+    fn note_draining(&mut self) {
+        self.reservations.drain();
+    }
+
     fn poll_wish(&mut self) -> Option<Wish> {
         self.cx.commands.pop_front()
     }

@@ -36,6 +36,7 @@ pub(crate) struct Reservations {
     finds_relays: bool,
     /// Whether a connected relay may be missing from the table, for lack of room or of need.
     has_skipped: bool,
+    is_draining: bool,
 }
 
 impl Reservations {
@@ -48,7 +49,12 @@ impl Reservations {
                 None => relays.push(Relay::new(id, addr, true)),
             }
         }
-        Self { relays, finds_relays: listed.is_some(), has_skipped: false }
+        Self { relays, finds_relays: listed.is_some(), has_skipped: false, is_draining: false }
+    }
+
+    /// Stops reserving, and reporting relays. A new connection would displace that of the node's next process.
+    pub(crate) fn drain(&mut self) {
+        self.is_draining = true;
     }
 
     /// The circuit addresses of the node, without its id.
@@ -87,7 +93,8 @@ impl Reservations {
         self.relays.iter().enumerate().filter_map(move |(index, relay)| {
             let before = self.relays.iter().take(index).filter(is_hopeful).count();
             let is_held = relay.is_listed && relay.reservation.is_some();
-            (is_held || before.max(listed) < RESERVATIONS).then_some(relay)
+            let is_needed = is_held || before.max(listed) < RESERVATIONS;
+            (is_needed && !self.is_draining).then_some(relay)
         })
     }
 
@@ -208,6 +215,9 @@ impl Reservations {
 
     /// Dials listed relays again whose observation is useless for punches, unless a circuit is being set up there.
     pub(crate) fn redial_misobserved(&mut self, cx: &mut Context, own: &Addresses, circuits: &Circuits) {
+        if self.is_draining {
+            return;
+        }
         for relay in self.relays.iter_mut().filter(|relay| relay.is_listed && relay.is_active()) {
             if circuits.in_use().all(|busy| busy != relay.id) {
                 relay.redial_if_misobserved(cx, own);
@@ -217,6 +227,9 @@ impl Reservations {
 
     /// Returns a change of a listed relay that the application does not know yet.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
+        if self.is_draining {
+            return None;
+        }
         let relay =
             self.relays.iter_mut().find(|relay| relay.is_listed && relay.is_reported != relay.problem().is_some())?;
         relay.is_reported = relay.problem().is_some();

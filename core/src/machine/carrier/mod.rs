@@ -296,6 +296,7 @@ impl<M: Protocol> Carrier<M> {
     #[doc(hidden)]
     pub fn drain(&mut self) {
         self.form.drain(&mut self.machine);
+        self.machine.note_draining();
     }
 
     /// Counts the requests that the application has taken and not answered. `None` for a machine without requests.

@@ -43,6 +43,8 @@ pub(crate) struct Entry {
     pub(crate) has_lost_address: bool,
     /// Whether its peer is shutting down, so that any [new connection](crate::node::Node::dial_successor) replaces it.
     pub(crate) awaits_successor: bool,
+    /// The probe that it got when it was ready and its peer dialed again.
+    pub(crate) suspicion: Option<u32>,
     /// The port of its peer's [pin](crate::node::Node::pin) when it was dialed.
     pub(crate) pinned_port: Option<u16>,
     /// Changed only by `Connections::set_phase`, which keeps the counts.
@@ -93,7 +95,7 @@ pub(crate) enum PathOverlap {
     Relayed,
 }
 
-/// The phase of a connection. It only advances, except that a silent connection can return from `Retiring` to `Open`.
+/// The phase of a connection. It only advances, except that a duplicate can return from `Retiring` to `Open`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Phase {
     /// The handshake is in progress.
@@ -135,6 +137,7 @@ impl Entry {
             rank: PathOverlap::OtherTransport,
             has_lost_address: false,
             awaits_successor: false,
+            suspicion: None,
             pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),

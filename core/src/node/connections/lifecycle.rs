@@ -218,6 +218,9 @@ impl Node {
             let _ = self.enforce(banned);
         }
 
+        if entry.is_present() {
+            self.reinstate_predecessor(peer);
+        }
         if entry.since().is_some() {
             let has_shut_down = matches!(reason, CloseReason::Remote { code: codes::connection::SHUTDOWN });
             self.book.set_shut_down(&peer, has_shut_down);

@@ -7,7 +7,7 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     collections::sort_by_key,
     connection::codes,
-    link::{ConnectionMessage, Query},
+    link::{ConnectionMessage, Query, Report},
     node::{
         Node,
         connections::entry::{Entry, Phase},
@@ -143,14 +143,35 @@ impl Node {
     /// hold open with its streams the connection that its peer wants to close.
     pub(in crate::node) fn reinstate_if_answered(&mut self, peer: PeerId, id: ConnectionId) {
         let Some(entry) = self.connections.get(&id) else { return };
-        let Phase::Retiring { since, missed_probe: Some(probe) } = entry.phase else { return };
-        let is_usable = entry.report.as_ref().is_some_and(|report| !report.is_closing && !report.lacks_ids);
+        let Phase::Retiring { missed_probe: Some(probe), .. } = entry.phase else { return };
 
         // Without another connection, the peer counts as lost and the next dial replaces this one.
-        if is_usable && entry.has_answered(probe) && !self.present(&peer).is_empty() {
-            self.connections.set_phase(id, Phase::Open { since, is_ready: true });
-            self.connections.send(id, ConnectionMessage::Reinstate);
+        if can_return(entry, probe) && !self.present(&peer).is_empty() {
+            self.reinstate(id);
         }
+    }
+
+    /// Takes back a retiring connection that was still alive when its replacement opened, because that one has ended.
+    ///
+    /// The peer has run twice, and its first process believes that it is still connected. It would not dial again while
+    /// a stream keeps the connection open, and this node may have no address of it.
+    pub(in crate::node) fn reinstate_predecessor(&mut self, peer: PeerId) {
+        let Some(known) = self.peers.get(&peer).filter(|_| self.present(&peer).is_empty()) else { return };
+        let is_candidate = |entry: &Entry| {
+            matches!(entry.phase, Phase::Retiring { .. })
+                && !entry.awaits_successor
+                && entry.suspicion.is_some_and(|probe| can_return(entry, probe))
+        };
+        let newest = known.connections.iter().rfind(|id| self.connections.get(id).is_some_and(is_candidate));
+        if let Some(&id) = newest {
+            self.reinstate(id);
+        }
+    }
+
+    fn reinstate(&mut self, id: ConnectionId) {
+        let Some(since) = self.connections.get(&id).and_then(Entry::since) else { return };
+        self.connections.set_phase(id, Phase::Open { since, is_ready: true });
+        self.connections.send(id, ConnectionMessage::Reinstate);
     }
 
     fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
@@ -240,4 +261,10 @@ impl Node {
     fn role(&self, id: ConnectionId) -> Option<Role> {
         self.connections.get(&id).map(|entry| entry.role)
     }
+}
+
+/// Whether a retiring connection has answered `probe`, and could take streams again.
+fn can_return(entry: &Entry, probe: u32) -> bool {
+    let is_usable = |report: &Report| !report.is_closing && !report.lacks_ids && report.silence.is_none();
+    entry.has_answered(probe) && entry.report.as_deref().is_some_and(is_usable)
 }

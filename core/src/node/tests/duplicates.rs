@@ -371,6 +371,25 @@ fn a_late_answer_changes_nothing_if_its_connection_cannot_take_streams() {
 }
 
 #[test]
+fn a_replaced_connection_returns_when_its_replacement_ends_only_if_it_was_alive() {
+    for is_alive in [true, false] {
+        let (small, large) = ordered();
+        let mut driver = Driver::of(large, Config::default());
+        let old = driver.incoming(1);
+        driver.open(old, small);
+        driver.wait(Duration::from_secs(1));
+        let new = driver.incoming(1);
+        driver.open(new, small);
+        if is_alive {
+            driver.answer_probe(old);
+        }
+
+        driver.close(new, CloseReason::Eof);
+        assert_eq!(driver.node.connection_to(&small), is_alive.then_some(old));
+    }
+}
+
+#[test]
 fn a_slow_connection_is_given_four_round_trips() {
     let (small, large) = ordered();
     let mut driver = Driver::of(large, Config::default());

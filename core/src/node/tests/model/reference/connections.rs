@@ -37,6 +37,8 @@ pub(in super::super) struct Connection {
     alive: u32,
     /// The question that was asked because the peer dialed again.
     suspected: u32,
+    /// The last such question that was asked while it was ready.
+    suspected_when_ready: Option<u32>,
     rtt: Duration,
 }
 
@@ -341,6 +343,9 @@ impl Reference {
             let connection = self.connections.get_mut(&old).unwrap();
             connection.asked += 1;
             connection.suspected = connection.asked;
+            if matches!(connection.phase, Phase::Open { is_ready: true, .. }) {
+                connection.suspected_when_ready = Some(connection.asked);
+            }
             let timeout = (connection.rtt * 4).max(Duration::from_secs(3));
             self.peers[peer].suspect = Some((self.now.saturating_add(timeout), old, new));
         }
@@ -384,6 +389,20 @@ impl Reference {
         }
     }
 
+    /// The last open connection has ended. One that it has replaced returns, if that one was alive then.
+    fn reinstate_predecessor(&mut self, peer: usize) {
+        let is_candidate = |one: &&mut Connection| {
+            one.peer == Some(peer)
+                && one.is_retiring
+                && one.suspected_when_ready.is_some_and(|asked| one.alive >= asked)
+        };
+        if let Some(connection) = self.connections.values_mut().rfind(is_candidate) {
+            connection.phase = Phase::Open { since: connection.since().unwrap(), is_ready: true };
+            connection.is_retiring = false;
+            connection.missed = None;
+        }
+    }
+
     pub(in super::super) fn closed(&mut self, number: usize, reason: Reason) {
         let connection = self.connections.remove(&number).unwrap();
         self.told.push(Told::Closed { connection: number, peer: connection.peer });
@@ -405,6 +424,9 @@ impl Reference {
         }
         if penalty > 0 && connection.phase != Phase::Upgrading {
             self.misbehaved(peer, penalty);
+        }
+        if connection.is_open() && !self.is_present(peer) {
+            self.reinstate_predecessor(peer);
         }
         if let Some(since) = connection.since() {
             self.lost(peer, since, connection.is_open(), reason);
@@ -653,6 +675,7 @@ fn new(role: Role, host: u8) -> Connection {
         asked: 0,
         alive: 0,
         suspected: 0,
+        suspected_when_ready: None,
         rtt: Duration::ZERO,
     }
 }
