@@ -19,7 +19,7 @@ use septa_core::ProtocolId;
 /// The protocol.
 pub const DCUTR: ProtocolId = ProtocolId::from_static("/libp2p/dcutr");
 
-/// Maximum number of punches at once; the others wait, or are refused. Stops a crowd from aiming many packets.
+/// Maximum number of punches at once; the others wait for up to 5 s. Stops a crowd from aiming many packets.
 pub const MAX_PUNCHES: usize = 16;
 /// Maximum number of punches in a row for one circuit. If it carries data, single ones follow with backoff.
 pub const MAX_TRIES: u8 = 3;

@@ -57,9 +57,8 @@ impl Punches {
     }
 
     pub(crate) fn handle_inbound(&mut self, cx: &mut Context, key: Key, peer: &PeerId) {
-        let running = self.running();
-        let upgrade = self.upgrades.get_mut(peer).filter(|upgrade| upgrade.is_running() || running < MAX_PUNCHES);
-        if !upgrade.is_some_and(|upgrade| upgrade.accept(cx, key, running < RETRY_PLACES)) {
+        let has_room_for_retry = self.running() < RETRY_PLACES;
+        if !self.upgrades.get_mut(peer).is_some_and(|upgrade| upgrade.accept(cx, key, has_room_for_retry)) {
             cx.streams.reset(key);
         }
     }
@@ -83,10 +82,10 @@ impl Punches {
 
     /// Begins the tries that have waited for a place or for an observation.
     pub(crate) fn advance(&mut self, cx: &mut Context, own: &Addresses) {
-        let mut running = self.running();
+        let mut taken = self.upgrades.values().filter(|upgrade| upgrade.has_place()).count();
         for upgrade in self.upgrades.values_mut() {
-            if upgrade.advance(cx, own, running < MAX_PUNCHES) {
-                running = running.saturating_add(1);
+            if upgrade.advance(cx, own, taken < MAX_PUNCHES) {
+                taken = taken.saturating_add(1);
             }
         }
     }

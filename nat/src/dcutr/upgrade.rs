@@ -3,7 +3,7 @@
 //! | end | states of one try |
 //! |---|---|
 //! | listener of the circuit | idle, asking, pausing, punching |
-//! | dialer of the circuit | idle, reading, answering, awaiting SYNC, punching |
+//! | dialer of the circuit | idle, reading, answering, awaiting SYNC, queued, punching |
 //!
 //! Every state has a deadline. A failed try returns to idle; after the last one, the upgrade is given up. The dialer
 //! of the circuit gives up when no try comes, but still takes part in a late one.
@@ -34,7 +34,7 @@ use crate::{
     streams::{Key, Kind},
 };
 
-/// How long the first try can wait: for the peer, for a place, or for the relay's observation.
+/// How long a try can wait: for the peer, for a place, or for the relay's observation.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for the messages of one try.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,6 +54,8 @@ enum State {
     Answering(Key),
     /// The own CONNECT was sent at this time.
     AwaitingSync(Key, Instant),
+    /// The dials wait for a place. The messages do not, because the peer times its own dials by them.
+    Queued,
     Punching,
 }
 
@@ -68,6 +70,8 @@ pub(super) struct Upgrade {
     window: Duration,
     /// The addresses of the current try.
     addrs: Vec<Socket>,
+    /// Whether the node dials them. That goes on until the CONNECT of the peer's next try has arrived.
+    is_dialing: bool,
     /// Every address that the peer has made this node dial on this circuit, at most [`MAX_PUNCH_ADDRS`].
     named: Vec<Socket>,
     has_dialed_plainly: bool,
@@ -88,6 +92,7 @@ impl Upgrade {
             tries: 0,
             window: WINDOW.0,
             addrs: Vec::new(),
+            is_dialing: false,
             named: Vec::new(),
             has_dialed_plainly: false,
             was_unsupported: false,
@@ -100,12 +105,17 @@ impl Upgrade {
         self.state != State::Idle
     }
 
+    /// Whether it dials, or has been promised that it can.
+    pub(super) fn has_place(&self) -> bool {
+        self.is_dialing || matches!(self.state, State::Asking(..) | State::Pausing)
+    }
+
     pub(super) fn stream(&self) -> Option<Key> {
         match self.state {
             State::Asking(key, _) | State::Reading(key) | State::Answering(key) | State::AwaitingSync(key, _) => {
                 Some(key)
             }
-            State::Idle | State::Pausing | State::Punching => None,
+            State::Idle | State::Pausing | State::Queued | State::Punching => None,
         }
     }
 
@@ -114,8 +124,12 @@ impl Upgrade {
         self.deadline = cx.after(time);
     }
 
-    /// Does what an idle upgrade can do. True if it has begun a try.
+    /// Does what an idle or queued upgrade can do. True if it has taken a place.
     pub(super) fn advance(&mut self, cx: &mut Context, own: &Addresses, has_room: bool) -> bool {
+        if self.state == State::Queued && has_room {
+            self.punch(cx, own);
+            return true;
+        }
         if self.state != State::Idle {
             return false;
         }
@@ -230,7 +244,7 @@ impl Upgrade {
             (State::AwaitingSync(key, sent), None) => {
                 self.measure(cx, sent);
                 cx.streams.then(key, [Step::Close]);
-                self.punch(cx, own);
+                self.enter(cx, State::Queued, TIMEOUT);
             }
             _ => return Err(Violation),
         }
@@ -252,7 +266,7 @@ impl Upgrade {
         match self.state {
             State::Idle => self.give_up(cx),
             State::Pausing => self.punch(cx, own),
-            State::Punching => self.end_try(cx, own),
+            State::Queued | State::Punching => self.end_try(cx, own),
             State::Answering(key) => {
                 let (_, addrs) = self.own_addrs(cx, own, self.tries);
                 cx.streams.then(key, [Step::Send(wire::encode_connect(addrs)), Step::Receive]);
@@ -295,7 +309,8 @@ impl Upgrade {
         own.for_punch(relay, scope, number == 1)
     }
 
-    fn request_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
+    fn request_punch(&mut self, cx: &mut Context, own: &Addresses, window: Duration) {
+        self.is_dialing = !window.is_zero();
         let (port, _) = self.own_addrs(cx, own, self.tries);
         let [tcp, quic] = [Transport::Tcp, Transport::Quic].map(|transport| {
             let addrs = self.addrs.iter().filter_map(|addr| addr.only(transport)).collect();
@@ -311,6 +326,7 @@ impl Upgrade {
     }
 
     fn end_try(&mut self, cx: &mut Context, own: &Addresses) {
+        self.is_dialing = false;
         if let Some(relay) = cx.peers.get_mut(&self.circuit.relay) {
             relay.has_spoiled_punch = relay.claims.as_ref().is_some_and(|claims| claims.is_observation_stale);
         }

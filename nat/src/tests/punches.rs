@@ -290,17 +290,23 @@ fn the_listener_runs_16_punches_at_once_and_the_next_waits() {
 }
 
 #[test]
-fn the_dialer_runs_16_punches_at_once_and_refuses_the_next() {
+fn the_dialer_runs_16_punches_at_once_and_the_next_waits() {
+    let dialed = |node: &mut Harness| {
+        let is_dial = |wish: &&Wish| matches!(wish, Wish::Punch(punch) if !punch.window.is_zero());
+        node.take_commands().iter().filter(is_dial).count()
+    };
     let mut node = behind_nat(Config::default());
     for peer in 10..27 {
         node.connect(&Remote::dialed(peer).relayed(Scope::Global));
-        let stream = node.open(peer, DCUTR);
-        assert_eq!(node.state(stream), if peer < 26 { State::Receiving } else { State::Reset });
+        let stream = node.ask(peer, DCUTR, Message::Connect(vec![public_addr(peer)]).encode());
+        node.send(stream, Message::Sync.encode());
     }
-    // Peers that send nothing lose their places.
-    node.pass(secs(10));
-    let stream = node.open(26, DCUTR);
-    assert_eq!(node.state(stream), State::Receiving);
+    assert_eq!(dialed(&mut node), 16);
+    // The dials of a try go on if the peer only opens the stream of the next.
+    node.open(11, DCUTR);
+    assert_eq!(dialed(&mut node), 0);
+    node.disconnect(10);
+    assert_eq!(dialed(&mut node), 1);
 }
 
 #[test]

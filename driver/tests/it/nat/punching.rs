@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{join, join3};
+use futures_util::future::{join, join_all, join3};
 use septa_core::{
     Role,
     node::{Prefix, Scope},
@@ -19,7 +19,7 @@ use septa_nat::dcutr::{DCUTR, wire::Message};
 use septa_sim::NatOptions;
 
 use super::{
-    CARRIER, FORWARDED, HOME, Internet, SECOND, SYMMETRIC, TestNode,
+    CARRIER, ECHO, FORWARDED, HOME, Internet, SECOND, SYMMETRIC, TestNode, assert_echoes,
     by_hand::{hear, tell},
     unlimited, waiting,
 };
@@ -118,6 +118,26 @@ fn a_symmetric_nat_and_a_carrier_stay_relayed() {
 #[test]
 fn two_symmetric_nats_stay_relayed() {
     assert_row([SYMMETRIC, SYMMETRIC], false);
+}
+
+#[test]
+fn the_sessions_with_a_hundred_homes_all_outlive_the_relay() {
+    Internet::run(async |internet| {
+        let relay = internet.relay(RelayConfig { max_circuits_per_peer: 100, ..unlimited() }).await;
+        let operator = internet.behind(HOME, relay.as_relay()).await;
+        let mut circuits = Vec::new();
+        for _ in 0..100 {
+            let device = internet.behind(HOME, relay.as_relay()).await;
+            device.serve_echo();
+            circuits.push(device.circuit().await);
+        }
+
+        let sessions = join_all(circuits.iter().map(|circuit| operator.open(circuit, ECHO))).await;
+        relay.shutdown(SECOND).await;
+        for session in sessions {
+            assert_echoes(&mut session.unwrap()).await;
+        }
+    });
 }
 
 #[test]
