@@ -82,7 +82,10 @@ impl RelayConfig {
     /// Returns the settings of a relay for one's own peers: only they get a reservation, and circuits have no limit.
     ///
     /// It carries 1,024 circuits, and all can lead to one of these peers. Their data is bounded by the `hard_cap` of the
-    /// node's memory pool.
+    /// node's memory pool. A peer that is not on the list can open 16 circuits, so list one that calls many others.
+    ///
+    /// The node's limits and rates for one IP address apply to listed peers, too. If more than 64 share an address, start
+    /// from [`for_cluster`](septa_core::node::Config::for_cluster).
     pub fn allowing(peers: impl IntoIterator<Item = PeerId>) -> Self {
         let allowed: BTreeSet<PeerId> = peers.into_iter().collect();
         let defaults = Self::default();

@@ -152,8 +152,9 @@ fn without_answer(failure: Failure) -> &'static str {
 fn refusal(status: Status) -> &'static str {
     match status {
         Status::PERMISSION_DENIED => "the relay does not allow this peer (its operator must add the peer's id)",
-        Status::RESERVATION_REFUSED | Status::RESOURCE_LIMIT_EXCEEDED => {
-            "the relay is full (try later, or another one)"
+        Status::RESERVATION_REFUSED => "the relay is full (try later, or another one)",
+        Status::RESOURCE_LIMIT_EXCEEDED => {
+            "the relay is full, or one end has as many circuits as it may (try later, or have the relay list this peer)"
         }
         Status::NO_RESERVATION => "the peer has no reservation at the relay (check that it runs and uses this relay)",
         Status::CONNECTION_FAILED => "the relay cannot reach the peer, or the peer has refused",

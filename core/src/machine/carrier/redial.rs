@@ -226,13 +226,6 @@ impl fmt::Display for Unreached {
                     let separator = if index == 0 { "" } else { "; " };
                     write!(f, "{separator}{addr}: {why}")?;
                 }
-                if attempts
-                    .iter()
-                    .filter_map(close_reason)
-                    .any(|reason| reason.may_be_limit() && reason.limit().is_none())
-                {
-                    f.write_str(" (a node does that at its limit or rate of connections, and to a banned address)")?;
-                }
                 Ok(())
             }
         }

@@ -65,7 +65,7 @@ pub enum DialFailure {
     #[error("no transport for this address")]
     Unsupported,
     /// The transport was connected, but the connection closed before it was open.
-    #[error("the handshake failed: {0}")]
+    #[error("the handshake failed: {0}{suspicion}", suspicion = possible_limit(.0))]
     Closed(CloseReason),
     /// This node does not allow the connection now: the network is banned, or a connection limit is reached.
     #[error("denied by this node: {0}")]
@@ -85,6 +85,15 @@ pub enum DialFailure {
     /// The peer was reached only through a relay that limits its circuits.
     #[error("only a limited relay leads to the peer, and hole punching has failed")]
     OnlyLimitedRelay,
+}
+
+/// Explains a handshake that the peer may have ended at a limit, without naming one.
+fn possible_limit(reason: &CloseReason) -> &'static str {
+    if reason.may_be_limit() && reason.limit().is_none() {
+        " (a node does that at its limit or rate of connections, and to a banned address)"
+    } else {
+        ""
+    }
 }
 
 crate::error_hints!(DialFailure {

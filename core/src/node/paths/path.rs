@@ -57,7 +57,7 @@ impl Circuit {
         if is_relay_lost {
             "the connection to the relay was lost"
         } else {
-            "the relay has cut the circuit, because its limit is reached or the peer has gone"
+            "the relay has cut the circuit, because its limit is reached, it is shutting down or the peer has gone"
         }
     }
 }
