@@ -163,7 +163,7 @@ impl dyn Runtime {
     }
 }
 
-/// The error of a [`timeout`](trait.Runtime.html#method.timeout).
+/// The error of a runtime's `timeout`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("timed out")]
 #[non_exhaustive]
