@@ -145,7 +145,7 @@ fn without_answer(failure: Failure) -> &'static str {
         Failure::Unsupported => "the peer is no relay",
         Failure::TimedOut => "the relay did not answer in time",
         Failure::Violation => "the relay has broken the protocol",
-        _ => "the relay has ended the request without an answer",
+        _ => "the relay has ended the request without an answer (it may be at its limit or rate of connections)",
     }
 }
 
