@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 335
+EXPECTED = 336
 
 COMMENT_OR_LITERAL = re.compile(
     r"""
