@@ -1,6 +1,6 @@
 //! The upgrades of all relayed peers, and the limit on those that run at once.
 
-use alloc::collections::BTreeMap;
+use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
@@ -80,10 +80,14 @@ impl Punches {
         }
     }
 
-    /// Begins the tries that have waited for a place or for an observation.
+    /// Begins the tries that have waited for a place or for an observation, in the order in which they began to wait.
     pub(crate) fn advance(&mut self, cx: &mut Context, own: &Addresses) {
         let mut taken = self.upgrades.values().filter(|upgrade| upgrade.has_place()).count();
-        for upgrade in self.upgrades.values_mut() {
+
+        // Every wait for a place has the same timeout, so the deadlines give that order.
+        let mut in_line = Vec::from_iter(self.upgrades.values_mut());
+        in_line.sort_by_key(|upgrade| upgrade.deadline);
+        for upgrade in in_line {
             if upgrade.advance(cx, own, taken < MAX_PUNCHES) {
                 taken = taken.saturating_add(1);
             }

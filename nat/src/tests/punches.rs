@@ -310,6 +310,23 @@ fn the_dialer_runs_16_punches_at_once_and_the_next_waits() {
 }
 
 #[test]
+fn the_punch_that_has_waited_longest_gets_the_next_place() {
+    for waiting in [[30, 31], [31, 30]] {
+        let mut node = behind_nat(Config::default());
+        for peer in (10..26).chain(waiting) {
+            node.connect(&Remote::accepted(peer).relayed(Scope::Global));
+            node.pass(millis(1));
+        }
+        let running = node.take_opened();
+
+        // The next try of a peer that has had its turn waits behind both.
+        node.fail(running[0], Failure::Reset);
+        let stream = only(node.take_opened());
+        assert_eq!(node.streams[&stream].peer, waiting[0]);
+    }
+}
+
+#[test]
 fn a_punch_is_refused_on_a_direct_connection_and_by_the_listener_of_a_circuit() {
     let mut node = relayed(Role::Listener, Scope::Global);
     let own = only(node.take_opened());
