@@ -120,6 +120,17 @@ async def test_a_peer_that_was_dialed_through_a_relay_hears_of_no_failed_dial() 
     assert not [event for event in seen if isinstance(event, events.DialFailed)]
 
 
+async def test_the_graceful_shutdown_of_a_relay_reports_the_circuits_that_it_cuts() -> None:
+    async with (
+        septa.Node(serve_relay=True) as relay,
+        septa.Node(relays=relay.addresses, hole_punching=False) as far,
+        septa.Node(allow_limited_relays=True) as near,
+    ):
+        await near.connect((await far.relay_addresses())[0])
+        with pytest.raises(septa.ShutdownError, match="cut off a circuit through this relay"):
+            await relay.shutdown_gracefully(30)
+
+
 async def test_a_relay_that_does_not_work_is_reported() -> None:
     seen: list[events.PeerEvent] = []
     async with septa.Node() as other, septa.Node(relays=other.addresses, on_event=seen.append) as node:

@@ -69,7 +69,8 @@ impl Host {
     /// ended and you have read all its data. So end whatever would last for ever, such as a subscription.
     ///
     /// Then it delivers what was sent, and closes every connection. [`Undelivered`](node::Event::Undelivered) reports what
-    /// the deadline cuts off, by protocol. [`Event::ShutDown`] comes last. Of several calls, the earliest deadline counts.
+    /// the deadline cuts off, by protocol. It also reports the circuits of a relay, which are not waited for.
+    /// [`Event::ShutDown`] comes last. Of several calls, the earliest deadline counts.
     pub fn shutdown_gracefully(&mut self, now: Instant, deadline: Duration) {
         self.begin_shutdown(now, Some(deadline), Kind::Graceful);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use septa_core::node::Component;
+use septa_core::{connection::Tracking, node::Component};
 use septa_nat::{Event, Nat, RelayError};
 
 use super::{dial_back::dial_back, socket::socket, splice::splice};
@@ -28,6 +28,10 @@ pub(super) async fn run(node: Node, nat: Running<Nat>) {
             }
             Event::Splice { id, streams: ends, budget, deadline } => {
                 let ends = ends.map(|end| streams.remove(&end));
+                for stream in ends.iter().flatten() {
+                    stream.set_tracking(Tracking::Relayed);
+                }
+
                 let nat = nat.clone();
                 let runtime = node.runtime().clone();
                 node.spawn("circuit", async move {

@@ -155,6 +155,8 @@ impl Node {
     /// Messages that have arrived on a channel can still be taken, but their sender gets them back in doubt. Topics and
     /// machines get theirs for a quarter of a second past the deadline, and [`Unread`](super::Event::Unread) reports the rest.
     ///
+    /// A relay does not wait for its circuits. It reports each as [cut off](septa_core::node::UndeliveredCause::StillRelaying).
+    ///
     /// A UDP port stays in use until the end. If the next process binds `HOST:PORT` meanwhile, it starts with TCP and adds QUIC
     /// within a second of that end, for up to 10 minutes. Binding `quic://HOST:PORT` fails instead.
     ///

@@ -9,6 +9,7 @@ use core::iter::from_fn;
 
 use septa_core::{
     Host, Instant, Multiaddr,
+    connection::Tracking,
     host::{
         self, Running, StreamId,
         traversal::{Companion, Request},
@@ -116,7 +117,9 @@ impl OnHost {
             }
             Event::Splice { id, streams, budget, deadline } => match streams.map(|end| self.streams.remove(&end)) {
                 [Some(source), Some(target)] => {
-                    self.splices.insert(id, [source, target], Splice::new(budget, deadline), deadline)
+                    host.set_tracking(source, Tracking::Relayed);
+                    host.set_tracking(target, Tracking::Relayed);
+                    self.splices.insert(id, [source, target], Splice::new(budget, deadline), deadline);
                 }
                 ends => {
                     for stream in ends.into_iter().flatten() {

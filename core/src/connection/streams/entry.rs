@@ -58,6 +58,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) is_of_machine: bool,
     /// Whether a graceful shutdown waits for its end.
     pub(super) is_work: bool,
+    /// Whether it is a half of a circuit that this node relays, and no shutdown has reported it yet.
+    pub(super) is_relayed: bool,
     /// Whether its owner waits for a confirmation or a reset.
     pub(in crate::connection) is_watched: bool,
     /// Once its caller has dropped it, the bytes of output that the caller may lack.
@@ -118,6 +120,7 @@ impl Entry {
             output: OutputState::default(),
             is_of_machine: false,
             is_work: true,
+            is_relayed: false,
             is_watched: false,
             discarded: None,
             is_slack_over: false,

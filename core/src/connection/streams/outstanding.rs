@@ -19,15 +19,18 @@ impl Entry {
     pub(in crate::connection) fn set_tracking(&mut self, tracking: Tracking, id: StreamId, session: &mut Mux) {
         self.is_of_machine = tracking != Tracking::Application;
         self.is_work = tracking == Tracking::Application;
+        self.is_relayed = tracking == Tracking::Relayed;
         self.carries_responses |= tracking == Tracking::Responses;
         self.best_effort_from = match tracking {
             Tracking::Application | Tracking::Reported | Tracking::Responses => None,
-            Tracking::BestEffort | Tracking::Gossip | Tracking::Untracked => Some(self.tracked_len()),
+            Tracking::BestEffort | Tracking::Gossip | Tracking::Untracked | Tracking::Relayed => {
+                Some(self.tracked_len())
+            }
             Tracking::Refusals => return self.excuse_further_output(id, session),
         };
         match tracking {
             Tracking::Gossip => self.purpose = Purpose::Gossip,
-            Tracking::Untracked => self.purpose = Purpose::Untracked,
+            Tracking::Untracked | Tracking::Relayed => self.purpose = Purpose::Untracked,
             _ => {}
         }
     }

@@ -1,6 +1,7 @@
 //! The application's streams that a shutdown waits for or cuts off, and those that the peer has certainly not handled.
 
 use alloc::vec::Vec;
+use core::mem;
 
 use super::{Entry, EntryState, Streams};
 use crate::{
@@ -27,7 +28,7 @@ impl Connection {
         has_open_stream
     }
 
-    /// Prepares the close for a graceful shutdown: reports each open stream, and lets only the deadline end the close.
+    /// Prepares the close for a graceful shutdown: reports open streams and circuits. Only the deadline ends that close.
     ///
     /// Returns the reports if the connection has ended, because the node may no longer hear from it.
     #[doc(hidden)]
@@ -44,6 +45,7 @@ impl Connection {
         for id in open {
             streams.cut(id);
         }
+        streams.report_circuits();
         Vec::new()
     }
 }
@@ -98,6 +100,23 @@ impl Streams {
         }
         let protocol = entry.output.protocol.clone();
         self.report(Some(Loss { protocol, cause }));
+    }
+
+    /// Reports the circuits that this node relays.
+    ///
+    /// A shutdown does not wait for them. An idle circuit never ends, and its peers would not move to the relay's next
+    /// process.
+    fn report_circuits(&mut self) {
+        let mut losses = Vec::new();
+        for (id, entry) in &mut self.entries {
+            let is_live = self.session.is_sending(*id) || self.session.is_receiving(*id);
+            if mem::take(&mut entry.is_relayed) && entry.is_held() && is_live {
+                losses.push(Loss { protocol: entry.output.protocol.clone(), cause: UndeliveredCause::StillRelaying });
+            }
+        }
+        for loss in losses {
+            self.report(Some(loss));
+        }
     }
 
     /// Whether an outbound stream has failed before the peer's application could see it.

@@ -95,6 +95,9 @@ pub enum UndeliveredCause {
     /// A graceful shutdown has dropped a handler at its deadline.
     #[error("the shutdown has cut off a handler that was still running; {}", self.advice())]
     StillRunning,
+    /// The graceful shutdown of a relay has ended a circuit of the peer. A relay cannot see whether it carried work.
+    #[error("the shutdown has cut off a circuit through this relay; {}", self.advice())]
+    StillRelaying,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -110,6 +113,7 @@ crate::error_hints!(UndeliveredCause {
     Self::StillOpen => "finish or drop it first, or shut down gracefully with enough time",
     Self::StillCalling => "await them first, or shut down gracefully with enough time",
     Self::StillRunning => "end it at `shutting_down`, or allow more time",
+    Self::StillRelaying => "its ends report what they have lost",
 });
 
 impl Undelivered {
@@ -142,6 +146,7 @@ impl fmt::Display for Undelivered {
             0 if self.cause == UndeliveredCause::InUse => f.write_str("the end of a stream")?,
             0 if self.cause == UndeliveredCause::StillOpen => f.write_str("written data or the end of a stream")?,
             0 if self.cause == UndeliveredCause::StillRunning => f.write_str("a response")?,
+            0 if self.cause == UndeliveredCause::StillRelaying => f.write_str("relayed data")?,
             0 => f.write_str("written data")?,
             1 => f.write_str("1 message")?,
             count => write!(f, "{count} messages")?,

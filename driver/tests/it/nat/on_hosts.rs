@@ -1,13 +1,13 @@
 //! The same traversal for every mix of async nodes and hosts, as dialer, listener and relay.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use septa_core::{
     Identity, Multiaddr, PeerId,
     connection::{OpenError, ReadError},
     host::{Event, Running, StreamId},
     machine::AcceptError,
-    node::{self, Component, Intent, Path},
+    node::{self, Component, Intent, Path, Undelivered, UndeliveredCause},
 };
 use septa_driver::{
     contract::{Embedded, Network, world::ECHO},
@@ -61,8 +61,19 @@ impl Peer {
             });
             return Self::Async(node.await);
         }
+        Self::start_host(network, internet, ip, None, config).await
+    }
+
+    /// Starts a host on the next machine, which the Internet sees at `ip`. Without an identity, it gets a new one.
+    async fn start_host(
+        network: Network,
+        internet: &Internet,
+        ip: IpAddr,
+        identity: Option<Identity>,
+        config: Config,
+    ) -> Self {
         let runtime = internet.add_host();
-        let identity = Identity::generate(runtime.seed());
+        let identity = identity.unwrap_or_else(|| Identity::generate(runtime.seed()));
         let id = identity.peer_id();
         let nat = Nat::new(config, id, runtime.seed(), runtime.now(), runtime.unix_time()).unwrap();
         let embedded = Embedded::start_in(network, runtime, identity, PORT).await;
@@ -175,6 +186,32 @@ impl Peer {
         Some(received)
     }
 
+    /// Shuts the peer down, and returns what it reports as lost.
+    async fn losses_of_shutdown(&self, internet: &Internet, deadline: Duration, is_graceful: bool) -> Vec<Undelivered> {
+        match self {
+            Self::Async(node) => {
+                let result = if is_graceful {
+                    node.shutdown_gracefully(deadline).await
+                } else {
+                    node.shutdown_checked(deadline).await
+                };
+                result.err().map(|error| error.undelivered).unwrap_or_default()
+            }
+            Self::Host { embedded, .. } => {
+                let begin =
+                    if is_graceful { septa_core::Host::shutdown_gracefully } else { septa_core::Host::shutdown_within };
+                embedded.with(|host, now, _| begin(host, now, deadline));
+                until(internet, || embedded.has_ended().then_some(())).await;
+
+                let loss = |event: &Event| match event {
+                    Event::Node(node::Event::Undelivered(loss)) => Some(loss.clone()),
+                    _ => None,
+                };
+                embedded.with(|_, _, events| events.iter().filter_map(loss).collect())
+            }
+        }
+    }
+
     /// Shuts a host down, which must leave nothing behind.
     async fn end(&self, internet: &Internet) {
         if let Self::Host { embedded, .. } = self {
@@ -263,6 +300,75 @@ fn a_host_opens_no_stream_on_a_limited_circuit_which_its_relay_ends_in_time() {
         assert!(peers[1].host().with(|_, _, events| events.iter().any(is_cut)));
         end(internet, peers).await;
     });
+}
+
+#[test]
+fn the_graceful_shutdown_of_a_relay_reports_its_circuits_without_waiting_for_them() {
+    for (mix, deadline) in [MIXES[0], MIXES[1]].into_iter().flat_map(|mix| [(mix, Duration::ZERO), (mix, 60 * SECOND)])
+    {
+        Internet::run(async |internet| {
+            let [dialer, listener, relay] = meet(internet, mix, SYMMETRIC, unlimited(), true).await;
+            let start = internet.now();
+            let losses = relay.losses_of_shutdown(internet, deadline, true).await;
+            assert!(internet.since(start) < SECOND, "{mix:?}");
+
+            let ends = BTreeSet::from_iter(losses.iter().filter_map(|loss| loss.peer));
+            assert_eq!((ends, losses.len()), ([dialer.id(), listener.id()].into(), 2), "{mix:?}, {deadline:?}");
+            assert!(losses.iter().all(|loss| loss.cause == UndeliveredCause::StillRelaying), "{losses:?}");
+            end(internet, [dialer, listener]).await;
+        });
+    }
+}
+
+#[test]
+fn a_relay_reports_no_circuit_that_a_punch_has_replaced_and_none_in_an_older_shutdown() {
+    for mix in [MIXES[0], MIXES[1]] {
+        for (router, is_graceful) in [(HOME, true), (SYMMETRIC, false)] {
+            Internet::run(async |internet| {
+                let [dialer, listener, relay] = meet(internet, mix, router, unlimited(), true).await;
+                assert_eq!(relay.losses_of_shutdown(internet, SECOND, is_graceful).await, [], "{mix:?}");
+                end(internet, [dialer, listener]).await;
+            });
+        }
+    }
+}
+
+#[test]
+fn a_draining_host_leaves_its_reservation_to_its_next_process() {
+    // The order of the peer IDs decides how soon the relay resolves the duplicate.
+    for (relay_key, server_key) in [(1, 2), (2, 1)] {
+        Internet::run(async |internet| {
+            let start = async |key: u8, config: Config| {
+                let ip = internet.make_public(internet.next_host());
+                let identity = Identity::from_ed25519_seed([key; 32]);
+                Peer::start_host(Network::default(), internet, ip, Some(identity), config).await
+            };
+            let relay = start(relay_key, Config { serve_relay: Some(unlimited()), ..Config::default() }).await;
+            let config = || Config { hole_punching: false, ..relay.as_relay() };
+
+            let old = start(server_key, config()).await;
+            let client = internet.public(|node| node).await;
+            let mut session = client.open(&old.addr(), ECHO).await.unwrap();
+            session.send(b"work").await.unwrap();
+            internet.sleep(4 * SECOND).await;
+            old.host().with(|host, now, _| host.shutdown_gracefully(now, 200 * SECOND));
+            let new = start(server_key, config()).await;
+
+            let circuit = relay.addr().to_circuit().unwrap().with_peer(new.id()).unwrap();
+            let mut sessions = Vec::new();
+            for _ in 0..8 {
+                internet.sleep(12 * SECOND).await;
+                let mut session = internet.public(|node| node).await.open(&circuit, ECHO).await.unwrap();
+                session.negotiated().await.unwrap();
+                sessions.push(session);
+            }
+
+            assert!(!old.host().has_ended());
+            for peer in [old, new, relay] {
+                peer.losses_of_shutdown(internet, Duration::ZERO, true).await;
+            }
+        });
+    }
 }
 
 #[test]
