@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use septa::{
-    Format, Identity, Multiaddr, Node, RequestOptions, Result,
+    Format, Identity, Multiaddr, Node, PeerId, RequestOptions, Result,
     nat::RelayConfig,
     sim::{Context, Test},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(100);
@@ -45,23 +45,27 @@ fn serve_jobs(server: &Node) -> Result<()> {
     Ok(())
 }
 
-async fn run_client(key: u8, address: Multiaddr, call: Call, seconds: u8) -> Result<()> {
-    let node = start(key).await?;
-    let server = node.keep(&address)?;
+async fn call_job(node: &Node, peer: PeerId, call: Call, seconds: u8) -> Result<()> {
     match call {
         Call::Exchange => {
             let jobs = node.typed_requests::<u8, ()>("/job/1", Format::Cbor)?.with_timeout(TIMEOUT);
-            jobs.request(server, &seconds).await?;
+            jobs.request(peer, &seconds).await?;
         }
         Call::Multiplexed => {
-            node.requests("job", RequestOptions::default())?.request(server, [seconds], TIMEOUT).await?;
+            node.requests("job", RequestOptions::default())?.request(peer, [seconds], TIMEOUT).await?;
         }
         Call::Stream => {
-            let mut stream = node.open(&address, "/plain/1").await?;
+            let mut stream = node.open(peer, "/plain/1").await?;
             stream.send(&[seconds]).await?;
             assert_eq!(stream.read_all(4).await?, "done");
         }
     }
+    Ok(())
+}
+
+async fn run_client(key: u8, address: Multiaddr, call: Call, seconds: u8) -> Result<()> {
+    let node = start(key).await?;
+    call_job(&node, node.keep(&address)?, call, seconds).await?;
     node.shutdown(5 * SECOND).await;
     Ok(())
 }
@@ -139,7 +143,7 @@ fn calls_go_to_the_new_server_while_the_old_one_drains() {
 
 #[test]
 fn a_client_with_a_session_can_be_called_again_after_its_second_run() {
-    async fn run_twice(listen: &str) -> Result<()> {
+    async fn run_twice(listen: &str, gap: Duration, second_job: u8) -> Result<()> {
         for (server_key, client_key) in [(1, 2), (2, 1)] {
             let server = start(server_key).await?;
             serve_jobs(&server)?;
@@ -148,8 +152,8 @@ fn a_client_with_a_session_can_be_called_again_after_its_second_run() {
             let client = start(client_key).await?;
             serve_jobs(&client)?;
             let _session = client.open(&address, "/plain/1").await?;
-            sleep(4 * SECOND).await;
-            run_client(client_key, address, Call::Exchange, 20).await?;
+            sleep(gap).await;
+            run_client(client_key, address, Call::Exchange, second_job).await?;
 
             sleep(SECOND).await;
             server.open(client.peer_id(), "/plain/1").await?;
@@ -157,7 +161,9 @@ fn a_client_with_a_session_can_be_called_again_after_its_second_run() {
         Ok(())
     }
     for listen in ["tcp://0.0.0.0:0", "quic://0.0.0.0:0"] {
-        Test::new().faults([]).client("machine", move |_: Context| run_twice(listen)).check(0..1);
+        for (gap, second_job) in [(4 * SECOND, 20), (Duration::ZERO, 20), (Duration::ZERO, 0)] {
+            Test::new().faults([]).client("machine", move |_: Context| run_twice(listen, gap, second_job)).check(0..1);
+        }
     }
 }
 
@@ -170,7 +176,7 @@ fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
         Ok(node)
     }
 
-    async fn deploy(_: Context) -> Result<()> {
+    async fn deploy(_: Context, keeps_relay: bool) -> Result<()> {
         for (relay_key, server_key) in [(1, 2), (2, 1)] {
             let server = Identity::from_ed25519_seed([server_key; 32]).peer_id();
             let builder = Node::builder(Identity::from_ed25519_seed([relay_key; 32]));
@@ -178,6 +184,9 @@ fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
             let relay_address = relay.bind("127.0.0.1:0").await?;
 
             let old = behind(&relay_address, server_key).await?;
+            if keeps_relay {
+                old.keep(&relay_address)?;
+            }
             let long = tokio::spawn(run_client(3, old.bind("127.0.0.1:0").await?, Call::Exchange, 60));
             sleep(4 * SECOND).await;
             let shutdown = tokio::spawn(async move { old.shutdown_gracefully(TIMEOUT).await });
@@ -195,5 +204,45 @@ fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
         }
         Ok(())
     }
-    Test::new().faults([]).client("machine", deploy).check(0..1);
+    for keeps_relay in [false, true] {
+        Test::new().faults([]).client("machine", move |cx| deploy(cx, keeps_relay)).check(0..1);
+    }
+}
+
+#[test]
+fn a_server_calls_the_next_process_of_a_client_whose_old_one_drains() {
+    async fn deploy(_: Context, call: Call) -> Result<()> {
+        for (server_key, client_key) in [(1, 2), (2, 1)] {
+            let server = start(server_key).await?;
+            server.serve("/session/1", |_, mut stream| async move { Ok(stream.read_all(0).await.map(drop)?) })?;
+            let address = server.bind("tcp://0.0.0.0:0").await?;
+
+            let old = start(client_key).await?;
+            serve_jobs(&old)?;
+            let client = old.peer_id();
+            old.keep(&address)?;
+            let other = start(3).await?;
+            serve_jobs(&other)?;
+            let work = old.open(&other.bind("tcp://0.0.0.0:0").await?, "/plain/1").await?;
+            sleep(4 * SECOND).await;
+            let shutdown = tokio::spawn(async move { old.shutdown_gracefully(10 * TIMEOUT).await });
+
+            let new = start(client_key).await?;
+            serve_jobs(&new)?;
+            new.keep(&address)?;
+            let _session = new.open(&address, "/session/1").await?;
+
+            // The old process dials again between the calls. The longer pause lets the server resolve the duplicate.
+            for pause in [5, 5, 5, 15] {
+                sleep(pause * SECOND).await;
+                timeout(SECOND, call_job(&server, client, call, 0)).await.expect("the call waits")?;
+            }
+            drop(work);
+            shutdown.await??;
+        }
+        Ok(())
+    }
+    for call in [Call::Exchange, Call::Multiplexed, Call::Stream] {
+        Test::new().faults([]).client("machine", move |cx| deploy(cx, call)).check(0..1);
+    }
 }

@@ -43,8 +43,6 @@ pub(crate) struct Entry {
     pub(crate) has_lost_address: bool,
     /// Whether its peer is shutting down, so that any [new connection](crate::node::Node::dial_successor) replaces it.
     pub(crate) awaits_successor: bool,
-    /// The probe that it got when it was ready and its peer dialed again.
-    pub(crate) suspicion: Option<u32>,
     /// The port of its peer's [pin](crate::node::Node::pin) when it was dialed.
     pub(crate) pinned_port: Option<u16>,
     /// Changed only by `Connections::set_phase`, which keeps the counts.
@@ -109,13 +107,22 @@ pub(crate) enum Phase {
     /// Another connection replaces it, and its streams can finish.
     Retiring {
         since: Instant,
-        /// The probe that it did not answer in time, if that is the only reason.
-        missed_probe: Option<u32>,
+        /// `None` if it is never used again.
+        standby: Option<Standby>,
     },
     /// This node is closing it. `since` is when it opened, if it did.
     Leaving {
         since: Option<Instant>,
     },
+}
+
+/// The condition on which a retiring connection is used again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Standby {
+    /// The probe that it must answer.
+    pub(crate) probe: u32,
+    /// Whether it retires only because that answer is late. Otherwise it returns only if no other connection is open.
+    pub(crate) is_preferred: bool,
 }
 
 impl Entry {
@@ -137,7 +144,6 @@ impl Entry {
             rank: PathOverlap::OtherTransport,
             has_lost_address: false,
             awaits_successor: false,
-            suspicion: None,
             pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
@@ -187,6 +193,13 @@ impl Entry {
     /// Whether the peer has answered this probe, or a later one that has replaced it.
     pub(crate) fn has_answered(&self, probe: u32) -> bool {
         self.report.as_ref().is_some_and(|report| report.probe >= probe)
+    }
+
+    /// Its standby, if it has answered that probe and could take streams again.
+    pub(crate) fn live_standby(&self) -> Option<Standby> {
+        let Phase::Retiring { standby: Some(standby), .. } = self.phase else { return None };
+        let is_usable = |report: &Report| !report.is_closing && !report.lacks_ids && report.silence.is_none();
+        (self.has_answered(standby.probe) && self.report.as_deref().is_some_and(is_usable)).then_some(standby)
     }
 
     pub(crate) fn since(&self) -> Option<Instant> {

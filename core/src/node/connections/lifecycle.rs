@@ -219,12 +219,13 @@ impl Node {
         }
 
         if entry.is_present() {
-            self.reinstate_predecessor(peer);
+            self.reinstate_standby(peer);
         }
         if entry.since().is_some() {
             let has_shut_down = matches!(reason, CloseReason::Remote { code: codes::connection::SHUTDOWN });
             self.book.set_shut_down(&peer, has_shut_down);
             self.lost(peer, &entry, loss);
+            self.leave_relay_to_successor(peer, &reason);
         }
 
         if needs_dial && entry.is_present() {
@@ -284,7 +285,7 @@ impl Node {
     pub(in crate::node) fn retire_connection(&mut self, id: ConnectionId, code: u32) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
         let Phase::Open { since, .. } = entry.phase else { return };
-        self.connections.set_phase(id, Phase::Retiring { since, missed_probe: None });
+        self.connections.set_phase(id, Phase::Retiring { since, standby: None });
         self.connections.send(id, ConnectionMessage::Retire { code });
     }
 

@@ -7,7 +7,7 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     collections::sort_by_key,
     connection::codes,
-    link::{ConnectionMessage, Query, Report},
+    link::{ConnectionMessage, Query},
     node::{
         Node,
         connections::entry::{Entry, Phase},
@@ -44,10 +44,7 @@ impl Node {
             return;
         }
         let Some((old, new)) = self.oldest_and_newest(&id) else {
-            if let Some(peer) = self.peers.get_mut(&id) {
-                peer.settling = None;
-            }
-            return;
+            return self.end_settling(id);
         };
         let decides = self.local > id;
         let settling = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied());
@@ -83,7 +80,7 @@ impl Node {
         match self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()).map(|settling| settling.asked) {
             Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
                 if self.connections.get(&direct).is_some_and(|entry| entry.is_ready() && entry.has_answered(probe)) {
-                    self.retire_all(id, |node, other| node.is_relayed(other));
+                    self.retire_circuits(id);
                     return false;
                 }
             }
@@ -103,9 +100,7 @@ impl Node {
         if settling.deadline > self.now {
             return;
         }
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.settling = None;
-        }
+        self.end_settling(id);
         let Some((old, new)) = self.oldest_and_newest(&id) else { return };
         let kept = match settling.asked {
             Asked::Direct { direct, probe } => {
@@ -125,53 +120,6 @@ impl Node {
             Asked::Peer => self.better(new, old),
         };
         self.keep_only(id, kept);
-    }
-
-    /// Retires a connection that the peer prefers, because it has not answered a probe in time.
-    fn retire_until_answered(&mut self, id: ConnectionId, probe: u32) {
-        let phase = self.connections.get(&id).map(|entry| entry.phase);
-        self.retire_connection(id, codes::connection::SUPPLANTED);
-        // A connection that is not ready closes at once.
-        if let Some(Phase::Open { since, is_ready: true }) = phase {
-            self.connections.set_phase(id, Phase::Retiring { since, missed_probe: Some(probe) });
-        }
-    }
-
-    /// Takes back a connection that was retired for its silence, if the network had only paused.
-    ///
-    /// The peer cannot see a retirement, so it keeps this connection and retires the other one. Each end would then
-    /// hold open with its streams the connection that its peer wants to close.
-    pub(in crate::node) fn reinstate_if_answered(&mut self, peer: PeerId, id: ConnectionId) {
-        let Some(entry) = self.connections.get(&id) else { return };
-        let Phase::Retiring { missed_probe: Some(probe), .. } = entry.phase else { return };
-
-        // Without another connection, the peer counts as lost and the next dial replaces this one.
-        if can_return(entry, probe) && !self.present(&peer).is_empty() {
-            self.reinstate(id);
-        }
-    }
-
-    /// Takes back a retiring connection that was still alive when its replacement opened, because that one has ended.
-    ///
-    /// The peer has run twice, and its first process believes that it is still connected. It would not dial again while
-    /// a stream keeps the connection open, and this node may have no address of it.
-    pub(in crate::node) fn reinstate_predecessor(&mut self, peer: PeerId) {
-        let Some(known) = self.peers.get(&peer).filter(|_| self.present(&peer).is_empty()) else { return };
-        let is_candidate = |entry: &Entry| {
-            matches!(entry.phase, Phase::Retiring { .. })
-                && !entry.awaits_successor
-                && entry.suspicion.is_some_and(|probe| can_return(entry, probe))
-        };
-        let newest = known.connections.iter().rfind(|id| self.connections.get(id).is_some_and(is_candidate));
-        if let Some(&id) = newest {
-            self.reinstate(id);
-        }
-    }
-
-    fn reinstate(&mut self, id: ConnectionId) {
-        let Some(since) = self.connections.get(&id).and_then(Entry::since) else { return };
-        self.connections.set_phase(id, Phase::Open { since, is_ready: true });
-        self.connections.send(id, ConnectionMessage::Reinstate);
     }
 
     fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
@@ -218,16 +166,23 @@ impl Node {
 
     /// Retires every open connection to a peer except `kept`.
     fn keep_only(&mut self, id: PeerId, kept: ConnectionId) {
-        self.retire_all(id, |_, other| other != kept);
+        for other in self.present(&id).into_iter().filter(|other| *other != kept) {
+            self.retire_duplicate(other);
+        }
+        self.end_settling(id);
     }
 
-    /// Retires the open connections to a peer that `is_replaced` selects.
-    fn retire_all(&mut self, id: PeerId, is_replaced: impl Fn(&Self, ConnectionId) -> bool) {
+    /// Retires the relayed connections to a peer.
+    fn retire_circuits(&mut self, id: PeerId) {
         for other in self.present(&id) {
-            if is_replaced(self, other) {
+            if self.is_relayed(other) {
                 self.retire_connection(other, codes::connection::SUPPLANTED);
             }
         }
+        self.end_settling(id);
+    }
+
+    fn end_settling(&mut self, id: PeerId) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.settling = None;
         }
@@ -261,10 +216,4 @@ impl Node {
     fn role(&self, id: ConnectionId) -> Option<Role> {
         self.connections.get(&id).map(|entry| entry.role)
     }
-}
-
-/// Whether a retiring connection has answered `probe`, and could take streams again.
-fn can_return(entry: &Entry, probe: u32) -> bool {
-    let is_usable = |report: &Report| !report.is_closing && !report.lacks_ids && report.silence.is_none();
-    entry.has_answered(probe) && entry.report.as_deref().is_some_and(is_usable)
 }

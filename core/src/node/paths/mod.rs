@@ -12,5 +12,6 @@ pub(super) mod punching;
 pub(super) mod relaying;
 mod silence;
 mod sleep;
+mod standby;
 mod successor;
 mod trust;

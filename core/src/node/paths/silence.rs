@@ -33,9 +33,6 @@ impl Node {
         let old = self.present(&id).into_iter().find(|old| self.connections.get(old).is_some_and(is_older));
         let Some(old) = old else { return };
         let Some((probe, deadline)) = self.probe(old, MIN_SILENCE) else { return };
-        if let Some(entry) = self.connections.get_mut(&old).filter(|entry| entry.is_ready()) {
-            entry.suspicion = Some(probe);
-        }
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.suspect = Some(Box::new(Suspect { deadline, old, new, probe }));
         }

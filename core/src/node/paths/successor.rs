@@ -1,28 +1,51 @@
-//! Connects to the next process of a peer while its old one still drains.
+//! Moves to the next process of a peer while its old one still drains, and makes way for that of this node.
 
 use crate::{
-    Instant, PeerId,
-    connection::codes,
+    ConnectionId, Instant, PeerId,
+    connection::{CloseReason, codes},
     node::{
         Node,
-        peers::transition::{Input, Presence},
+        connections::entry::Entry,
+        peers::transition::{DialState, Input, Presence},
     },
 };
 
 impl Node {
-    /// Dials a connected peer that is shutting down. A failure is not reported.
+    /// Dials a connected peer that is shutting down, unless another connection to it is alive. A failure is not reported.
     #[doc(hidden)]
     pub fn dial_successor(&mut self, now: Instant, id: PeerId) {
         self.advance(now);
-        let [old] = *self.present(&id) else { return };
+        let Some(old) = self.connection_to(&id) else { return };
+        let successor = self.connected_successor(&id, old);
+        if successor.is_none() && self.present(&id).len() > 1 {
+            return;
+        }
         if let Some(entry) = self.connections.get_mut(&old) {
             entry.awaits_successor = true;
         }
 
+        if let Some(successor) = successor {
+            self.reinstate(successor);
+            self.retire_duplicate(old);
+            self.settle_duplicates(id);
+            return self.settle_peer(id);
+        }
         if self.can_add_socket(&id) && self.book.dial_addrs(&id).next().is_some() {
             let _ = self.step_as(id, Presence::Leaving, Input::Connect);
             self.settle_peer(id);
         }
+    }
+
+    /// The newest live connection that may belong to the peer's next process.
+    ///
+    /// The old process displaces that one if it dials again while it drains.
+    fn connected_successor(&self, id: &PeerId, old: ConnectionId) -> Option<ConnectionId> {
+        let is_candidate = |entry: &Entry| {
+            let is_alive = entry.is_ready() || entry.live_standby().is_some();
+            is_alive && !entry.awaits_successor && entry.is_relayed == self.is_relayed(old)
+        };
+        let others = self.peers.get(id)?.connections.iter().copied().filter(|other| *other != old);
+        others.rev().find(|other| self.connections.get(other).is_some_and(is_candidate))
     }
 
     /// Retires the connection to a peer's old process, because another one has opened. Its calls go on.
@@ -31,6 +54,17 @@ impl Node {
             if self.connections.get(&old).is_some_and(|entry| entry.awaits_successor) {
                 self.retire_connection(old, codes::connection::SUPPLANTED);
             }
+        }
+    }
+
+    /// Cancels the redial of a relay that has replaced the last connection of this draining node with another one.
+    ///
+    /// That is the connection of the next process, which holds the reservation. Calls still dial the relay.
+    pub(in crate::node) fn leave_relay_to_successor(&mut self, id: PeerId, reason: &CloseReason) {
+        let is_replaced = matches!(reason, CloseReason::Remote { code: codes::connection::SUPPLANTED });
+        let is_waiting = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Waiting);
+        if is_replaced && is_waiting && self.stage.refuses_inbound() && self.is_own_relay(&id) {
+            let _ = self.step(id, Input::Cancel);
         }
     }
 }

@@ -302,6 +302,7 @@ fn a_second_connection_from_the_same_side_replaces_the_first_at_once() {
     driver.open(old, small);
     let new = driver.incoming(1);
     driver.open(new, small);
+    driver.answer_probe(old);
     assert_eq!(driver.take(old), Some(ConnectionMessage::Retire { code: 0x1004 }));
     assert_eq!(driver.take(new), None);
     assert_eq!(driver.node.state(&small), PeerState::Established);
@@ -357,6 +358,7 @@ fn a_preferred_connection_that_answers_late_is_taken_back() {
 
     driver.answer_probe(old);
     assert_eq!(driver.take(old), Some(ConnectionMessage::Reinstate));
+    driver.answer_probe(new);
     assert_eq!(driver.take(new), Some(ConnectionMessage::Retire { code: 0x1004 }));
 }
 
@@ -372,12 +374,12 @@ fn a_late_answer_changes_nothing_if_its_connection_cannot_take_streams() {
 
 #[test]
 fn a_replaced_connection_returns_when_its_replacement_ends_only_if_it_was_alive() {
-    for is_alive in [true, false] {
+    for (gap, is_alive) in [(0, true), (0, false), (1, true), (1, false)] {
         let (small, large) = ordered();
         let mut driver = Driver::of(large, Config::default());
         let old = driver.incoming(1);
         driver.open(old, small);
-        driver.wait(Duration::from_secs(1));
+        driver.wait(Duration::from_secs(gap));
         let new = driver.incoming(1);
         driver.open(new, small);
         if is_alive {
@@ -387,6 +389,33 @@ fn a_replaced_connection_returns_when_its_replacement_ends_only_if_it_was_alive(
         driver.close(new, CloseReason::Eof);
         assert_eq!(driver.node.connection_to(&small), is_alive.then_some(old));
     }
+}
+
+#[test]
+fn the_newer_connection_returns_if_the_older_one_was_kept() {
+    let (small, large) = ordered();
+    let mut driver = Driver::of(large, Config::default());
+    let ours = driver.reach(small);
+    let theirs = driver.incoming(1);
+    driver.open(theirs, small);
+    driver.answer_probe(ours);
+    driver.answer_probe(theirs);
+    assert_eq!(driver.node.connection_to(&small), Some(ours));
+
+    driver.close(ours, CloseReason::Eof);
+    assert_eq!(driver.node.connection_to(&small), Some(theirs));
+}
+
+#[test]
+fn a_replaced_connection_that_answers_after_its_replacement_has_ended_ends_the_dial() {
+    let (mut driver, peer, [old, new]) = giving_way();
+    driver.close(new, CloseReason::Eof);
+    driver.sleep();
+    driver.only_dial();
+
+    driver.answer_probe(old);
+    assert_eq!(driver.node.connection_to(&peer), Some(old));
+    assert_eq!((driver.node.state(&peer), driver.sleep()), (PeerState::Established, None));
 }
 
 #[test]
@@ -416,6 +445,7 @@ fn the_smaller_side_waits_before_it_closes_what_is_too_much() {
     driver.open(theirs, large);
     assert_eq!((driver.take(ours), driver.take(theirs)), (None, None));
     assert_eq!(driver.sleep(), Some(Duration::from_secs(10)));
+    driver.answer_probe(ours);
     assert_eq!(driver.take(ours), Some(ConnectionMessage::Retire { code: 0x1004 }), "the other side prefers its own");
     assert_eq!(driver.take(theirs), None);
 }

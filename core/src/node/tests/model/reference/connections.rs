@@ -29,16 +29,16 @@ pub(in super::super) struct Connection {
     is_reserved: bool,
     /// It gives way to another one, but its streams may go on.
     is_retiring: bool,
-    /// It retires only because it has not answered this question in time.
-    missed: Option<u32>,
+    /// It retires, and can return once it has answered this question.
+    standby: Option<u32>,
+    /// It retires only because it has not answered in time.
+    is_preferred: bool,
     pub(in super::super) phase: Phase,
     /// How often it was asked whether the peer is alive, and up to which question the peer was.
     asked: u32,
     alive: u32,
     /// The question that was asked because the peer dialed again.
     suspected: u32,
-    /// The last such question that was asked while it was ready.
-    suspected_when_ready: Option<u32>,
     rtt: Duration,
 }
 
@@ -64,6 +64,16 @@ pub(in super::super) enum Reason {
 }
 
 impl Connection {
+    fn can_return(&self) -> bool {
+        self.standby.is_some_and(|asked| self.alive >= asked)
+    }
+
+    fn reinstate(&mut self) {
+        self.phase = Phase::Open { since: self.since().unwrap(), is_ready: true };
+        self.is_retiring = false;
+        self.standby = None;
+    }
+
     pub(super) fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Open { .. })
     }
@@ -314,6 +324,18 @@ impl Reference {
         connection.attempt = None;
         let peer = connection.peer.unwrap();
         self.told.push(Told::Opened { connection: number, peer });
+        self.found(peer);
+        self.resume_deferred(peer);
+        self.suspect(peer, number);
+        self.settle(peer);
+        self.census.take_if(|(deadline, _)| *deadline <= now);
+        let grace_end = self.unwanted().into_iter().find(|(.., other)| *other == number).map(|(end, ..)| end);
+        self.trim_at = self.trim_at.map(|at| at.min(grace_end.unwrap_or(at)));
+        self.trim();
+    }
+
+    /// The peer has an open connection, so no dial is needed.
+    fn found(&mut self, peer: usize) {
         self.peers[peer].is_lost = false;
         match self.peers[peer].dial_state {
             DialState::Idle => {}
@@ -326,13 +348,6 @@ impl Reference {
             DialState::Cooldown(_) => self.drain(peer),
         }
         self.start_queued_dials();
-        self.resume_deferred(peer);
-        self.suspect(peer, number);
-        self.settle(peer);
-        self.census.take_if(|(deadline, _)| *deadline <= now);
-        let grace_end = self.unwanted().into_iter().find(|(.., other)| *other == number).map(|(end, ..)| end);
-        self.trim_at = self.trim_at.map(|at| at.min(grace_end.unwrap_or(at)));
-        self.trim();
     }
 
     /// A peer that dials again after a second or more may have lost its oldest connection.
@@ -343,9 +358,6 @@ impl Reference {
             let connection = self.connections.get_mut(&old).unwrap();
             connection.asked += 1;
             connection.suspected = connection.asked;
-            if matches!(connection.phase, Phase::Open { is_ready: true, .. }) {
-                connection.suspected_when_ready = Some(connection.asked);
-            }
             let timeout = (connection.rtt * 4).max(Duration::from_secs(3));
             self.peers[peer].suspect = Some((self.now.saturating_add(timeout), old, new));
         }
@@ -380,26 +392,24 @@ impl Reference {
         }
     }
 
+    /// A retiring connection that has answered returns if it is preferred, or if no other one is open.
     fn reinstate(&mut self, peer: usize, number: usize) {
         let is_present = self.is_present(peer);
         let connection = self.connections.get_mut(&number).unwrap();
-        if is_present && connection.missed.take_if(|missed| connection.alive >= *missed).is_some() {
-            connection.phase = Phase::Open { since: connection.since().unwrap(), is_ready: true };
-            connection.is_retiring = false;
+        if !connection.can_return() || (is_present && !connection.is_preferred) {
+            return;
+        }
+        connection.reinstate();
+        if !is_present {
+            self.found(peer);
         }
     }
 
-    /// The last open connection has ended. One that it has replaced returns, if that one was alive then.
-    fn reinstate_predecessor(&mut self, peer: usize) {
-        let is_candidate = |one: &&mut Connection| {
-            one.peer == Some(peer)
-                && one.is_retiring
-                && one.suspected_when_ready.is_some_and(|asked| one.alive >= asked)
-        };
-        if let Some(connection) = self.connections.values_mut().rfind(is_candidate) {
-            connection.phase = Phase::Open { since: connection.since().unwrap(), is_ready: true };
-            connection.is_retiring = false;
-            connection.missed = None;
+    /// The last open connection has ended. One that it has replaced returns, if that one has answered since.
+    fn reinstate_standby(&mut self, peer: usize) {
+        if let Some(connection) = self.connections.values_mut().rfind(|one| one.peer == Some(peer) && one.can_return())
+        {
+            connection.reinstate();
         }
     }
 
@@ -426,7 +436,7 @@ impl Reference {
             self.misbehaved(peer, penalty);
         }
         if connection.is_open() && !self.is_present(peer) {
-            self.reinstate_predecessor(peer);
+            self.reinstate_standby(peer);
         }
         if let Some(since) = connection.since() {
             self.lost(peer, since, connection.is_open(), reason);
@@ -477,7 +487,7 @@ impl Reference {
     pub(super) fn close(&mut self, number: usize) {
         let connection = self.connections.get_mut(&number).unwrap();
         connection.is_retiring = false;
-        connection.missed = None;
+        connection.standby = None;
         if !matches!(connection.phase, Phase::Leaving { .. }) {
             connection.phase = Phase::Leaving { since: connection.since() };
         }
@@ -548,12 +558,10 @@ impl Reference {
         let [old, .., new] = open.as_slice() else { return };
         let same = self.connections[old].role == self.connections[new].role;
         let kept = if settling.asked.is_some() || same { *new } else { self.better(peer, *new, *old) };
-        let is_ready = matches!(self.connections[old].phase, Phase::Open { is_ready: true, .. });
-        let is_only_silent = settling.asked == Some(*old) && is_ready && self.better(peer, *old, *new) == *old;
+        if settling.asked == Some(*old) && self.better(peer, *old, *new) == *old {
+            self.retire(*old, true);
+        }
         self.keep_only(peer, kept);
-
-        let old = self.connections.get_mut(old).unwrap();
-        old.missed = is_only_silent.then_some(old.asked);
     }
 
     /// The one that is ready if the other is not; else the one that the decider has dialed, if one is: else the second.
@@ -570,10 +578,20 @@ impl Reference {
 
     fn keep_only(&mut self, peer: usize, kept: usize) {
         for number in self.open(peer).into_iter().filter(|number| *number != kept) {
-            self.close(number);
-            self.connections.get_mut(&number).unwrap().is_retiring = true;
+            self.connections.get_mut(&number).unwrap().asked += 1;
+            self.retire(number, false);
         }
         self.peers[peer].settling = None;
+    }
+
+    fn retire(&mut self, number: usize, is_preferred: bool) {
+        let is_ready = matches!(self.connections[&number].phase, Phase::Open { is_ready: true, .. });
+        self.close(number);
+
+        let connection = self.connections.get_mut(&number).unwrap();
+        connection.is_retiring = true;
+        connection.standby = is_ready.then_some(connection.asked);
+        connection.is_preferred = is_preferred;
     }
 
     /// Several connections are open, and nobody will do anything about it.
@@ -670,12 +688,12 @@ fn new(role: Role, host: u8) -> Connection {
         created: Instant::EPOCH,
         is_reserved: false,
         is_retiring: false,
-        missed: None,
+        standby: None,
+        is_preferred: false,
         phase: Phase::Upgrading,
         asked: 0,
         alive: 0,
         suspected: 0,
-        suspected_when_ready: None,
         rtt: Duration::ZERO,
     }
 }
