@@ -167,20 +167,24 @@ fn a_client_with_a_session_can_be_called_again_after_its_second_run() {
     }
 }
 
+async fn start_relay(key: u8, server_key: u8) -> Result<Node> {
+    let server = Identity::from_ed25519_seed([server_key; 32]).peer_id();
+    let builder = Node::builder(Identity::from_ed25519_seed([key; 32]));
+    Ok(septa::start_node(builder.serve_relay(RelayConfig::allowing([server]))).await?)
+}
+
+async fn behind(relay: &Multiaddr, key: u8) -> Result<Node> {
+    let builder = Node::builder(Identity::from_ed25519_seed([key; 32]));
+    let node = septa::start_node(builder.relays([relay.clone()]).hole_punching(false)).await?;
+    serve_jobs(&node)?;
+    Ok(node)
+}
+
 #[test]
 fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
-    async fn behind(relay: &Multiaddr, key: u8) -> Result<Node> {
-        let builder = Node::builder(Identity::from_ed25519_seed([key; 32]));
-        let node = septa::start_node(builder.relays([relay.clone()]).hole_punching(false)).await?;
-        serve_jobs(&node)?;
-        Ok(node)
-    }
-
     async fn deploy(_: Context, keeps_relay: bool) -> Result<()> {
         for (relay_key, server_key) in [(1, 2), (2, 1)] {
-            let server = Identity::from_ed25519_seed([server_key; 32]).peer_id();
-            let builder = Node::builder(Identity::from_ed25519_seed([relay_key; 32]));
-            let relay = septa::start_node(builder.serve_relay(RelayConfig::allowing([server]))).await?;
+            let relay = start_relay(relay_key, server_key).await?;
             let relay_address = relay.bind("127.0.0.1:0").await?;
 
             let old = behind(&relay_address, server_key).await?;
@@ -207,6 +211,56 @@ fn a_server_behind_a_relay_leaves_its_reservation_to_its_next_process() {
     for keeps_relay in [false, true] {
         Test::new().faults([]).client("machine", move |cx| deploy(cx, keeps_relay)).check(0..1);
     }
+}
+
+#[test]
+fn a_silent_call_through_a_relay_outlasts_the_start_of_the_next_process() {
+    async fn deploy(_: Context) -> Result<()> {
+        for (relay_key, server_key) in [(1, 2), (2, 1)] {
+            let relay = start_relay(relay_key, server_key).await?;
+            let relay_address = relay.bind("127.0.0.1:0").await?;
+            let old = behind(&relay_address, server_key).await?;
+            let long = tokio::spawn(run_client(3, old.relay_addrs().await?.remove(0), Call::Stream, 60));
+            sleep(4 * SECOND).await;
+
+            let shutdown = tokio::spawn(async move { old.shutdown_gracefully(TIMEOUT).await });
+            let _new = behind(&relay_address, server_key).await?;
+            long.await??;
+            shutdown.await??;
+        }
+        Ok(())
+    }
+    Test::new().faults([]).client("machine", deploy).check(0..1);
+}
+
+#[test]
+fn a_relay_moves_to_the_next_process_if_that_has_started_before_the_old_one_drains() {
+    async fn deploy(_: Context) -> Result<()> {
+        for (relay_key, server_key) in [(1, 2), (2, 1)] {
+            let relay = start_relay(relay_key, server_key).await?;
+            let relay_address = relay.bind("127.0.0.1:0").await?;
+            let old = behind(&relay_address, server_key).await?;
+            let long = tokio::spawn(run_client(3, old.bind("127.0.0.1:0").await?, Call::Exchange, 90));
+            sleep(4 * SECOND).await;
+
+            // The old process is displaced and dials again. A session keeps the connection of the new one open.
+            let new = behind(&relay_address, server_key).await?;
+            let circuit = new.relay_addrs().await?.remove(0);
+            let _session = start(4).await?.open(&circuit, "/plain/1").await?;
+            sleep(30 * SECOND).await;
+            let shutdown = tokio::spawn(async move { old.shutdown_gracefully(TIMEOUT).await });
+
+            for client_key in 10..14 {
+                sleep(SECOND).await;
+                let call = run_client(client_key, circuit.clone(), Call::Exchange, 0);
+                timeout(3 * SECOND, call).await.expect("the call waits")?;
+            }
+            long.await??;
+            shutdown.await??;
+        }
+        Ok(())
+    }
+    Test::new().faults([]).client("machine", deploy).check(0..1);
 }
 
 #[test]

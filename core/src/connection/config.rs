@@ -126,7 +126,8 @@ pub struct Config {
     /// How long the streams of a [retiring](super::Connection::retire) connection can carry no data before it closes.
     /// Stops an endless stream from keeping a connection that another one has replaced. Detected at most a quarter of
     /// this time late. Six times as long while data is queued for a slow line or reader.
-    /// 180 times as long while a request is unanswered or a stream of the application is open, if the peer is alive.
+    /// 180 times as long while a request is unanswered, or a stream of the application or a relay's circuit is open, if
+    /// the peer is alive.
     /// A lower value cuts off calls whose answer takes longer than that. The async driver does not apply it to
     /// a circuit that the application can use. Default: 10 s.
     pub retire_timeout: Duration,

@@ -22,6 +22,8 @@ pub enum Tracking {
     /// The owner handles every loss in both directions, for the rest of the stream's life. It also continues on another
     /// connection.
     Untracked,
-    /// Like `Untracked`, for a half of a circuit that this node relays. A graceful shutdown reports that it cuts it.
+    /// Like `Untracked`, for a half of a circuit that this node relays.
+    ///
+    /// A replaced connection waits for it as for a call, and a graceful shutdown reports that it cuts it.
     Relayed,
 }

@@ -70,6 +70,8 @@ pub enum Wish {
     CloseIdle(PeerId),
     /// Tell the node that this [finder](Node::add_finder) has passed on all addresses that it knows of the peer.
     EndSearch(PeerId),
+    /// Move to another live connection of the peer, if it has one. The peer may run twice, and this process refuses work.
+    SwitchConnection(PeerId),
 }
 
 impl Wish {
@@ -95,6 +97,7 @@ impl Wish {
             Self::StayRelayed(peer) => node.stay_relayed(now, *peer),
             Self::Withdraw(peer, addr) => node.withdraw_addr(now, peer, addr),
             Self::EndSearch(peer) => node.end_lookup(now, *peer),
+            Self::SwitchConnection(peer) => _ = node.switch_connection(now, *peer),
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

@@ -110,7 +110,7 @@ impl Dialogue for Nat {
             (Kind::Test, _) => self.tests.handle_message(cx, own, key, message)?,
             (Kind::DialedBack, _) => self.tests.handle_dial_back(cx, own, (key, peer), message)?,
             (Kind::ServeHop, Some(servers)) => servers.relay.handle_request(cx, own, (key, peer), message),
-            (Kind::ServeStop, Some(_)) => relay::server::Server::handle_answer(cx, key, message)?,
+            (Kind::ServeStop, Some(_)) => relay::server::Server::handle_answer(cx, (key, peer), message)?,
             (Kind::ServeTest, Some(servers)) => servers.autonat.handle_message(cx, own, (key, peer), message)?,
             (Kind::ServeTestV1, Some(servers)) => servers.autonat.handle_v1(cx, own, (key, peer), message)?,
             (_, None) => cx.streams.reset(key),

@@ -210,7 +210,7 @@ impl Circuits {
         let is_reserved = reservations.limit_at(&relay).is_some() && cx.direct(&relay).is_some();
         let max_accepted = if reservations.is_listed(&relay) { MAX_OWN_OFFERS } else { MAX_PENDING_CIRCUITS };
         let refusal = match Stop::decode(message) {
-            _ if !is_reserved => Status::PERMISSION_DENIED,
+            _ if !is_reserved || reservations.is_draining() => Status::PERMISSION_DENIED,
             _ if self.accepted.len() >= max_accepted => Status::RESOURCE_LIMIT_EXCEEDED,
             Ok(Stop::Connect(source, limit)) => {
                 self.accepted

@@ -57,6 +57,10 @@ impl Reservations {
         self.is_draining = true;
     }
 
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining
+    }
+
     /// The circuit addresses of the node, without its id.
     pub(crate) fn circuits(&self) -> impl Iterator<Item = Multiaddr> {
         self.relays.iter().flat_map(|relay| &relay.reservation).flat_map(|reservation| reservation.circuits.clone())

@@ -13,7 +13,7 @@ use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr, PeerId, log,
-    machine::{DialogueId, Step, Violation},
+    machine::{DialogueId, Step, Violation, Wish},
     metrics::{Metrics, Tally},
     node::Prefix,
 };
@@ -211,8 +211,16 @@ impl Server {
     }
 
     /// Handles a target's answer to an offer.
-    pub(crate) fn handle_answer(cx: &mut Context, stop: Key, message: &[u8]) -> Result<(), Violation> {
+    pub(crate) fn handle_answer(
+        cx: &mut Context,
+        (stop, target): (Key, PeerId),
+        message: &[u8],
+    ) -> Result<(), Violation> {
         let Stop::Status(status) = Stop::decode(message)? else { return Err(Violation) };
+        if status == Status::PERMISSION_DENIED {
+            // This process is shutting down or has not reserved. Another one with its key may wait for the next circuit.
+            cx.commands.push_back(Wish::SwitchConnection(target));
+        }
         cx.streams.then(stop, [if status == Status::OK { Step::HandOver } else { Step::Close }]);
         Ok(())
     }

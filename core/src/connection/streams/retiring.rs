@@ -59,7 +59,8 @@ impl Streams {
 
     /// Returns after how many silent checks a retiring connection closes. Pings the peer if that depends on it.
     pub(in crate::connection) fn check_work(&mut self, is_inside_record: bool) -> u32 {
-        if self.entries.iter().any(|(id, entry)| self.has_work(*id, entry)) {
+        // A relay cannot see whether a circuit carries a call.
+        if self.entries.iter().any(|(id, entry)| entry.is_relayed || self.has_work(*id, entry)) {
             // Many connections are replaced because they are dead. Their calls should fail soon.
             let is_heard = self.retiring.as_ref().is_some_and(|it| self.session.last_received() > it.since);
             // Without keep-alive there is no ping, so silence proves nothing.

@@ -272,6 +272,11 @@ impl Peers {
                     self.kept.release(peer);
                     cx.transport.grant(cx.now, &command);
                 }
+                Wish::SwitchConnection(peer) => {
+                    cx.transport.grant(cx.now, &command);
+                    // The peer's state stays the same, so no event follows.
+                    self.changed.insert(peer);
+                }
                 Wish::CloseIdle(peer) => {
                     let known = cx.shared.connected.get(&peer).filter(|_| !self.kept.contains(&peer));
                     let is_unused =

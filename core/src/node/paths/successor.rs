@@ -14,31 +14,39 @@ impl Node {
     /// Dials a connected peer that is shutting down, unless another connection to it is alive. A failure is not reported.
     #[doc(hidden)]
     pub fn dial_successor(&mut self, now: Instant, id: PeerId) {
-        self.advance(now);
-        let Some(old) = self.connection_to(&id) else { return };
-        let successor = self.connected_successor(&id, old);
-        if successor.is_none() && self.present(&id).len() > 1 {
+        if self.switch_connection(now, id) {
             return;
         }
+        let [old] = *self.present(&id) else { return };
         if let Some(entry) = self.connections.get_mut(&old) {
             entry.awaits_successor = true;
         }
 
-        if let Some(successor) = successor {
-            self.reinstate(successor);
-            self.retire_duplicate(old);
-            self.settle_duplicates(id);
-            return self.settle_peer(id);
-        }
         if self.can_add_socket(&id) && self.book.dial_addrs(&id).next().is_some() {
             let _ = self.step_as(id, Presence::Leaving, Input::Connect);
             self.settle_peer(id);
         }
     }
 
+    /// Moves to another live connection of a peer, because the process at the current one refuses work. False if it has none.
+    pub(crate) fn switch_connection(&mut self, now: Instant, id: PeerId) -> bool {
+        self.advance(now);
+        let Some(old) = self.connection_to(&id) else { return false };
+        let Some(successor) = self.connected_successor(&id, old) else { return false };
+        if let Some(entry) = self.connections.get_mut(&old) {
+            entry.awaits_successor = true;
+        }
+
+        self.reinstate(successor);
+        self.retire_duplicate(old);
+        self.settle_duplicates(id);
+        self.settle_peer(id);
+        true
+    }
+
     /// The newest live connection that may belong to the peer's next process.
     ///
-    /// The old process displaces that one if it dials again while it drains.
+    /// The old process displaces that one whenever it dials again.
     fn connected_successor(&self, id: &PeerId, old: ConnectionId) -> Option<ConnectionId> {
         let is_candidate = |entry: &Entry| {
             let is_alive = entry.is_ready() || entry.live_standby().is_some();

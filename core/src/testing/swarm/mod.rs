@@ -433,6 +433,7 @@ impl<M: Protocol> Swarm<M> {
             | Wish::PunchQuic(_)
             | Wish::Withdraw(..)
             | Wish::EndSearch(_)
+            | Wish::SwitchConnection(_)
             | Wish::StayRelayed(_)
             | Wish::Report(_)
             | Wish::ReportAs(..)

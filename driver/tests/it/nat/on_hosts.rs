@@ -336,33 +336,51 @@ fn a_relay_reports_no_circuit_that_a_punch_has_replaced_and_none_in_an_older_shu
 #[test]
 fn a_draining_host_leaves_its_reservation_to_its_next_process() {
     // The order of the peer IDs decides how soon the relay resolves the duplicate.
-    for (relay_key, server_key) in [(1, 2), (2, 1)] {
+    let keys = [(1, 2), (2, 1)];
+    for ((relay_key, server_key), overlap) in keys.into_iter().flat_map(|keys| [(keys, 0), (keys, 30)]) {
         Internet::run(async |internet| {
             let start = async |key: u8, config: Config| {
-                let ip = internet.make_public(internet.next_host());
+                let number = internet.next_host();
+                let ip = match config.serve_relay {
+                    Some(_) => internet.make_public(number),
+                    None => internet.add_router(SYMMETRIC, &[number]).ip(),
+                };
                 let identity = Identity::from_ed25519_seed([key; 32]);
                 Peer::start_host(Network::default(), internet, ip, Some(identity), config).await
             };
+            let open_session = async |addr: &Multiaddr| {
+                let client = internet.public(|node| node.hole_punching(false)).await;
+                // The relay moves on only after the old process has refused a circuit.
+                let opened = internet.within(3 * SECOND, client.open_with_wait_for_ready(addr, ECHO, true)).await;
+                opened.expect("the call waits").unwrap()
+            };
             let relay = start(relay_key, Config { serve_relay: Some(unlimited()), ..Config::default() }).await;
             let config = || Config { hole_punching: false, ..relay.as_relay() };
-
             let old = start(server_key, config()).await;
-            let client = internet.public(|node| node).await;
-            let mut session = client.open(&old.addr(), ECHO).await.unwrap();
-            session.send(b"work").await.unwrap();
-            internet.sleep(4 * SECOND).await;
-            old.host().with(|host, now, _| host.shutdown_gracefully(now, 200 * SECOND));
+            let circuit = relay.addr().to_circuit().unwrap().with_peer(old.id()).unwrap();
+            internet.sleep(SECOND).await;
+
+            // A stream to a public peer keeps the old process draining, and needs no circuit.
+            let other = internet.public(|node| node).await;
+            other.serve_echo();
+            let addrs = [other.addr.clone()];
+            old.host()
+                .with(|host, now, _| host.node_mut().add_peer(now, other.peer_id(), &addrs, Intent::Persistent))
+                .unwrap();
+            internet.sleep(SECOND).await;
+            old.host().with(|host, now, _| host.open(now, &other.peer_id(), &[ECHO])).unwrap();
+
+            // During an overlap, the old process dials the relay again and displaces the new one.
             let new = start(server_key, config()).await;
+            internet.sleep(SECOND / 2).await;
+            let mut sessions = vec![open_session(&circuit).await];
+            internet.sleep(overlap * SECOND).await;
+            old.host().with(|host, now, _| host.shutdown_gracefully(now, 200 * SECOND));
 
-            let circuit = relay.addr().to_circuit().unwrap().with_peer(new.id()).unwrap();
-            let mut sessions = Vec::new();
-            for _ in 0..8 {
+            for _ in 0..4 {
                 internet.sleep(12 * SECOND).await;
-                let mut session = internet.public(|node| node).await.open(&circuit, ECHO).await.unwrap();
-                session.negotiated().await.unwrap();
-                sessions.push(session);
+                sessions.push(open_session(&circuit).await);
             }
-
             assert!(!old.host().has_ended());
             for peer in [old, new, relay] {
                 peer.losses_of_shutdown(internet, Duration::ZERO, true).await;
