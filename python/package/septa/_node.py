@@ -228,7 +228,8 @@ class Node:
         Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
         its own limit or is shutting down is asked again for 10 seconds, and then StreamResetError is raised. A peer
         that is kept or has been connected is dialed again for as long. After a call has waited in vain for one that is
-        not kept, later calls raise DialError after their own dial, until it connects again.
+        not kept, later calls raise DialError after their own dial, until it connects again. A peer without an address,
+        such as a client that does not listen, is not waited for.
 
         With `wait_for_ready=True`, the call waits for any peer until it is cancelled. With False, it never waits.
         """
@@ -370,7 +371,7 @@ class Node:
         New requests and streams of peers are refused, and their callers try again after the restart. The whole node
         stays usable while a handler, a call of this node or an open stream is left. A stream is open until it is
         closed, or until both sides have ended and all its data is read. Nothing counts as idle, so end whatever would
-        wait for ever at `shutting_down`.
+        wait for ever at `shutting_down`. A relay does not wait for its circuits, and reports each as cut off.
 
         A handler that still wants to respond calls `begin_shutdown`. One that awaits this call is not waited for: its
         request is refused, and its stream is closed. Of several calls, the earliest deadline counts.
