@@ -1,6 +1,7 @@
 """A graceful shutdown, and what long sessions on streams need."""
 
 import asyncio
+from pathlib import Path
 
 import pytest
 import septa
@@ -201,3 +202,24 @@ async def test_data_that_the_peer_resets_is_not_confirmed() -> None:
         far.reset(5)
         with pytest.raises(septa.StreamResetError):
             await confirmation
+
+
+async def test_the_next_process_of_a_subscriber_gets_the_topic_while_the_old_one_drains(tmp_path: Path) -> None:
+    key = septa.load_or_create_key(tmp_path / "key")
+    async with served() as (server, address), septa.Node(key=key) as new, septa.Node(key=key) as old:
+        news = server.subscribe("news")
+        at_new = new.subscribe("news")
+        at_old = old.subscribe("news")
+
+        # Each session keeps its connection open. The old process dials last, as after a redial.
+        async with await new.open(address, PROTOCOL):
+            await at_new.wait_for_peers(1)
+            async with await old.open(address, PROTOCOL):
+                await at_old.wait_for_peers(1)
+                await until(lambda: not at_new.peers)
+
+                old.begin_shutdown(60)
+                await at_new.wait_for_peers(1)
+                await news.wait_for_peers(1)
+                await news.publish(b"hello")
+                assert (await at_new.recv()).data == b"hello"

@@ -300,3 +300,26 @@ fn a_server_calls_the_next_process_of_a_client_whose_old_one_drains() {
         Test::new().faults([]).client("machine", move |cx| deploy(cx, call)).check(0..1);
     }
 }
+
+#[test]
+fn a_client_behind_a_relay_can_be_called_again_after_a_direct_second_run() {
+    async fn run_twice(_: Context) -> Result<()> {
+        for (server_key, client_key) in [(1, 2), (2, 1)] {
+            let relay = start_relay(3, server_key).await?;
+            let relay_address = relay.bind("127.0.0.1:0").await?;
+            let server = behind(&relay_address, server_key).await?;
+
+            let builder = Node::builder(Identity::from_ed25519_seed([client_key; 32]));
+            let client = septa::start_node(builder.hole_punching(false)).await?;
+            serve_jobs(&client)?;
+            let _session = client.open(&server.relay_addrs().await?.remove(0), "/plain/1").await?;
+            sleep(4 * SECOND).await;
+            run_client(client_key, server.bind("127.0.0.1:0").await?, Call::Exchange, 20).await?;
+
+            sleep(SECOND).await;
+            call_job(&server, client.peer_id(), Call::Stream, 0).await?;
+        }
+        Ok(())
+    }
+    Test::new().faults([]).client("machine", run_twice).check(0..1);
+}

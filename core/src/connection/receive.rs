@@ -343,6 +343,7 @@ impl Connection {
         self.timers.stop(super::Timer::Watchdog);
         self.events.push(Event::Open);
         self.begin_handshake();
+        self.announce_shutdown();
 
         self.recv_plaintext(&pending);
         self.after_quic();

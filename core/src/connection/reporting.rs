@@ -41,6 +41,8 @@ pub(super) struct Reporting {
     probe: u32,
     /// See [`Report::lacks_ids`].
     lacks_ids: bool,
+    /// Whether the node has begun to shut down.
+    is_shutting_down: bool,
     /// The code of a shutdown or an eviction, if the handshake goes on only so that the dialer can be told.
     closes_when_secured: Option<u16>,
     /// Extends the wait for the end of such a handshake.
@@ -77,11 +79,14 @@ impl Connection {
             ConnectionMessage::Admission(Err(reason)) => self.deny(now, reason),
             ConnectionMessage::Held => self.note_hold(),
             ConnectionMessage::IpAdmission { ip, is_admitted } => self.admit_ip(ip, is_admitted),
-            ConnectionMessage::Policy { served, circuits } => {
+            ConnectionMessage::Policy { served, circuits, is_shutting_down } => {
                 if let Some(protocols) = served {
                     self.serve(protocols);
                 }
                 self.make_room_for_circuits(circuits);
+                if is_shutting_down {
+                    self.handle_node_shutdown();
+                }
             }
             ConnectionMessage::Query(query) => self.query(query),
             ConnectionMessage::Confirm => self.confirm_now(),
@@ -105,6 +110,26 @@ impl Connection {
         {
             streams.session.widen(self.config.yamux.with_more_streams(circuits.into()));
         }
+    }
+
+    fn handle_node_shutdown(&mut self) {
+        if let Some(reporting) = &mut self.reporting {
+            reporting.is_shutting_down = true;
+            self.announce_shutdown();
+        }
+    }
+
+    /// Tells the peer if the node has begun to shut down. A connection that is not open yet does so with its first frames.
+    pub(super) fn announce_shutdown(&mut self) {
+        if self.reporting.as_ref().is_some_and(|reporting| reporting.is_shutting_down)
+            && let Some((streams, mut cx)) = self.open_parts()
+        {
+            streams.send_shutdown_notice(&mut cx);
+        }
+    }
+
+    fn is_peer_shutting_down(&self) -> bool {
+        self.streams().is_some_and(|streams| streams.is_peer_shutting_down)
     }
 
     /// Pings if data of the application is unconfirmed. QUIC acknowledges all data by itself.
@@ -164,12 +189,14 @@ impl Connection {
                 Some(peer) => (Reported::Secured, NodeMessage::Secured { peer }),
                 None => (reported, NodeMessage::Requested(self.websocket.as_mut()?.take_report()?)),
             },
-            Reported::Secured | Reported::Opened if self.is_ready() => {
-                (Reported::Ready, NodeMessage::Opened { is_ready: true })
-            }
-            Reported::Secured if matches!(self.phase, Phase::Open(_)) => {
-                (Reported::Opened, NodeMessage::Opened { is_ready: false })
-            }
+            Reported::Secured | Reported::Opened if self.is_ready() => (
+                Reported::Ready,
+                NodeMessage::Opened { is_ready: true, is_shutting_down: self.is_peer_shutting_down() },
+            ),
+            Reported::Secured if matches!(self.phase, Phase::Open(_)) => (
+                Reported::Opened,
+                NodeMessage::Opened { is_ready: false, is_shutting_down: self.is_peer_shutting_down() },
+            ),
             Reported::Opened | Reported::Ready if self.is_path_unreported() => {
                 let session = self.quic()?;
                 session.is_path_unreported = false;
@@ -196,7 +223,7 @@ impl Connection {
         }
         // The usual case, which event loops ask about for every message.
         if let (Reported::Ready, None, Phase::Open(streams)) = (&reporting.reported, &reporting.query, &self.phase) {
-            return streams.has_loss() || reporting.watchdog.has_changed || streams.have_watched_ended();
+            return streams.has_news() || reporting.watchdog.has_changed;
         }
         match reporting.reported {
             Reported::Closed => false,
@@ -207,7 +234,7 @@ impl Connection {
             Reported::Secured | Reported::Opened | Reported::Ready => {
                 self.has_answer()
                     || reporting.watchdog.has_changed
-                    || self.streams().is_some_and(|streams| streams.has_loss() || streams.have_watched_ended())
+                    || self.streams().is_some_and(|streams| streams.has_news())
             }
         }
     }
@@ -232,13 +259,14 @@ impl Connection {
         Some(Event::Unread { peer, protocol })
     }
 
-    /// Whether the node needs a report, for a new loss or because the streams that it waits for have ended.
+    /// Whether the node needs a report, for a new loss, the peer's shutdown or the end of the streams that it waits for.
     fn take_news_of_streams(&mut self) -> bool {
         let Some(streams) = self.any_streams() else { return false };
         streams.end_dropped_outputs();
         let have_ended = streams.have_watched_ended();
         streams.are_watched &= !have_ended;
-        mem::take(&mut streams.has_new_loss) || have_ended
+        let has_new_notice = mem::take(&mut streams.has_new_notice);
+        mem::take(&mut streams.has_new_loss) || has_new_notice || have_ended
     }
 
     fn query(&mut self, query: Query) {
@@ -310,6 +338,7 @@ impl Connection {
             is_twin,
             lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
             is_closing: !self.is_open(),
+            is_shutting_down: self.is_peer_shutting_down(),
             losses: self.streams().map(|streams| streams.losses.clone()).unwrap_or_default(),
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),

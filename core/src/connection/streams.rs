@@ -18,6 +18,7 @@ mod outcomes;
 mod outstanding;
 mod receipts;
 mod retiring;
+mod shutdown_notice;
 mod unfinished;
 mod unread;
 mod work;
@@ -102,6 +103,9 @@ pub(super) struct Streams {
     pub(super) losses: Losses,
     /// Whether the node has yet to get the latest of those.
     pub(super) has_new_loss: bool,
+    pub(super) is_peer_shutting_down: bool,
+    /// Whether the node has yet to learn of that.
+    pub(super) has_new_notice: bool,
     /// Whether the node waits for the end of the application's streams.
     pub(super) are_watched: bool,
     /// Whether only a shutdown's deadline ends the wait of a close for the application's data.
@@ -170,6 +174,8 @@ impl Streams {
             confirming: RareList::default(),
             losses: Losses::default(),
             has_new_loss: false,
+            is_peer_shutting_down: false,
+            has_new_notice: false,
             are_watched: false,
             is_patient: false,
         }
@@ -270,6 +276,12 @@ impl Streams {
             self.check_confirmations(cx.events);
         }
         go_away.or_else(|| self.session.yamux()?.violation().map(Ending::Broke))
+    }
+
+    /// Whether the node may need a report.
+    #[inline]
+    pub(super) fn has_news(&self) -> bool {
+        self.has_loss() || self.has_new_notice || self.have_watched_ended()
     }
 
     /// Emits the event for a blocked `open`, which would now return something else.

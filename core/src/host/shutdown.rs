@@ -187,6 +187,7 @@ impl Host {
             Stage::Draining | Stage::Delivering | Stage::Closing => {}
         }
 
+        self.node.handle_timeout(self.now);
         let ending = self.ending.get_or_insert_default();
         ending.stages.begin(deadline.map(|deadline| self.now.saturating_add(deadline)), &mut self.node);
         ending.cut_at = ending.stages.deadline();

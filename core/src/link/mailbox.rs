@@ -89,6 +89,8 @@ pub(crate) enum NodeMessage {
     /// Streams can be opened; `is_ready` if the application's handshake is done too.
     Opened {
         is_ready: bool,
+        /// See [`Report::is_shutting_down`]. A report would come after the connection has displaced another one.
+        is_shutting_down: bool,
     },
     /// The addresses of an open QUIC connection have changed, or a new IP waits for admission.
     Path(Box<crate::quic::Path>),
@@ -113,6 +115,8 @@ pub(crate) struct Report {
     pub(crate) lacks_ids: bool,
     /// Whether a close has begun. A retirement alone does not count.
     pub(crate) is_closing: bool,
+    /// Whether the process at the other end has said that it is shutting down.
+    pub(crate) is_shutting_down: bool,
     pub(crate) losses: Losses,
     /// Set while the peer does not answer.
     pub(crate) silence: Option<Silence>,
@@ -160,6 +164,8 @@ pub(crate) enum ConnectionMessage {
         served: Option<ProtocolSet>,
         /// Number of circuits that it can carry beside its other streams.
         circuits: u16,
+        /// Whether to tell the peer that this node is shutting down.
+        is_shutting_down: bool,
     },
     Query(Query),
     /// Have the peer confirm the application's data, as a close would.

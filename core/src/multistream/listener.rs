@@ -27,8 +27,8 @@ use crate::{ProtocolId, ProtocolSet};
 pub struct Listener {
     state: State,
     supported: ProtocolSet,
-    /// A further protocol, which the connection itself serves.
-    builtin: Option<&'static ProtocolId>,
+    /// Further protocols, which the connection itself serves.
+    builtins: &'static [ProtocolId],
     /// Proposals that are not supported are held instead of refused.
     holding: bool,
     /// Proposals refused so far.
@@ -62,7 +62,7 @@ impl Listener {
         Self {
             state: State::AwaitHeader,
             supported,
-            builtin: None,
+            builtins: &[],
             holding: false,
             refused: 0,
             reader: Reader::default(),
@@ -77,9 +77,9 @@ impl Listener {
         Self { holding: true, ..Self::new(supported) }
     }
 
-    /// Also accepts `protocol`.
-    pub(crate) fn with_builtin(self, protocol: &'static ProtocolId) -> Self {
-        Self { builtin: Some(protocol), ..self }
+    /// Also accepts these protocols.
+    pub(crate) fn with_builtins(self, builtins: &'static [ProtocolId]) -> Self {
+        Self { builtins, ..self }
     }
 
     /// Whether a proposal is waiting for [`release`](Self::release).
@@ -115,9 +115,9 @@ impl Listener {
             let rest = data.get(taken..).unwrap_or_default();
             match self.reader.read(rest) {
                 Ok((count, Some(text))) => {
-                    let message = match self.builtin {
-                        Some(builtin) if builtin.as_str() == text => Message::Served(builtin.clone()),
-                        _ => Message::classify(text, &self.supported, self.holding),
+                    let message = match self.builtins.iter().find(|builtin| builtin.as_str() == text) {
+                        Some(builtin) => Message::Served(builtin.clone()),
+                        None => Message::classify(text, &self.supported, self.holding),
                     };
                     taken = taken.saturating_add(count);
                     self.handle_message(message);

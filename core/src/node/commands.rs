@@ -455,8 +455,10 @@ impl Node {
     /// Sends a connection the protocols that it can serve, and the number of its circuits.
     pub(super) fn send_policy(&mut self, id: ConnectionId) {
         let circuits = self.max_circuits(id);
-        if self.served.is_some() || circuits > 0 {
-            self.connections.send(id, ConnectionMessage::Policy { served: self.served.clone(), circuits });
+        let is_shutting_down = self.is_shutdown_notice_due(id);
+        if self.served.is_some() || circuits > 0 || is_shutting_down {
+            let served = self.served.clone();
+            self.connections.send(id, ConnectionMessage::Policy { served, circuits, is_shutting_down });
         }
     }
 

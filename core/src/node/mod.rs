@@ -186,6 +186,10 @@ pub struct Node {
     drain_deadline: Option<Instant>,
     /// When connections next have their peers confirm the data, ahead of that deadline.
     confirm_at: Option<Instant>,
+    /// When peers are next told of the shutdown.
+    shutdown_notices_at: Option<Instant>,
+    /// Whether that has happened on all connections.
+    is_shutdown_announced: bool,
 }
 
 impl Node {
@@ -226,6 +230,8 @@ impl Node {
             stage: Stage::Running,
             drain_deadline: None,
             confirm_at: None,
+            shutdown_notices_at: None,
+            is_shutdown_announced: false,
             config: Arc::new(config),
         })
     }

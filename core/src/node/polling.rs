@@ -68,6 +68,7 @@ impl Node {
             .chain(self.dialer.next_turn(self.pace()))
             .chain(self.next_punch_deadline())
             .chain(self.next_confirmation())
+            .chain(self.next_shutdown_notices())
             .min()
     }
 
@@ -91,6 +92,7 @@ impl Node {
         self.trim();
         self.expire_idle_search();
         self.confirm_output();
+        self.expire_shutdown_notices();
     }
 
     /// Drops rate-limit buckets that have refilled, if the node has no connections.
@@ -116,6 +118,7 @@ impl Node {
         self.expire_settling(id);
         self.expire_suspect(id);
         self.expire_failover(id);
+        self.expire_successor_search(id);
     }
 
     pub(crate) fn tell(&mut self, event: Event) {

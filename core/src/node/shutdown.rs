@@ -52,10 +52,13 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Begins the shutdown, or gives it an earlier deadline.
+    /// Begins the shutdown, or gives it an earlier deadline. It counts from the last time that `node` was given.
     pub fn begin(&mut self, deadline: Option<Instant>, node: &mut Node) {
         self.stage = self.stage.max(Stage::Draining);
-        node.stage = node.stage.max(Stage::Draining);
+        if node.stage == Stage::Running {
+            node.stage = Stage::Draining;
+            node.begin_shutdown_notices();
+        }
 
         if let Some(deadline) = deadline {
             let deadline = self.deadline.map_or(deadline, |other| other.min(deadline));

@@ -15,7 +15,7 @@ pub fn secured(peer: PeerId) -> ToNode {
 
 /// Reports that the connection is open, and whether the application handshake is done, too.
 pub fn opened(is_ready: bool) -> ToNode {
-    ToNode(NodeMessage::Opened { is_ready })
+    ToNode(NodeMessage::Opened { is_ready, is_shutting_down: false })
 }
 
 /// Reports a sign of life, with all counters at zero.

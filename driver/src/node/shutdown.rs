@@ -289,6 +289,7 @@ impl Node {
             let is_first = stages.stage() == Stage::Running;
             let was_graceful = stages.is_graceful();
             if !state.broken {
+                state.core.handle_timeout(now);
                 stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
             }
             match wait {

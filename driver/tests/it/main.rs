@@ -26,6 +26,7 @@ mod mdns;
 mod metrics;
 mod nat;
 mod node;
+mod overlap;
 mod perf;
 mod pings;
 mod registry;

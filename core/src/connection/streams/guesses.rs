@@ -4,7 +4,7 @@
 //! wrong one.
 
 use alloc::vec::Vec;
-use core::{mem, slice, time::Duration};
+use core::{mem, time::Duration};
 
 use super::{Entry, Streams};
 use crate::{
@@ -152,7 +152,7 @@ impl PeerReads {
         let can_answer = connection.secured.as_ref().is_some_and(|secured| secured.takes_receipts);
         if can_answer && self.asked_at.is_none_or(|at| at.saturating_add(INTERVAL) <= now) {
             self.asked_at = Some(now);
-            self.query = connection.open(now, slice::from_ref(READS)).ok();
+            self.query = connection.open(now, &[READS]).ok();
             if let Some(query) = self.query {
                 connection.stream(query).set_tracking(Tracking::Untracked);
             }

@@ -8,7 +8,7 @@ use crate::{
     channel::handshake,
     connection::{
         Event, RefuseReason, codes,
-        negotiation::{Negotiation, READS},
+        negotiation::{Negotiation, READS, SHUTDOWN_NOTICE},
     },
     logging::or_unknown,
     node::UndeliveredCause,
@@ -58,8 +58,11 @@ impl Streams {
 
     pub(super) fn agree(&mut self, id: StreamId, protocol: ProtocolId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        if entry.unaccepted && protocol == *READS {
+        if entry.unaccepted && protocol == READS {
             return self.tell_reads(id, cx.role);
+        }
+        if entry.unaccepted && protocol == SHUTDOWN_NOTICE {
+            return self.handle_shutdown_notice(id);
         }
 
         let writing_waited = !entry.is_writable_state();

@@ -880,7 +880,7 @@ fn a_node_is_told_when_the_connection_is_open_and_when_it_is_ready() {
         let mut told = Vec::new();
         let mut listen = |connection: &mut Connection| {
             while let Some(message) = connection.poll_node() {
-                if let NodeMessage::Opened { is_ready } = message.0 {
+                if let NodeMessage::Opened { is_ready, .. } = message.0 {
                     told.push(is_ready);
                 }
             }

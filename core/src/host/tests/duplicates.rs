@@ -1,6 +1,7 @@
-//! Requests and channels on a connection that only one end has retired.
+//! Requests and channels on a connection that only one end has retired, and the notice that leads to a retirement.
 
-use core::time::Duration;
+use alloc::{sync::Arc, vec::Vec};
+use core::{iter::from_fn, slice, time::Duration};
 
 use super::sockets::connected;
 use crate::{
@@ -50,6 +51,25 @@ fn a_quiet_channel_does_not_keep_a_retiring_connection() {
         net.wait(20 * SECOND);
         assert!(net.hosts[retiring].connection_ref(old).is_none());
     }
+}
+
+#[test]
+fn the_notice_of_a_shutdown_is_repeated_until_a_stream_is_free() {
+    let mut config = connection::Config::default();
+    Arc::make_mut(&mut config.yamux).max_streams = 8;
+    let net = &mut connected(&config);
+    let protocol = ProtocolId::from_static("/job/1");
+    net.hosts[1].serve(net.now, &[protocol.clone()].into_iter().collect());
+    net.wait(SECOND);
+    let streams = Vec::from_iter(from_fn(|| net.hosts[0].open(net.now, &peer(1), slice::from_ref(&protocol)).ok()));
+
+    net.hosts[0].shutdown_gracefully(net.now, 100 * SECOND);
+    net.wait(5 * SECOND);
+    assert!(!net.hosts[1].node().is_peer_shutting_down(&peer(0)));
+
+    net.hosts[0].stream(streams[0]).unwrap().reset(0);
+    net.wait(5 * SECOND);
+    assert!(net.hosts[1].node().is_peer_shutting_down(&peer(0)));
 }
 
 #[test]

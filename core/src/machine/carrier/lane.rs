@@ -16,7 +16,7 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Tracking,
-    machine::{Failure, Limits, Machine, Out, Peer},
+    machine::{Failure, Limits, Machine, Out, Peer, Transport},
     node::{Event, MessageCounts, UndeliveredCause},
     stream_id::StreamId,
 };
@@ -49,6 +49,8 @@ pub(super) struct Lane {
     leaves_at: Option<Instant>,
     /// Whether the connection is closing.
     pub(super) is_closing: bool,
+    /// Whether the outbound stream is not reopened because the peer uses another connection.
+    pub(super) is_supplanted: bool,
     /// Counts towards [`MAX_LAST_BATCHES`].
     last_batches: usize,
     /// Stops a peer that keeps replacing its stream from filling the event queues.
@@ -63,13 +65,15 @@ pub(super) struct Outbound {
     unsent: VecDeque<Bytes>,
     /// The messages of the machine's [backlog](Machine::backlog) in the last batch.
     batched: usize,
+    /// The messages of all batches whose loss must be reported.
+    pub(super) carried: usize,
     /// Set while output waits that must be delivered or reported.
     hold: Hold,
 }
 
 impl Outbound {
     pub(super) fn new(stream: StreamId) -> Self {
-        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, hold: Hold::default() }
+        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, carried: 0, hold: Hold::default() }
     }
 
     fn owes_batch(&self, machine: &impl Machine) -> bool {
@@ -92,6 +96,7 @@ impl Lane {
             awaits_room: false,
             leaves_at: None,
             is_closing: false,
+            is_supplanted: false,
             last_batches: 0,
             has_reported_unread: false,
         }
@@ -207,15 +212,23 @@ impl Lane {
         self.outbound.as_ref().is_some_and(|outbound| outbound.since.is_none())
     }
 
+    /// Whether a Septa peer has ended its own stream and an earlier outbound one, as when it moves to another connection.
+    pub(super) fn is_forgotten(&self, transport: &mut dyn Transport) -> bool {
+        let Some(Outbound { stream, .. }) = self.outbound else { return false };
+        self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.takes_rejections(stream)
+    }
+
     /// Tells the machine about the outbound stream, once the peer has arrived and agreed on a protocol.
     pub(super) fn negotiate<M: Machine>(
         &mut self,
         cx: &mut Context<'_, M::Event>,
         machine: &mut M,
+        awaits_peer: bool,
     ) -> Poll<Result<(), Failure>> {
         let Some(outbound) = &mut self.outbound else { return Poll::Pending };
         let protocol = ready!(cx.transport.poll_protocol(outbound.stream))?;
         match &self.protocol {
+            Some(known) if *known == protocol && awaits_peer => return Poll::Pending,
             Some(known) if *known == protocol => machine.handle_reopened(cx.now, self.peer),
             // The peer now runs another version, so it has to go and arrive again.
             Some(_) => return Poll::Ready(Err(Failure::Closed)),
@@ -253,7 +266,7 @@ impl Lane {
         out: &mut Out,
     ) -> Poll<Result<(), Failure>> {
         let queued = self.queued(machine);
-        let Some(Outbound { stream, since: Some(_), unsent, batched, .. }) = &mut self.outbound else {
+        let Some(Outbound { stream, since: Some(_), unsent, batched, carried, .. }) = &mut self.outbound else {
             return Poll::Pending;
         };
         ready!(cx.flush(*stream, unsent))?;
@@ -264,6 +277,8 @@ impl Lane {
         let has_more = out.fill(cx.now, machine, self.peer, BATCH);
         let was_backlog = *batched > 0;
         *batched = queued.saturating_sub(machine.backlog(Some(self.peer)));
+        let count = if machine.is_best_effort() { *batched } else { out.count.try_into().unwrap_or(usize::MAX) };
+        *carried = carried.saturating_add(count);
         // The loss of a backlog is reported even for a best-effort machine.
         if was_backlog != (*batched > 0) && machine.is_best_effort() {
             let tracking = if *batched == 0 { machine.tracking() } else { Tracking::Reported };

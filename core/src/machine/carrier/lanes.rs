@@ -8,11 +8,12 @@
 //! | | none, briefly | the peer is closing the connection, and its own stream has not ended |
 //! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
 //! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
+//! | proposed, open | none, until the peer's stream or for `reopen_pause` | the peer uses another connection: `handle_gone` |
 //! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
 //! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
 use alloc::vec::Vec;
-use core::{task::Poll, time::Duration};
+use core::{mem, task::Poll, time::Duration};
 
 use super::{
     delivery::report_loss,
@@ -196,9 +197,12 @@ fn lane(lanes: &mut [Option<Lane>], peer: Peer) -> Option<&mut Lane> {
     lanes.get_mut(peer.index())?.as_mut()
 }
 
-/// Whether the peer has refused a stream because it is closing the connection.
-fn is_refused_by_close(transport: &mut dyn Transport, stream: StreamId) -> bool {
-    matches!(transport.poll_read_chunk(stream), Poll::Ready(Err(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)))))
+/// Tells why the peer has reset a stream.
+fn read_error(transport: &mut dyn Transport, stream: StreamId) -> Option<ReadError> {
+    match transport.poll_read_chunk(stream) {
+        Poll::Ready(Err(error)) => Some(error),
+        _ => None,
+    }
 }
 
 impl Lanes {
@@ -325,6 +329,9 @@ impl Lanes {
         self.by_stream.insert(stream, peer);
         self.readers.push(peer);
         self.prompt_at.stop(peer);
+        if mem::take(&mut lane.is_supplanted) {
+            self.reopen_at.stop(peer);
+        }
         // The peer may have begun to serve the protocol since it refused it.
         self.open(cx, machine, peer);
     }
@@ -339,7 +346,9 @@ impl Lanes {
 
     fn negotiate<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer).filter(|lane| lane.is_negotiating()) else { return };
-        match lane.negotiate(cx, machine) {
+        // Such a peer accepts the stream, but does not read it. So messages wait until it returns, or are reported.
+        let awaits_peer = self.prompt_at.is_set(peer) && lane.is_forgotten(cx.transport);
+        match lane.negotiate(cx, machine, awaits_peer) {
             Poll::Pending => {}
             Poll::Ready(Ok(())) => {
                 self.readers.push(peer);
@@ -407,6 +416,9 @@ impl Lanes {
     /// Replaces the outbound stream, unless it is younger than the loss of the inbound one.
     fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        if lane.is_forgotten(cx.transport) {
+            return self.lose_parked_outbound(cx, machine, peer);
+        }
         let Some(Outbound { since: Some(since), .. }) = lane.outbound else { return };
         if since.saturating_add(PROMPT_DELAY) > cx.now {
             return;
@@ -438,9 +450,15 @@ impl Lanes {
         failure: Failure,
     ) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let stream = lane.outbound.as_ref().filter(|_| failure == Failure::Reset).map(|outbound| outbound.stream);
+        let error = stream.and_then(|stream| read_error(cx.transport, stream));
+        if let Some(ReadError::Reset(SUPPLANTED) | ReadError::Refused(RefuseReason::Reset(SUPPLANTED))) = error {
+            return self.lose_parked_outbound(cx, machine, peer);
+        }
+
         let Some(outbound) = lane.take_outbound(cx, machine) else { return };
         self.by_stream.remove(&outbound.stream);
-        let is_peer_closing = failure == Failure::Reset && is_refused_by_close(cx.transport, outbound.stream);
+        let is_peer_closing = error == Some(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)));
         cx.transport.release(outbound.stream, Some(NO_ERROR));
         match failure {
             // The node reports this next.
@@ -459,6 +477,26 @@ impl Lanes {
             _ => {}
         }
         self.reopen(cx, machine, peer, outbound.since);
+    }
+
+    /// Gives up an outbound stream that the peer has never read, because it uses another connection.
+    fn lose_parked_outbound<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
+        self.by_stream.remove(&outbound.stream);
+        cx.transport.release(outbound.stream, Some(NO_ERROR));
+        if outbound.carried > 0 {
+            lane.report(cx, machine, outbound.carried);
+        }
+        // The peer has come to this connection meanwhile.
+        if lane.inbound.is_some() {
+            return self.reopen(cx, machine, peer, outbound.since);
+        }
+
+        lane.is_supplanted = true;
+        lane.failures = 0;
+        self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
+        self.dismiss(cx, machine, peer);
     }
 
     /// Replaces the outbound stream as soon as the limits allow. The machine was told of the last one at `since`.

@@ -41,8 +41,10 @@ pub(crate) struct Entry {
     pub(crate) rank: PathOverlap,
     /// Whether the machine has [lost](crate::node::Node::handle_interfaces) its local address.
     pub(crate) has_lost_address: bool,
-    /// Whether its peer is shutting down, so that any [new connection](crate::node::Node::dial_successor) replaces it.
+    /// Whether its peer has refused work, so that any [new connection](crate::node::Node::dial_successor) replaces it.
     pub(crate) awaits_successor: bool,
+    /// Whether the process at the other end has said that it is shutting down.
+    pub(crate) is_shutting_down: bool,
     /// The port of its peer's [pin](crate::node::Node::pin) when it was dialed.
     pub(crate) pinned_port: Option<u16>,
     /// Changed only by `Connections::set_phase`, which keeps the counts.
@@ -144,6 +146,7 @@ impl Entry {
             rank: PathOverlap::OtherTransport,
             has_lost_address: false,
             awaits_successor: false,
+            is_shutting_down: false,
             pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),

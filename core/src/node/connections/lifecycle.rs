@@ -47,7 +47,7 @@ impl Node {
         match message.0 {
             NodeMessage::Requested(client) => self.websocket_requested(from, client),
             NodeMessage::Secured { peer } => self.secured(from, peer),
-            NodeMessage::Opened { is_ready } => self.opened(from, is_ready),
+            NodeMessage::Opened { is_ready, is_shutting_down } => self.opened(from, is_ready, is_shutting_down),
             NodeMessage::Path(path) => self.handle_quic_path(from, &path),
             NodeMessage::Report(report) => self.reported(from, report),
             NodeMessage::Closed { reason, last } => {
@@ -68,10 +68,11 @@ impl Node {
         self.closed(id, CloseReason::Io, Loss::Failure);
     }
 
-    fn opened(&mut self, id: ConnectionId, is_ready: bool) {
+    fn opened(&mut self, id: ConnectionId, is_ready: bool, is_shutting_down: bool) {
         let now = self.now;
         let Some(entry) = self.connections.get_mut(&id) else { return };
         let Some(peer) = entry.peer else { return };
+        entry.is_shutting_down |= is_shutting_down;
 
         match entry.phase {
             Phase::Admitted => {
@@ -130,6 +131,7 @@ impl Node {
         let Some(entry) = self.connections.get_mut(&id) else { return };
         let losses = report.losses.since(entry.report.as_ref().map(|before| &before.losses));
         let peer = entry.peer;
+        entry.is_shutting_down |= report.is_shutting_down;
         entry.report = Some(report);
         for loss in losses {
             self.tell(Event::Undelivered(Undelivered::new(peer, loss.protocol, 0, loss.cause)));

@@ -20,8 +20,8 @@ pub(super) enum Asked {
     Alive { old: ConnectionId, probe: u32 },
     /// The peer decides.
     Peer,
-    /// A direct connection replaces the circuits once it has answered.
-    Direct { direct: ConnectionId, probe: u32 },
+    /// A connection replaces those of a worse rank once it has answered.
+    Best { best: ConnectionId, probe: u32 },
 }
 
 /// A connection that is closed unless its peer is heard on it.
@@ -31,6 +31,14 @@ pub(crate) struct Suspect {
     pub(super) old: ConnectionId,
     pub(super) new: ConnectionId,
     pub(super) probe: u32,
+}
+
+/// The search for the next process of a peer that is shutting down.
+#[derive(Debug)]
+pub(crate) struct SuccessorSearch {
+    /// When the next dial is due.
+    pub(crate) deadline: Instant,
+    pub(super) dials: u32,
 }
 
 /// The replacement of one silent connection.

@@ -6,7 +6,6 @@ use super::decisions::{Asked, MIN_PROBE_TIMEOUT, Settling};
 use crate::{
     ConnectionId, Instant, PeerId, Role,
     collections::sort_by_key,
-    connection::codes,
     link::{ConnectionMessage, Query},
     node::{
         Node,
@@ -17,17 +16,24 @@ use crate::{
 /// Number of round trips to wait for the answer to a liveness probe.
 const PROBE_TIMEOUT_RTTS: u32 = 4;
 
+/// How much a connection is worth beside another one to the same peer. The least is the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_shutting_down: bool,
+    is_relayed: bool,
+}
+
 impl Node {
     /// Returns the connection on which to open new streams to a peer.
     ///
-    /// Prefers a connection that is ready, then a direct one, and among duplicates the one that will be kept. Never
-    /// returns a connection that is closing.
+    /// Prefers a connection that is ready, then one to a process that is not shutting down, then a direct one, and among
+    /// duplicates the one that will be kept. Never returns a connection that is closing.
     pub fn connection_to(&self, peer: &PeerId) -> Option<ConnectionId> {
         self.present(peer).into_iter().reduce(|old, new| {
             let is_ready = |id: ConnectionId| self.connections.get(&id).is_some_and(Entry::is_ready);
-            if self.is_relayed(old) != self.is_relayed(new) {
-                let (direct, relayed) = if self.is_relayed(old) { (new, old) } else { (old, new) };
-                return if is_ready(direct) || !is_ready(relayed) { direct } else { relayed };
+            if self.rank(old) != self.rank(new) {
+                let (better, worse) = if self.rank(old) < self.rank(new) { (old, new) } else { (new, old) };
+                return if is_ready(better) || !is_ready(worse) { better } else { worse };
             }
             // A side that dialed twice has abandoned the older connection.
             if self.role(old) == self.role(new) && is_ready(old) == is_ready(new) { new } else { self.better(old, new) }
@@ -40,7 +46,9 @@ impl Node {
     /// if the old one does not answer a probe, or if one side dialed both and has therefore abandoned the old one.
     /// Otherwise it prefers a connection that is ready, and then the one that it dialed itself.
     pub(in crate::node) fn settle_duplicates(&mut self, id: PeerId) {
-        if self.settle_paths(id) {
+        self.reinstate_successor(id);
+        self.seek_successor(id);
+        if self.settle_ranks(id) {
             return;
         }
         let Some((old, new)) = self.oldest_and_newest(&id) else {
@@ -65,33 +73,37 @@ impl Node {
         }
     }
 
-    /// Takes the next step if a peer has both direct and relayed connections. Returns true while it has.
+    /// Takes the next step if the connections of a peer differ in rank. Returns true while they do.
     ///
-    /// The direct one is probed first, because a peer comes through a relay if it has lost the direct path.
-    fn settle_paths(&mut self, id: PeerId) -> bool {
-        if self.relaying.is_none() {
-            return false;
-        }
+    /// The best one is probed first. A peer comes through a relay if it has lost the direct path, and the notice of its
+    /// shutdown does not pass a dead connection.
+    fn settle_ranks(&mut self, id: PeerId) -> bool {
         let present = self.present(&id);
-        let Some(direct) = present.iter().copied().rfind(|other| !self.is_relayed(*other)) else { return false };
-        if !present.iter().any(|other| self.is_relayed(*other)) {
+        let Some(best) = present.iter().copied().rev().min_by_key(|other| self.rank(*other)) else { return false };
+        if present.iter().all(|other| self.rank(*other) == self.rank(best)) {
             return false;
         }
         match self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()).map(|settling| settling.asked) {
-            Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
-                if self.connections.get(&direct).is_some_and(|entry| entry.is_ready() && entry.has_answered(probe)) {
-                    self.retire_circuits(id);
+            Some(Asked::Best { best: asked, probe }) if asked == best => {
+                let is_ready = |entry: &Entry| entry.is_ready() || entry.is_only_restricted();
+                if self.connections.get(&best).is_some_and(|entry| is_ready(entry) && entry.has_answered(probe)) {
+                    self.retire_worse_than(id, best);
                     return false;
                 }
             }
             _ => {
                 // A connection that has just opened has no round-trip time yet, and is hardly dead.
                 let min_timeout =
-                    if present.last() == Some(&direct) { self.config.settle_timeout } else { MIN_PROBE_TIMEOUT };
-                self.send_probe(id, direct, min_timeout, |probe| Asked::Direct { direct, probe });
+                    if present.last() == Some(&best) { self.config.settle_timeout } else { MIN_PROBE_TIMEOUT };
+                self.send_probe(id, best, min_timeout, |probe| Asked::Best { best, probe });
             }
         }
         true
+    }
+
+    fn rank(&self, id: ConnectionId) -> Rank {
+        let is_shutting_down = self.connections.get(&id).is_some_and(|entry| entry.is_shutting_down);
+        Rank { is_shutting_down, is_relayed: self.is_relayed(id) }
     }
 
     /// Decides after a timeout: either the probe went unanswered, or the peer did not decide.
@@ -103,10 +115,10 @@ impl Node {
         self.end_settling(id);
         let Some((old, new)) = self.oldest_and_newest(&id) else { return };
         let kept = match settling.asked {
-            Asked::Direct { direct, probe } => {
+            Asked::Best { best, probe } => {
                 // One that has answered is still in the application's handshake, which has its own deadline.
-                if self.connections.get(&direct).is_some_and(|entry| !entry.has_answered(probe)) {
-                    self.retire_until_answered(direct, probe);
+                if self.connections.get(&best).is_some_and(|entry| !entry.has_answered(probe)) {
+                    self.retire_until_answered(best, probe);
                 }
                 return self.settle_duplicates(id);
             }
@@ -172,11 +184,11 @@ impl Node {
         self.end_settling(id);
     }
 
-    /// Retires the relayed connections to a peer.
-    fn retire_circuits(&mut self, id: PeerId) {
+    /// Retires the connections to a peer that have a worse rank than `best`.
+    fn retire_worse_than(&mut self, id: PeerId, best: ConnectionId) {
         for other in self.present(&id) {
-            if self.is_relayed(other) {
-                self.retire_connection(other, codes::connection::SUPPLANTED);
+            if self.rank(other) > self.rank(best) {
+                self.retire_duplicate(other);
             }
         }
         self.end_settling(id);

@@ -10,6 +10,7 @@ mod migration;
 pub(super) mod path;
 pub(super) mod punching;
 pub(super) mod relaying;
+mod shutdown_notice;
 mod silence;
 mod sleep;
 mod standby;

@@ -33,7 +33,8 @@ impl Node {
     }
 
     fn retire_to_standby(&mut self, id: ConnectionId, standby: Standby) {
-        let phase = self.connections.get(&id).map(|entry| entry.phase);
+        // A restricted circuit would only keep the node from dialing.
+        let phase = self.connections.get(&id).filter(|entry| !entry.is_restricted).map(|entry| entry.phase);
         self.retire_connection(id, codes::connection::SUPPLANTED);
         // A connection that is not ready closes at once.
         if let Some(Phase::Open { since, is_ready: true }) = phase {

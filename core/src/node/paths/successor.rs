@@ -1,16 +1,69 @@
 //! Moves to the next process of a peer while its old one still drains, and makes way for that of this node.
 
+use super::decisions::SuccessorSearch;
 use crate::{
-    ConnectionId, Instant, PeerId,
+    ConnectionId, Instant, PeerId, Role,
     connection::{CloseReason, codes},
     node::{
-        Node,
+        Intent, Node,
         connections::entry::Entry,
         peers::transition::{DialState, Input, Presence},
     },
 };
 
 impl Node {
+    /// Takes back a connection of the peer's next process, if only one that is shutting down has replaced it.
+    pub(super) fn reinstate_successor(&mut self, id: PeerId) {
+        let Some(peer) = self.peers.get(&id) else { return };
+        let entries = || peer.connections.iter().filter_map(|other| Some((*other, self.connections.get(other)?)));
+        let running = || entries().filter(|(_, entry)| !entry.is_shutting_down);
+        let is_needed =
+            entries().any(|(_, entry)| entry.is_present()) && !running().any(|(_, entry)| entry.is_present());
+
+        if is_needed && let Some((successor, _)) = running().rfind(|(_, entry)| entry.live_standby().is_some()) {
+            self.reinstate(successor);
+        }
+    }
+
+    /// Begins to dial the next process of a peer that has announced its shutdown, with the backoff of a redial.
+    ///
+    /// A node that only listens, as to a topic, has no call that could be refused.
+    pub(super) fn seek_successor(&mut self, id: PeerId) {
+        if self.peers.get(&id).is_some_and(|peer| peer.successor_search.is_none()) && self.needs_successor(&id) {
+            self.schedule_successor_dial(id, 0);
+        }
+    }
+
+    pub(in crate::node) fn expire_successor_search(&mut self, id: PeerId) {
+        let now = self.now;
+        let due = self.peers.get_mut(&id).and_then(|peer| peer.successor_search.take_if(|it| it.deadline <= now));
+        if let Some(search) = due.filter(|_| self.needs_successor(&id)) {
+            self.schedule_successor_dial(id, search.dials.saturating_add(1));
+            self.dial_successor(now, id);
+        }
+    }
+
+    /// Whether the peer is shutting down, and its next process cannot be expected to dial.
+    fn needs_successor(&self, id: &PeerId) -> bool {
+        let is_kept = self.peers.get(id).is_some_and(|peer| peer.intent == Intent::Persistent);
+        let current = self.connection_to(id).and_then(|current| self.connections.get(&current));
+        let is_wanted = |entry: &Entry| entry.is_shutting_down && (is_kept || entry.role == Role::Dialer);
+        !self.stage.refuses_inbound() && current.is_some_and(is_wanted)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_peer_shutting_down(&self, id: &PeerId) -> bool {
+        self.connection_to(id).and_then(|current| self.connections.get(&current)).is_some_and(|it| it.is_shutting_down)
+    }
+
+    fn schedule_successor_dial(&mut self, id: PeerId, dials: u32) {
+        let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
+        let deadline = self.now.saturating_add(backoff.delay(dials, self.random.next_u64()));
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.successor_search = Some(SuccessorSearch { deadline, dials }.into());
+        }
+    }
+
     /// Dials a connected peer that is shutting down, unless another connection to it is alive. A failure is not reported.
     #[doc(hidden)]
     pub fn dial_successor(&mut self, now: Instant, id: PeerId) {
@@ -50,7 +103,7 @@ impl Node {
     fn connected_successor(&self, id: &PeerId, old: ConnectionId) -> Option<ConnectionId> {
         let is_candidate = |entry: &Entry| {
             let is_alive = entry.is_ready() || entry.live_standby().is_some();
-            is_alive && !entry.awaits_successor && entry.is_relayed == self.is_relayed(old)
+            is_alive && !entry.awaits_successor && !entry.is_shutting_down && entry.is_relayed == self.is_relayed(old)
         };
         let others = self.peers.get(id)?.connections.iter().copied().filter(|other| *other != old);
         others.rev().find(|other| self.connections.get(other).is_some_and(is_candidate))

@@ -8,7 +8,7 @@ use crate::{
     node::{
         Intent, PeerState,
         dial::race::{Dial, Priority},
-        paths::decisions::{Failover, Settling, Suspect},
+        paths::decisions::{Failover, Settling, SuccessorSearch, Suspect},
     },
 };
 
@@ -41,10 +41,11 @@ pub(crate) struct Peer {
     /// Oldest first. At most [`Config::max_per_peer`](crate::node::Config::max_per_peer), plus outbound connections that are
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
-    /// Boxed like `suspect` and `failover`, because all are rare.
+    /// Boxed like the next three, because all are rare.
     pub(crate) settling: Option<Box<Settling>>,
     pub(crate) suspect: Option<Box<Suspect>>,
     pub(crate) failover: Option<Box<Failover>>,
+    pub(crate) successor_search: Option<Box<SuccessorSearch>>,
     /// The state last reported to the application.
     pub(crate) announced: PeerState,
     /// The peer's key in `Peers::timers`.
@@ -74,6 +75,7 @@ impl Peer {
             settling: None,
             suspect: None,
             failover: None,
+            successor_search: None,
             announced: PeerState::Disconnected,
             armed: None,
             cooling: None,
@@ -89,7 +91,8 @@ impl Peer {
         let settling = self.settling.as_ref().map(|settling| settling.deadline);
         let suspect = self.suspect.as_ref().map(|suspect| suspect.deadline);
         let failover = self.failover.as_ref().map(|failover| failover.deadline);
-        [self.until, dial, settling, suspect, failover].into_iter().flatten().min()
+        let successor = self.successor_search.as_ref().map(|search| search.deadline);
+        [self.until, dial, settling, suspect, failover, successor].into_iter().flatten().min()
     }
 
     /// Returns the end of the cooldown, if the peer is tracked for nothing else.

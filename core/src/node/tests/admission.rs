@@ -30,9 +30,9 @@ fn a_stranger_is_let_in_and_forgotten_when_it_goes() {
     driver.secure(id, other);
     assert_eq!(driver.node.state(&other), PeerState::Connecting);
     assert_eq!(driver.take(id), Some(ConnectionMessage::Admission(Ok(()))));
-    driver.tell(id, NodeMessage::Opened { is_ready: false });
+    driver.tell(id, NodeMessage::Opened { is_ready: false, is_shutting_down: false });
     assert_eq!(driver.node.state(&other), PeerState::Connected);
-    driver.tell(id, NodeMessage::Opened { is_ready: true });
+    driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     assert_eq!(driver.node.state(&other), PeerState::Established);
     driver.close(id, CloseReason::Eof);
     assert_eq!(driver.node.state(&other), PeerState::Disconnected);
@@ -253,7 +253,7 @@ fn messages_of_a_connection_that_is_over_change_nothing() {
     driver.take_events();
     driver.sent.clear();
     driver.secure(id, other);
-    driver.tell(id, NodeMessage::Opened { is_ready: true });
+    driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     driver.close(id, CloseReason::Eof);
     driver.call(|node, now| node.handle_connection_lost(now, id));
     assert_eq!((driver.take_events(), driver.sent.len()), (std::vec![], 0));

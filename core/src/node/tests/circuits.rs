@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-const RETIRE: ConnectionMessage = ConnectionMessage::Retire { code: codes::connection::SUPPLANTED };
+pub(super) const RETIRE: ConnectionMessage = ConnectionMessage::Retire { code: codes::connection::SUPPLANTED };
 
 pub(super) fn circuit() -> Circuit {
     Circuit { relay: peer(9), limit: None, is_restricted: false, scope: Scope::Global }
@@ -48,10 +48,17 @@ impl Driver {
         id
     }
 
-    fn direct(&mut self, number: u8, peer: PeerId) -> ConnectionId {
+    pub(super) fn direct(&mut self, number: u8, peer: PeerId) -> ConnectionId {
         let id = self.incoming(number);
         self.open(id, peer);
         id
+    }
+
+    /// Checks that a connection is retired, and answers the probe that lets it return.
+    #[track_caller]
+    pub(super) fn retire_to_standby(&mut self, id: ConnectionId) {
+        self.answer_probe(id);
+        assert_eq!(self.take(id), Some(RETIRE));
     }
 
     fn take_paths(&mut self) -> Vec<Path> {
@@ -61,7 +68,7 @@ impl Driver {
 }
 
 /// The end that decides among duplicates and the end that does not, each with the other's id.
-fn both_ends() -> [(Driver, PeerId); 2] {
+pub(super) fn both_ends() -> [(Driver, PeerId); 2] {
     let (small, large) = ordered();
     [(small, large), (large, small)].map(|(local, remote)| (Driver::of(local, Config::default()), remote))
 }
@@ -74,7 +81,8 @@ fn a_direct_connection_replaces_an_older_circuit_once_it_has_answered() {
             let direct = driver.direct(1, remote);
             assert_eq!((driver.node.connection_to(&remote), driver.take(relayed)), (Some(direct), None));
             driver.answer_probe(direct);
-            assert_eq!((driver.take(relayed), driver.take(direct)), (Some(RETIRE), None));
+            driver.retire_to_standby(relayed);
+            assert_eq!(driver.take(direct), None);
             assert_eq!(driver.take_paths(), [Path::Relayed(circuit()), Path::Direct]);
         }
     }
@@ -88,7 +96,8 @@ fn a_newer_circuit_gives_way_to_a_direct_connection_that_answers() {
             let relayed = driver.relayed(circuit(), remote);
             assert_eq!((driver.node.connection_to(&remote), driver.take(relayed)), (Some(direct), None));
             driver.answer_probe(direct);
-            assert_eq!((driver.take(relayed), driver.take(direct)), (Some(RETIRE), None));
+            driver.retire_to_standby(relayed);
+            assert_eq!(driver.take(direct), None);
             assert_eq!(driver.take_paths(), []);
         }
     }
@@ -117,7 +126,8 @@ fn a_direct_connection_that_answers_late_replaces_the_circuit_again() {
         driver.answer_probe(direct);
         assert_eq!(driver.take(direct), Some(RETIRE));
         driver.answer_probe(direct);
-        assert_eq!((driver.take(direct), driver.take(relayed)), (Some(ConnectionMessage::Reinstate), Some(RETIRE)));
+        assert_eq!(driver.take(direct), Some(ConnectionMessage::Reinstate));
+        driver.retire_to_standby(relayed);
         assert_eq!(driver.take_paths(), [Path::Relayed(circuit()), Path::Direct]);
     }
 }
@@ -128,11 +138,27 @@ fn a_circuit_stays_in_use_until_the_direct_connection_is_ready() {
         let (relayed, direct) = (driver.relayed(circuit(), remote), driver.incoming(1));
         driver.secure(direct, remote);
         assert_eq!(driver.take(direct), Some(ConnectionMessage::Admission(Ok(()))));
-        driver.tell(direct, NodeMessage::Opened { is_ready: false });
+        driver.tell(direct, NodeMessage::Opened { is_ready: false, is_shutting_down: false });
         driver.answer_probe(direct);
         assert_eq!((driver.node.connection_to(&remote), driver.take(relayed)), (Some(relayed), None));
-        driver.tell(direct, NodeMessage::Opened { is_ready: true });
-        assert_eq!((driver.node.connection_to(&remote), driver.take(relayed)), (Some(direct), Some(RETIRE)));
+        driver.tell(direct, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
+        driver.retire_to_standby(relayed);
+        assert_eq!(driver.node.connection_to(&remote), Some(direct));
+    }
+}
+
+#[test]
+fn a_circuit_returns_when_the_direct_connection_ends_unless_it_is_restricted() {
+    for is_restricted in [false, true] {
+        for (mut driver, remote) in both_ends() {
+            let relayed = driver.relayed(Circuit { is_restricted, ..circuit() }, remote);
+            let direct = driver.direct(1, remote);
+            driver.answer_probe(direct);
+            driver.retire_to_standby(relayed);
+
+            driver.close(direct, CloseReason::Eof);
+            assert_eq!(driver.node.connection_to(&remote), (!is_restricted).then_some(relayed));
+        }
     }
 }
 
@@ -150,7 +176,7 @@ fn a_restricted_circuit_is_final_only_without_a_direct_connection_in_the_making(
     let direct = driver.incoming(1);
     driver.secure(direct, remote);
     assert_eq!(driver.node.only_limited_relay(&remote), None);
-    driver.tell(direct, NodeMessage::Opened { is_ready: true });
+    driver.tell(direct, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     assert_eq!(driver.node.state(&remote), PeerState::Established);
 }
 

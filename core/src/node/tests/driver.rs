@@ -148,7 +148,7 @@ impl Driver {
     pub(super) fn open(&mut self, id: ConnectionId, peer: PeerId) {
         self.secure(id, peer);
         assert_eq!(self.take(id), Some(ConnectionMessage::Admission(Ok(()))));
-        self.tell(id, NodeMessage::Opened { is_ready: true });
+        self.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     }
 
     /// A peer is wanted from now on, and reached.

@@ -175,7 +175,7 @@ impl Pair {
         match (end.to_connection.take().unwrap().0, end.state) {
             (ConnectionMessage::Admission(Ok(())), State::Secured) => {
                 end.state = State::Open;
-                end.to_node.put(ToNode(NodeMessage::Opened { is_ready: true }));
+                end.to_node.put(ToNode(NodeMessage::Opened { is_ready: true, is_shutting_down: false }));
             }
             (ConnectionMessage::Admission(Err(reason)), State::Secured) => {
                 end.state = State::Closed;
@@ -322,7 +322,7 @@ fn a_second_dialed_connection_is_admitted_only_if_the_first_does_not_open() {
         driver.secure(second, other);
         assert_eq!((driver.take(first), driver.take(second)), (Some(ConnectionMessage::Admission(Ok(()))), None));
         let verdict = if opens {
-            driver.tell(first, NodeMessage::Opened { is_ready: true });
+            driver.tell(first, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
             Err(DenyReason::Duplicate)
         } else {
             driver.close(first, CloseReason::Io);
@@ -461,14 +461,14 @@ fn what_is_new_goes_to_the_connection_that_will_stay() {
         let ours = driver.dialed(attempt).unwrap().id().unwrap();
         driver.secure(ours, other);
         assert_eq!(driver.node.connection_to(&other), None, "it is not open yet");
-        driver.tell(ours, NodeMessage::Opened { is_ready: false });
+        driver.tell(ours, NodeMessage::Opened { is_ready: false, is_shutting_down: false });
         assert_eq!(driver.node.connection_to(&other), Some(ours));
         // One that is ready comes first, whoever dialed it.
         let theirs = driver.incoming(1);
         driver.open(theirs, other);
         assert_eq!(driver.node.connection_to(&other), Some(theirs));
         // Else the side with the larger id prefers its own.
-        driver.tell(ours, NodeMessage::Opened { is_ready: true });
+        driver.tell(ours, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
         assert_eq!(driver.node.connection_to(&other), Some(if local == large { ours } else { theirs }));
         driver.call(|node, now| node.disconnect(now, other));
         assert_eq!(driver.node.connection_to(&other), None, "none that is being closed");

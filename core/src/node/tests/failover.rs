@@ -46,7 +46,7 @@ fn the_old_connection_is_abandoned_unless_a_slow_line_explains_its_silence() {
         driver.sleep();
         assert_eq!(driver.take(new), Some(ConnectionMessage::Admission(Ok(()))));
 
-        driver.tell(new, NodeMessage::Opened { is_ready: true });
+        driver.tell(new, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
         assert!(matches!(driver.take(old), Some(ConnectionMessage::Retire { .. })));
         assert_eq!(driver.node.connection_to(&peer(3)), Some(new));
 
@@ -67,7 +67,7 @@ fn a_connection_that_still_receives_data_has_longer_for_its_acknowledgement() {
 fn a_retired_connection_that_falls_silent_is_abandoned_unless_the_peer_has_paused() {
     let (mut driver, old, new) = holding(Silence::Backlogged);
     driver.sleep();
-    driver.tell(new, NodeMessage::Opened { is_ready: true });
+    driver.tell(new, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     report(&mut driver, old, None);
     driver.take(old);
     driver.take(new);

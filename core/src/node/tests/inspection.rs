@@ -144,9 +144,9 @@ fn a_peer_shows_what_it_is_and_where_its_connections_are() {
     assert_eq!(phase(&driver), ConnectionPhase::Upgrading);
     driver.secure(id, other);
     assert_eq!(phase(&driver), ConnectionPhase::Admitted);
-    driver.tell(id, NodeMessage::Opened { is_ready: false });
+    driver.tell(id, NodeMessage::Opened { is_ready: false, is_shutting_down: false });
     assert_eq!(phase(&driver), ConnectionPhase::Open);
-    driver.tell(id, NodeMessage::Opened { is_ready: true });
+    driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     driver.tell(id, NodeMessage::Report(report(5, 6).into()));
     driver.wait(7 * SECOND);
     let info = driver.node.peer_info(&other).unwrap();

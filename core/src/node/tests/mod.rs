@@ -30,6 +30,7 @@ mod regressions;
 mod remembering;
 mod score;
 mod search;
+mod successors;
 mod token_bucket;
 mod traffic;
 mod transition;

@@ -131,7 +131,9 @@ impl World {
                 Answer::Incoming(link.map(|link| self.begin(&link)))
             }
             Transition::Secured(number, peer) => self.tell(number, NodeMessage::Secured { peer: id_of(peer) }),
-            Transition::Opened(number, is_ready) => self.tell(number, NodeMessage::Opened { is_ready }),
+            Transition::Opened(number, is_ready) => {
+                self.tell(number, NodeMessage::Opened { is_ready, is_shutting_down: false })
+            }
             Transition::Reported(number, rtt) => {
                 self.read(number);
                 let probe = self.tasks[number].probe;

@@ -86,7 +86,8 @@ impl Crowd {
         let peer = self.node.dialer.attempts()[&id].peer();
         let endpoints = Endpoints { local: addr(200), remote: addr(1) };
         let connection = self.node.handle_dialed(self.now, id, endpoints).unwrap().id().unwrap();
-        for message in [NodeMessage::Secured { peer }, NodeMessage::Opened { is_ready: true }] {
+        for message in [NodeMessage::Secured { peer }, NodeMessage::Opened { is_ready: true, is_shutting_down: false }]
+        {
             self.node.handle_connection(self.now, connection, ToNode(message));
         }
         self.open.insert(peer, connection);

@@ -25,7 +25,7 @@ fn answer(driver: &mut Driver, other: PeerId) -> ConnectionId {
     let id = driver.dialed(attempt).unwrap().id().unwrap();
     driver.secure(id, other);
     assert_eq!(driver.take(id), Some(ConnectionMessage::Admission(Ok(()))));
-    driver.tell(id, NodeMessage::Opened { is_ready: false });
+    driver.tell(id, NodeMessage::Opened { is_ready: false, is_shutting_down: false });
     id
 }
 
@@ -45,7 +45,7 @@ fn a_reconnect_without_a_command_reaches_established_as_the_first_connect_did() 
     let mut driver = wanting(local, other);
     for round in 0..3 {
         let id = answer(&mut driver, other);
-        driver.tell(id, NodeMessage::Opened { is_ready: true });
+        driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
         let expected = [PeerState::Connecting, PeerState::Connected, PeerState::Established];
         assert_eq!(states(&mut driver), expected, "round {round}");
         driver.close(id, CloseReason::Eof);
@@ -63,7 +63,7 @@ fn the_end_of_a_cooldown_leads_to_a_dial_and_to_established() {
     assert_eq!(states(&mut driver).last(), Some(&PeerState::Cooldown));
     driver.sleep();
     let id = answer(&mut driver, other);
-    driver.tell(id, NodeMessage::Opened { is_ready: true });
+    driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     let expected = [PeerState::Connecting, PeerState::Connected, PeerState::Established];
     assert_eq!(states(&mut driver), expected);
 }
@@ -88,8 +88,8 @@ fn two_that_dial_each_other_refuse_and_kill_neither_connection_before_one_is_ope
         }
     }
     // The one that the smaller side dialed opens first on both; the other one goes on.
-    nodes[0].tell(ours[0], NodeMessage::Opened { is_ready: true });
-    nodes[1].tell(theirs[1], NodeMessage::Opened { is_ready: true });
+    nodes[0].tell(ours[0], NodeMessage::Opened { is_ready: true, is_shutting_down: false });
+    nodes[1].tell(theirs[1], NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     for side in 0..2 {
         assert_eq!(nodes[side].sent, vec![], "nothing is given up");
         assert_eq!(nodes[side].node.state(&others[side]), PeerState::Established);
@@ -178,7 +178,7 @@ fn a_connection_to_one_peer_cannot_speak_for_another() {
     let id = driver.dialed(attempt).unwrap().id().unwrap();
     driver.secure(id, two);
     assert!(matches!(driver.take(id), Some(ConnectionMessage::Close { .. })));
-    driver.tell(id, NodeMessage::Opened { is_ready: true });
+    driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     assert_eq!((driver.node.state(&one), driver.node.state(&two)), (PeerState::Connecting, PeerState::Disconnected));
     driver.close(id, CloseReason::Local);
     assert_eq!((driver.node.state(&one), driver.node.state(&two)), (PeerState::Backoff, PeerState::Disconnected));

@@ -282,7 +282,8 @@ impl World {
                 }
             }
             83..93 => self.tell(now, input, |input, _| NodeMessage::Secured { peer: pick_peer(input) }),
-            93..102 => self.tell(now, input, |input, _| NodeMessage::Opened { is_ready: input.bool() }),
+            93..102 => self
+                .tell(now, input, |input, _| NodeMessage::Opened { is_ready: input.bool(), is_shutting_down: false }),
             102..106 => self.tell(now, input, |input, probe| {
                 let rtt = input.bool().then(|| pick_time(input));
                 NodeMessage::Report(Box::new(Report { probe, rtt, ..Report::default() }))

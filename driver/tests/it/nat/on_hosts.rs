@@ -350,9 +350,7 @@ fn a_draining_host_leaves_its_reservation_to_its_next_process() {
             };
             let open_session = async |addr: &Multiaddr| {
                 let client = internet.public(|node| node.hole_punching(false)).await;
-                // The relay moves on only after the old process has refused a circuit.
-                let opened = internet.within(3 * SECOND, client.open_with_wait_for_ready(addr, ECHO, true)).await;
-                opened.expect("the call waits").unwrap()
+                client.open_with_wait_for_ready(addr, ECHO, false).await.unwrap()
             };
             let relay = start(relay_key, Config { serve_relay: Some(unlimited()), ..Config::default() }).await;
             let config = || Config { hole_punching: false, ..relay.as_relay() };

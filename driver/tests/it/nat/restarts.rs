@@ -9,13 +9,14 @@ use std::{
 use septa_core::{Identity, Multiaddr};
 use septa_driver::{
     FileStorage, Node,
+    contract::world::ECHO,
     nat::{Path, RelayConfig},
     node::{Component, Event, EventFilter, EventKind, Intent, Subscription},
     runtime::Runtime,
 };
 use septa_sim::plan::{Fault, Restart, Timed};
 
-use super::{CARRIER, HOME, Internet, SECOND, TestNode, tcp, waiting};
+use super::{CARRIER, HOME, Internet, SECOND, TestNode, assert_echoes, tcp, unlimited, waiting};
 
 const DOWNTIMES: [Duration; 3] = [SECOND, Duration::from_secs(30), Duration::from_secs(600)];
 
@@ -121,6 +122,29 @@ fn a_direct_connection_that_dies_is_punched_again() {
         while !matches!(events.next().await, Some(Event::PathChanged { path: Path::Direct, .. })) {}
         println!("direct again after {:?}", internet.since(lost));
         assert!(internet.since(lost) <= 10 * SECOND, "{:?}", internet.since(lost));
+    });
+}
+
+#[test]
+fn a_direct_connection_is_punched_again_although_a_stream_has_kept_the_circuit() {
+    Internet::run(async |internet| {
+        let relay = internet.relay(unlimited()).await;
+        let alice = internet.behind(HOME, |node| node).await;
+        let bob = internet.behind(HOME, relay.as_relay()).await;
+        bob.serve_echo();
+        alice.add_peer(bob.peer_id(), &[bob.circuit().await], Intent::Persistent).unwrap();
+        let circuit = alice.connect(bob.peer_id()).await.unwrap();
+        let mut session = circuit.open_stream(&[ECHO]).await.unwrap();
+        internet.sleep(20 * SECOND).await;
+
+        let direct = alice.connection(&bob.peer_id()).unwrap();
+        assert_eq!((direct.path(), circuit.path() == Path::Direct), (Path::Direct, false));
+        direct.close(0);
+        direct.closed().await;
+        internet.sleep(10 * SECOND).await;
+
+        assert_eq!(alice.connection(&bob.peer_id()).unwrap().path(), Path::Direct);
+        assert_echoes(&mut session).await;
     });
 }
 
