@@ -205,8 +205,12 @@ async def test_data_that_the_peer_resets_is_not_confirmed() -> None:
 
 
 async def test_the_next_process_of_a_subscriber_gets_the_topic_while_the_old_one_drains(tmp_path: Path) -> None:
+    async def hold(stream: septa.Stream) -> None:
+        await stream.read_all()
+
     key = septa.load_or_create_key(tmp_path / "key")
-    async with served() as (server, address), septa.Node(key=key) as new, septa.Node(key=key) as old:
+    async with septa.Node(serve={PROTOCOL: hold}) as server, septa.Node(key=key) as new, septa.Node(key=key) as old:
+        address = server.addresses[0]
         news = server.subscribe("news")
         at_new = new.subscribe("news")
         at_old = old.subscribe("news")
