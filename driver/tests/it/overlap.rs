@@ -267,6 +267,24 @@ fn a_subscriber_moves_to_the_next_process_of_its_server_without_a_call() {
 }
 
 #[test]
+fn a_mesh_moves_to_the_next_process_of_its_bootstrap_peer() {
+    let mut world = World::new(Scheduler::Async, Tcp);
+    let (mut old, address) = world.start(1);
+    let _customer = world.employ(&mut old);
+    let client = Node::builder(identity(2)).build(world.simulation.host("client")).unwrap();
+    let mesh = Mesh::builder(&client).exchange(false).bootstrap([address.clone()]).build().unwrap();
+    let news = mesh.subscribe(NEWS).unwrap();
+    world.run(news.wait_for_peers(1)).unwrap();
+
+    old.begin_shutdown(600 * SECOND);
+    world.wait(SECOND);
+    let new = world.start_on(world.machines[0].clone(), 1, &Tcp.at(address.socket_addr().unwrap()));
+    world.wait(3 * SECOND);
+    assert_eq!(world.publish(&new, 7), 1);
+    assert_eq!(world.run(news.recv()).unwrap().data[..], [7]);
+}
+
+#[test]
 fn a_displaced_process_learns_that_its_messages_are_lost_and_returns_when_the_other_one_ends() {
     for (server_key, client_key) in KEYS {
         for mut world in World::all() {

@@ -45,6 +45,8 @@ pub(crate) struct Entry {
     pub(crate) awaits_successor: bool,
     /// Whether the process at the other end has said that it is shutting down.
     pub(crate) is_shutting_down: bool,
+    /// Whether this node has dialed it by itself, as for a mesh or a relay, and not for a call of the application.
+    pub(crate) is_unprompted: bool,
     /// The port of its peer's [pin](crate::node::Node::pin) when it was dialed.
     pub(crate) pinned_port: Option<u16>,
     /// Changed only by `Connections::set_phase`, which keeps the counts.
@@ -147,6 +149,7 @@ impl Entry {
             has_lost_address: false,
             awaits_successor: false,
             is_shutting_down: false,
+            is_unprompted: false,
             pinned_port: None,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),

@@ -28,6 +28,8 @@ impl Node {
 
         let now = self.now;
         let target = entry.attempt.and_then(|attempt| self.dialer.target(attempt));
+        entry.is_unprompted = target.is_some_and(|target| !self.is_sought(target));
+
         let none = Span::default();
         let dial = target.and_then(|target| self.dial_of(&target));
         let parent = dial.map_or(&none, |dial| &dial.span);

@@ -12,5 +12,7 @@ pub(crate) struct AddrDial {
     pub(crate) dial: Dial,
     /// The key in the queue of the `Dialer`.
     pub(crate) queued: Option<u64>,
+    /// Whether the application has asked for it, and not only a machine.
+    pub(super) is_sought: bool,
     pub(super) reached: Vec<PeerId>,
 }

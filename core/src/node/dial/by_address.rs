@@ -37,7 +37,19 @@ impl Node {
         if self.stage.refuses_application() {
             return Err(DialFailure::Denied(DenyReason::ShuttingDown));
         }
-        self.dial_addr_for_machine(now, addr, scope)
+        let id = self.dial_addr_for_machine(now, addr, scope)?;
+        if let Some(running) = self.dialer.addr_dial(id) {
+            running.is_sought = true;
+        }
+        Ok(id)
+    }
+
+    /// Whether the application has asked for a running dial.
+    pub(in crate::node) fn is_sought(&mut self, target: Target) -> bool {
+        match target {
+            Target::Peer(peer) => self.peers.get(&peer).is_some_and(|peer| peer.is_sought),
+            Target::Addr(id) => self.dialer.addr_dial(id).is_some_and(|running| running.is_sought),
+        }
     }
 
     /// Works like [`dial_addr`](Self::dial_addr), and also in the first phase of a shutdown: a backlog may need a relay.
@@ -80,7 +92,7 @@ impl Node {
             dial.add_fallback(fallback);
         }
 
-        let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, reached: Vec::new() };
+        let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, is_sought: false, reached: Vec::new() };
         self.dialer.add_addr_dial(new);
         self.advance_dial(Target::Addr(id));
         Ok(id)

@@ -2,10 +2,10 @@
 
 use super::decisions::SuccessorSearch;
 use crate::{
-    ConnectionId, Instant, PeerId, Role,
+    ConnectionId, Instant, PeerId,
     connection::{CloseReason, codes},
     node::{
-        Intent, Node,
+        Node,
         connections::entry::Entry,
         peers::transition::{DialState, Input, Presence},
     },
@@ -43,11 +43,11 @@ impl Node {
         }
     }
 
-    /// Whether the peer is shutting down, and its next process cannot be expected to dial.
+    /// Whether the peer is shutting down, and this node wants it beyond its calls. Those dial the successor themselves.
     fn needs_successor(&self, id: &PeerId) -> bool {
-        let is_kept = self.peers.get(id).is_some_and(|peer| peer.intent == Intent::Persistent);
+        let is_kept = self.peers.get(id).is_some_and(|peer| peer.retries(&self.config));
         let current = self.connection_to(id).and_then(|current| self.connections.get(&current));
-        let is_wanted = |entry: &Entry| entry.is_shutting_down && (is_kept || entry.role == Role::Dialer);
+        let is_wanted = |entry: &Entry| entry.is_shutting_down && (is_kept || entry.is_unprompted);
         !self.stage.refuses_inbound() && current.is_some_and(is_wanted)
     }
 

@@ -5,12 +5,12 @@ use std::boxed::Box;
 
 use super::{
     circuits::{RETIRE, both_ends, circuit},
-    driver::{Driver, peer},
+    driver::{Driver, addr, peer},
 };
 use crate::{
     ConnectionId, PeerId,
     link::{ConnectionMessage, NodeMessage, Report},
-    node::{Config, Event, Shutdown},
+    node::{Config, Event, Intent, Scope, Shutdown},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -95,6 +95,28 @@ fn the_next_process_is_dialed_with_backoff_and_without_a_report() {
     assert_eq!(driver.node.connection_to(&peer(5)), Some(new));
     driver.wait(600 * SECOND);
     assert!(driver.dials.is_empty());
+}
+
+#[test]
+fn the_next_process_of_a_peer_that_is_not_kept_is_dialed_only_for_a_machine() {
+    for (is_for_machine, by_address) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut driver = Driver::new(Config::default());
+        driver.call(|node, now| {
+            node.add_peer(now, peer(5), &[addr(1)], Intent::Dormant).unwrap();
+            match (is_for_machine, by_address) {
+                (false, false) => node.connect(now, peer(5)).unwrap(),
+                (false, true) => node.dial_addr(now, &addr(1), Scope::Machine).unwrap(),
+                (true, false) => node.connect_for_machine(now, peer(5)).unwrap(),
+                (true, true) => node.dial_addr_for_machine(now, &addr(1), Scope::Machine).unwrap(),
+            }
+        });
+        let old = driver.dialed(driver.only_dial()).unwrap().id().unwrap();
+        driver.open(old, peer(5));
+
+        driver.hear_notice(old);
+        driver.wait(2 * SECOND);
+        assert_eq!(driver.dials.len(), usize::from(is_for_machine));
+    }
 }
 
 #[test]
