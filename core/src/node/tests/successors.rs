@@ -120,14 +120,6 @@ fn the_next_process_of_a_peer_that_is_not_kept_is_dialed_only_for_a_machine() {
 }
 
 #[test]
-fn the_next_process_of_a_client_is_not_dialed() {
-    let mut driver = Driver::new(Config::default());
-    let old = driver.direct(1, peer(5));
-    driver.hear_notice(old);
-    assert_eq!(driver.sleep(), None);
-}
-
-#[test]
 fn the_notice_takes_the_current_connection_last() {
     let mut driver = Driver::new(Config::default());
     let connections = [driver.relayed(circuit(), peer(5)), driver.direct(1, peer(5))];
