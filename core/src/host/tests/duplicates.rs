@@ -7,9 +7,13 @@ use super::sockets::connected;
 use crate::{
     ProtocolId,
     channel::{Channel, ChannelOptions},
-    connection::{self, codes::connection::SUPPLANTED},
+    connection::{self, codes, codes::connection::SUPPLANTED},
+    host, node,
     requests::{Event, RequestOptions, Requests},
-    testing::hosts::peer,
+    testing::{
+        hosts::peer,
+        machines::{Messages, PROBE, Probe, Seen},
+    },
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -70,6 +74,35 @@ fn the_notice_of_a_shutdown_is_repeated_until_a_stream_is_free() {
     net.hosts[0].stream(streams[0]).unwrap().reset(0);
     net.wait(5 * SECOND);
     assert!(net.hosts[1].node().is_peer_shutting_down(&peer(0)));
+}
+
+#[test]
+fn the_messages_on_a_stream_that_the_peer_has_parked_are_reported() {
+    let net = &mut connected(&connection::Config::default());
+    net.hosts[1].serve(net.now, &[PROBE].into_iter().collect());
+    let probe = net.hosts[0].run(net.now, Probe::<Messages>::default()).unwrap();
+    net.wait(SECOND);
+    for _ in 0..3 {
+        net.hosts[0][probe].form.broadcast(b"hello".to_vec());
+    }
+    net.wait(SECOND);
+
+    let accepted =
+        |event: &host::Event| if let host::Event::Accepted { stream, .. } = event { Some(*stream) } else { None };
+    let parked = net.events[1].iter().find_map(accepted).unwrap();
+    net.hosts[1].stream(parked).unwrap().reset(codes::stream::SUPPLANTED);
+    net.wait(10 * SECOND);
+
+    let lost = |event: &host::Event| match event {
+        host::Event::Node(node::Event::Undelivered(report)) => Some(report.messages),
+        _ => None,
+    };
+    assert_eq!(Vec::from_iter(net.events[0].iter().filter_map(lost)), [3]);
+    assert_eq!(from_fn(|| net.hosts[0].next_event(probe)).last(), Some(Seen::Gone(peer(1))));
+
+    net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
+    net.wait(SECOND);
+    assert_eq!(net.hosts[0].next_event(probe), Some(Seen::Peer(peer(1), PROBE)));
 }
 
 #[test]
