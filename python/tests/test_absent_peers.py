@@ -22,7 +22,6 @@ async def queue_for_absent_peer(node: septa.Node) -> str:
 
 
 # In virtual time, because the close waits 10 seconds for the peers.
-@pytest.mark.filterwarnings("ignore:.*dialed its own port")
 def test_the_end_of_the_block_raises_and_names_each_peer() -> None:
     async def program(_: Context) -> None:
         node = septa.Node(listen=None)

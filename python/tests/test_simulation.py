@@ -295,6 +295,21 @@ async def deadlocks(_: Context) -> None:
         await asyncio.gather(idles(), idles(), takes_again())
 
 
+def test_a_dial_of_the_own_machine_warns_unless_the_program_has_served_that_port() -> None:
+    async def dial(_: Context) -> None:
+        with pytest.raises(ConnectionRefusedError):
+            await asyncio.open_connection("127.0.0.1", 5432)
+
+    async def serve_and_dial(cx: Context) -> None:
+        server = await asyncio.start_server(lambda *_: None, "127.0.0.1", 5432)
+        server.close()
+        await dial(cx)
+
+    with pytest.warns(SimulationWarning, match="dialed its own port 5432"):
+        alone(dial).check(ONCE)
+    alone(serve_and_dial).check(ONCE)
+
+
 def test_no_error_or_warning_is_lost(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     for start in FAILING_WORK:
         assert "'client' failed: ValueError" in failure(alone(partial(cancels_too_late, start)))

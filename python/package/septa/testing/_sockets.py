@@ -43,6 +43,8 @@ class Sockets:
         self.network = network
         self.by_descriptor: dict[int, Socket] = {}
         self.listeners: dict[tuple[int, Address], Socket] = {}
+        self.served: set[tuple[int, Address]] = set()
+        """The keys that `listeners` has ever had."""
         self.descriptors = itertools.count(FIRST_DESCRIPTOR)
         self.ports = itertools.cycle(EPHEMERAL_PORTS)
 
@@ -119,6 +121,7 @@ class Socket:
     def listen(self, backlog: int = 0) -> None:
         if self._sockets.listeners.setdefault((self.type, self._local), self) is not self:
             raise _error(errno.EADDRINUSE)
+        self._sockets.served.add((self.type, self._local))
 
     def close(self) -> None:
         if self._sockets.listeners.get((self.type, self._local)) is self:
@@ -270,7 +273,7 @@ class Tcp(Socket):
         back = Pipe(self._network, receiver, self.machine)
         listener = self._sockets.listener(receiver, destination)
         if not isinstance(listener, Tcp) or len(listener._backlog) >= MAX_BACKLOG:
-            if not listener and receiver is self.machine:
+            if receiver is self.machine and not listener and (self.type, destination) not in self._sockets.served:
                 text = f"'{receiver.name}' dialed its own port {address[1]} in vain; no real service can be reached"
                 receiver.journal.warn("loopback", text)
             back.send(partial(self._fail, errno.ECONNREFUSED))
