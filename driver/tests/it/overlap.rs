@@ -34,7 +34,7 @@ enum Scheduler {
 
 /// A subscriber that accepts sessions, and never ends one.
 enum Process {
-    Async { node: Node, news: Topic, losses: Box<Subscription>, sessions: Vec<Stream> },
+    Async { node: Node, news: Topic, reports: Box<Subscription>, sessions: Vec<Stream> },
     Host { embedded: Embedded, mesh: Running<topics::Mesh> },
 }
 
@@ -84,7 +84,9 @@ impl World {
 
         let node = Node::builder(identity(key)).build(runtime).unwrap();
         let news = Mesh::builder(&node).exchange(false).build().unwrap().subscribe(NEWS).unwrap();
-        let losses = node.subscribe(EventFilter::new().kind(EventKind::Undelivered)).into();
+        let filter =
+            EventFilter::new().kind(EventKind::Undelivered).kind(EventKind::Failing).kind(EventKind::Recovered);
+        let reports = node.subscribe(filter).into();
         let mut incoming = node.accept(ECHO).unwrap();
         self.simulation.spawn("sessions", async move {
             let mut sessions = Vec::new();
@@ -93,7 +95,7 @@ impl World {
             }
         });
         self.run(node.listen(address)).unwrap();
-        Process::Async { node, news, losses, sessions: Vec::new() }
+        Process::Async { node, news, reports, sessions: Vec::new() }
     }
 
     /// Starts a process that keeps the server. A session holds its connection open after another has replaced it.
@@ -195,12 +197,19 @@ impl Process {
         iter::from_fn(next).map(|message| message.data[0]).collect()
     }
 
-    fn has_reported_loss(&mut self) -> bool {
+    /// The kinds of the new reports of losses, failures and recoveries.
+    fn take_reports(&mut self) -> Vec<EventKind> {
         match self {
-            Self::Async { losses, .. } => losses.try_next().is_some(),
-            Self::Host { embedded, .. } => embedded.with(|_, _, events| {
-                events.iter().any(|event| matches!(event, host::Event::Node(Event::Undelivered(_))))
-            }),
+            Self::Async { reports, .. } => iter::from_fn(|| reports.try_next()).map(|event| event.kind()).collect(),
+            Self::Host { embedded, .. } => {
+                let kind = |event| match event {
+                    host::Event::Node(
+                        report @ (Event::Undelivered(_) | Event::Failing { .. } | Event::Recovered { .. }),
+                    ) => Some(report.kind()),
+                    _ => None,
+                };
+                embedded.with(|_, _, events| events.drain(..).filter_map(kind).collect())
+            }
         }
     }
 }
@@ -295,7 +304,7 @@ fn a_displaced_process_learns_that_its_messages_are_lost_and_returns_when_the_ot
 
             assert_eq!(world.publish(&first, 0), 1);
             world.wait(SECOND);
-            assert!(first.has_reported_loss());
+            assert_eq!(first.take_reports(), [EventKind::Failing, EventKind::Undelivered]);
             for number in 1..20 {
                 assert_eq!(world.publish(&first, number), 0);
                 world.wait(SECOND);
@@ -305,6 +314,7 @@ fn a_displaced_process_learns_that_its_messages_are_lost_and_returns_when_the_ot
 
             second.begin_shutdown(SECOND);
             world.wait(SECOND);
+            assert_eq!(first.take_reports(), [EventKind::Recovered]);
             world.assert_exchange([&server, &first], &format!("server {server_key}"));
         }
     }

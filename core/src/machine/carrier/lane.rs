@@ -1,7 +1,8 @@
 //! The two streams between a [`Machine`] and one peer.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, format};
 use core::{
+    mem,
     task::{Poll, ready},
     time::Duration,
 };
@@ -16,8 +17,8 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Tracking,
-    machine::{Failure, Limits, Machine, Out, Peer, Transport},
-    node::{Event, MessageCounts, UndeliveredCause},
+    machine::{Failure, Limits, Machine, Out, Peer, Status, Transport},
+    node::{Component, Event, MessageCounts, UndeliveredCause},
     stream_id::StreamId,
 };
 
@@ -50,7 +51,9 @@ pub(super) struct Lane {
     /// Whether the connection is closing.
     pub(super) is_closing: bool,
     /// Whether the outbound stream is not reopened because the peer uses another connection.
-    pub(super) is_supplanted: bool,
+    is_supplanted: bool,
+    /// Whether the application was told of that.
+    is_failing: bool,
     /// Counts towards [`MAX_LAST_BATCHES`].
     last_batches: usize,
     /// Stops a peer that keeps replacing its stream from filling the event queues.
@@ -97,6 +100,7 @@ impl Lane {
             leaves_at: None,
             is_closing: false,
             is_supplanted: false,
+            is_failing: false,
             last_batches: 0,
             has_reported_unread: false,
         }
@@ -216,6 +220,26 @@ impl Lane {
     pub(super) fn is_forgotten(&self, transport: &mut dyn Transport) -> bool {
         let Some(Outbound { stream, .. }) = self.outbound else { return false };
         self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.takes_rejections(stream)
+    }
+
+    /// Notes that the peer uses another connection, and tells the application unless that can be one of this node.
+    pub(super) fn note_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
+        self.is_supplanted = true;
+        let is_alone = matches!(cx.transport.status(&self.id), Status::Established { has_duplicate: false, .. });
+        if let Some(protocol) = machine.protocols().first().filter(|_| is_alone && !self.is_failing) {
+            self.is_failing = true;
+            let cause =
+                format!("the peer has moved {protocol} to another process with this node's key; end one of the two");
+            cx.transport.report(Event::Failing { component: Component::Connection(self.id), cause });
+        }
+    }
+
+    /// Notes that the peer has opened a stream. True if it had used another connection.
+    pub(super) fn note_return<E>(&mut self, cx: &mut Context<'_, E>) -> bool {
+        if mem::take(&mut self.is_failing) {
+            cx.transport.report(Event::Recovered { component: Component::Connection(self.id) });
+        }
+        mem::take(&mut self.is_supplanted)
     }
 
     /// Tells the machine about the outbound stream, once the peer has arrived and agreed on a protocol.

@@ -13,7 +13,7 @@
 //! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
 use alloc::vec::Vec;
-use core::{mem, task::Poll, time::Duration};
+use core::{task::Poll, time::Duration};
 
 use super::{
     delivery::report_loss,
@@ -329,7 +329,7 @@ impl Lanes {
         self.by_stream.insert(stream, peer);
         self.readers.push(peer);
         self.prompt_at.stop(peer);
-        if mem::take(&mut lane.is_supplanted) {
+        if lane.note_return(cx) {
             self.reopen_at.stop(peer);
         }
         // The peer may have begun to serve the protocol since it refused it.
@@ -493,7 +493,7 @@ impl Lanes {
             return self.reopen(cx, machine, peer, outbound.since);
         }
 
-        lane.is_supplanted = true;
+        lane.note_supplanted(cx, machine);
         lane.failures = 0;
         self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
         self.dismiss(cx, machine, peer);

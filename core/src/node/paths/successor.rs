@@ -112,8 +112,11 @@ impl Node {
     /// Retires the connection to a peer's old process, because another one has opened. Its calls go on.
     pub(in crate::node) fn replace_predecessor(&mut self, id: PeerId) {
         for old in self.present(&id) {
-            if self.connections.get(&old).is_some_and(|entry| entry.awaits_successor) {
-                self.retire_connection(old, codes::connection::SUPPLANTED);
+            match self.connections.get(&old).filter(|entry| entry.awaits_successor) {
+                // It can return if the successor ends, because its notice starts the search for another one.
+                Some(entry) if entry.is_shutting_down => self.retire_duplicate(old),
+                Some(_) => self.retire_connection(old, codes::connection::SUPPLANTED),
+                None => {}
             }
         }
     }

@@ -25,6 +25,9 @@ pub enum Component {
     /// The chosen congestion control of TCP. It fails at the first socket for which the system refuses it, and does not
     /// recover. Connections work with the system's algorithm.
     Congestion,
+    /// The connection to this peer. It fails for a topic or another [`Machine`](crate::machine::Machine) while the peer uses
+    /// that of another process with this node's key. It recovers if the peer returns before the connection closes.
+    Connection(PeerId),
 }
 
 impl fmt::Display for Component {
@@ -38,6 +41,7 @@ impl fmt::Display for Component {
             Self::PortMapping => f.write_str("port mapping"),
             Self::Certificate => f.write_str("the certificate"),
             Self::Congestion => f.write_str("the chosen congestion control of TCP"),
+            Self::Connection(peer) => write!(f, "the connection to {peer}"),
         }
     }
 }

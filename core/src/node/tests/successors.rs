@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     ConnectionId, PeerId,
+    connection::CloseReason,
     link::{ConnectionMessage, NodeMessage, Report},
     node::{Config, Event, Intent, Scope, Shutdown},
 };
@@ -95,6 +96,13 @@ fn the_next_process_is_dialed_with_backoff_and_without_a_report() {
     assert_eq!(driver.node.connection_to(&peer(5)), Some(new));
     driver.wait(600 * SECOND);
     assert!(driver.dials.is_empty());
+
+    // The old process returns if the new one ends, and the search begins again.
+    driver.retire_to_standby(old);
+    driver.close(new, CloseReason::Eof);
+    assert_eq!(driver.node.connection_to(&peer(5)), Some(old));
+    driver.wait(2 * SECOND);
+    driver.only_dial();
 }
 
 #[test]
