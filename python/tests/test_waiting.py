@@ -64,6 +64,7 @@ async def seconds_to_fail(call: Awaitable[object]) -> int:
 
 
 each_call = pytest.mark.parametrize("call", [request, open_stream])
+pytestmark = pytest.mark.filterwarnings("ignore:.*dialed its own port")
 
 
 @each_call
