@@ -223,6 +223,10 @@ impl Node {
         }
 
         if entry.is_present() {
+            let redials = needs_dial || self.peers.get(&peer).is_some_and(|known| known.retries(&self.config));
+            if redials && loss == Loss::Failure && !entry.is_relayed {
+                self.end_standby_of_circuits(peer);
+            }
             self.reinstate_standby(peer);
         }
         if entry.since().is_some() {

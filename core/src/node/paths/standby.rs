@@ -67,6 +67,18 @@ impl Node {
         }
     }
 
+    /// Makes the retirement of a peer's circuits final, so that a redial follows the failure of its direct path.
+    ///
+    /// The peer may still use that path. A new connection tells it to stop, and the return of a circuit would not.
+    pub(in crate::node) fn end_standby_of_circuits(&mut self, peer: PeerId) {
+        for id in self.peers.get(&peer).map(|known| known.connections.clone()).unwrap_or_default() {
+            let phase = self.connections.get(&id).filter(|entry| entry.is_relayed).map(|entry| entry.phase);
+            if let Some(Phase::Retiring { since, .. }) = phase {
+                self.connections.set_phase(id, Phase::Retiring { since, standby: None });
+            }
+        }
+    }
+
     /// Ends the retirement of a connection. Does nothing to any other.
     pub(super) fn reinstate(&mut self, id: ConnectionId) {
         let Some(Phase::Retiring { since, .. }) = self.connections.get(&id).map(|entry| entry.phase) else { return };

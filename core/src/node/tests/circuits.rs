@@ -148,6 +148,21 @@ fn a_circuit_stays_in_use_until_the_direct_connection_is_ready() {
 }
 
 #[test]
+fn a_kept_peer_is_dialed_again_when_its_direct_path_fails_beside_a_retiring_circuit() {
+    for (mut driver, remote) in both_ends() {
+        let relayed = driver.reach_relayed(remote);
+        let direct = driver.direct(1, remote);
+        driver.answer_probe(direct);
+        driver.retire_to_standby(relayed);
+
+        driver.close(direct, CloseReason::KeepAliveTimeout);
+        assert_eq!(driver.node.connection_to(&remote), None);
+        driver.wait(Duration::from_secs(2));
+        driver.only_dial();
+    }
+}
+
+#[test]
 fn a_circuit_returns_when_the_direct_connection_ends_unless_it_is_restricted() {
     for is_restricted in [false, true] {
         for (mut driver, remote) in both_ends() {
