@@ -1,46 +1,29 @@
-//! The streams of a [`Machine`]: whose turn it is, and when a stream is reopened.
-//!
-//! | outbound stream | next | when |
-//! |---|---|---|
-//! | none | proposed | the peer connects, opens a stream of its own, or a pause ends |
-//! | proposed | open | the peer has agreed and arrived: `handle_peer` or `handle_reopened` |
-//! | | none | the peer does not serve the protocol: `handle_gone` |
-//! | | none, briefly | the peer is closing the connection, and its own stream has not ended |
-//! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
-//! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
-//! | proposed, open | none, until the peer's stream or for `reopen_pause` | the peer uses another connection: `handle_gone` |
-//! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
-//! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
+//! The streams of a [`Machine`]: whose turn it is, and which of them are read.
+
+mod parked;
+mod reopening;
 
 use alloc::vec::Vec;
 use core::{task::Poll, time::Duration};
 
+use self::{parked::Parked, reopening::PROMPT_DELAY};
 use super::{
     delivery::report_loss,
-    form::{Context, Form, Input, OPEN_RETRY},
+    form::{Context, Form, Input},
     inbound::Inbound,
-    lane::{Lane, Outbound, report_unread},
+    lane::Lane,
     schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
     ConnectionId, Instant, PeerId,
     collections::OrdMap,
-    connection::{
-        ReadError, RefuseReason,
-        codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, SHUTDOWN, SUPPLANTED},
-    },
-    machine::{Failure, Machine, Out, Peer, Transport, Wish},
+    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, SUPPLANTED},
+    machine::{Failure, Machine, Out, Peer, Wish},
     node::{Node, UndeliveredCause},
     stream_id::StreamId,
     time::earlier,
 };
 
-/// How long a stream on another connection waits for this node to move there, too. Stops it from keeping a duplicate
-/// connection alive.
-const PARKING_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a peer has to replace its stream. After that, this node replaces its own, because js-libp2p opens a stream
-/// only in response to a new connection or a new stream.
-const PROMPT_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages read at once from a peer that is leaving. Stops it from holding up the others with a
 /// window full of tiny messages.
 const MAX_LAST_MESSAGES: usize = 4096;
@@ -54,10 +37,7 @@ pub(super) struct Lanes {
     free: Vec<Peer>,
     by_id: OrdMap<PeerId, Peer>,
     by_stream: OrdMap<StreamId, Peer>,
-    /// Inbound streams on connections without a lane. They are not read: their messages belong to another channel
-    /// binding than the one that the machine knows.
-    parked: OrdMap<ConnectionId, (PeerId, StreamId)>,
-    parked_until: Deadlines<ConnectionId>,
+    parked: Parked,
     reopen_at: Deadlines<Peer>,
     /// Lanes that have lost their inbound stream.
     prompt_at: Deadlines<Peer>,
@@ -82,14 +62,10 @@ impl<M: Machine> Form<M> for Lanes {
             }
             Input::Disconnected(id) => self.remove(cx, machine, id),
             Input::Accepted(id, stream) => self.accept(cx, machine, id, stream),
-            Input::Absent(id) => {
-                for (connection, _) in self.parked.iter().filter(|(_, (peer, _))| *peer == id) {
-                    self.parked_until.set(*connection, cx.now);
-                }
-            }
+            Input::Absent(id) => self.parked.handle_absent(cx.now, id),
             Input::Changed(_) => {}
             Input::Stop => {
-                self.expire_parked(cx, machine, Instant::NEVER);
+                self.parked.expire(cx, machine, Instant::NEVER);
                 self.give_up_recipients(cx, machine);
             }
         }
@@ -115,7 +91,7 @@ impl<M: Machine> Form<M> for Lanes {
 
     fn handle_ready(&mut self, _: &mut M, stream: StreamId) -> bool {
         let Some(lane) = self.by_stream.get(&stream).and_then(|peer| lane(&mut self.lanes, *peer)) else {
-            return self.parked.get(&stream.connection).is_some_and(|(_, parked)| *parked == stream);
+            return self.parked.contains(stream);
         };
         let is_outbound = lane.outbound.as_ref().is_some_and(|outbound| outbound.stream == stream);
         let turns = if is_outbound && !lane.is_negotiating() { &mut self.writers } else { &mut self.readers };
@@ -124,7 +100,7 @@ impl<M: Machine> Form<M> for Lanes {
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
-        self.expire_parked(cx, machine, cx.now);
+        self.parked.expire(cx, machine, cx.now);
         while let Some(peer) = self.reopen_at.pop_due(cx.now) {
             self.open(cx, machine, peer);
         }
@@ -188,21 +164,13 @@ impl<M: Machine> Form<M> for Lanes {
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(
             earlier(self.reopen_at.next(), self.greeting_until),
-            earlier(self.prompt_at.next(), self.parked_until.next()),
+            earlier(self.prompt_at.next(), self.parked.poll_timeout()),
         )
     }
 }
 
 fn lane(lanes: &mut [Option<Lane>], peer: Peer) -> Option<&mut Lane> {
     lanes.get_mut(peer.index())?.as_mut()
-}
-
-/// Tells why the peer has reset a stream.
-fn read_error(transport: &mut dyn Transport, stream: StreamId) -> Option<ReadError> {
-    match transport.poll_read_chunk(stream) {
-        Poll::Ready(Err(error)) => Some(error),
-        _ => None,
-    }
 }
 
 impl Lanes {
@@ -213,8 +181,7 @@ impl Lanes {
             free: Vec::new(),
             by_id: OrdMap::new(),
             by_stream: OrdMap::new(),
-            parked: OrdMap::new(),
-            parked_until: Deadlines::default(),
+            parked: Parked::default(),
             reopen_at: Deadlines::default(),
             prompt_at: Deadlines::default(),
             readers: UniqueQueue::default(),
@@ -240,8 +207,7 @@ impl Lanes {
         }
         self.by_id.insert(id, peer);
         self.open(cx, machine, peer);
-        if let Some((_, stream)) = self.parked.remove(&connection) {
-            self.parked_until.stop(connection);
+        if let Some(stream) = self.parked.take(connection) {
             self.accept(cx, machine, id, stream);
         }
     }
@@ -281,36 +247,12 @@ impl Lanes {
         }
     }
 
-    /// Opens the outbound stream, unless it exists or has to wait.
-    fn open<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, peer: Peer) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        if lane.outbound.is_some() || self.reopen_at.is_set(peer) {
-            return;
-        }
-        cx.has_worked = true;
-        if lane.is_spent(&cx.shared.limits) {
-            // Another stream of the peer must not cancel the new dial.
-            self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause.max(OPEN_RETRY)));
-            return cx.transport.grant(cx.now, &Wish::Reconnect(lane.id));
-        }
-        let Some(stream) = cx.open(lane.connection, machine.protocols(), machine) else {
-            return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
-        };
-        lane.outbound = Some(Outbound::new(stream));
-        self.by_stream.insert(stream, peer);
-        self.readers.push(peer);
-    }
-
     /// Takes a stream that the peer has opened. It replaces an earlier one on its connection.
     fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId, stream: StreamId) {
         cx.transport.set_tracking(stream, machine.tracking());
         let known = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer));
         let Some(lane) = known.filter(|lane| lane.connection == stream.connection) else {
-            self.parked_until.set(stream.connection, cx.after(PARKING_TIMEOUT));
-            if let Some((_, earlier)) = self.parked.insert(stream.connection, (id, stream)) {
-                cx.transport.release(earlier, Some(SUPPLANTED));
-            }
-            return;
+            return self.parked.insert(cx, id, stream);
         };
 
         // The machine decides about a message beyond its limit.
@@ -334,14 +276,6 @@ impl Lanes {
         }
         // The peer may have begun to serve the protocol since it refused it.
         self.open(cx, machine, peer);
-    }
-
-    fn expire_parked<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, until: Instant) {
-        while let Some((peer, stream)) = self.parked_until.pop_due(until).and_then(|id| self.parked.remove(&id)) {
-            cx.has_worked = true;
-            report_unread(cx, machine, peer, &Inbound::new(stream, usize::MAX));
-            cx.transport.release(stream, Some(SUPPLANTED));
-        }
     }
 
     fn negotiate<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
@@ -413,116 +347,10 @@ impl Lanes {
         }
     }
 
-    /// Replaces the outbound stream, unless it is younger than the loss of the inbound one.
-    fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        if lane.is_forgotten(cx.transport) {
-            return self.lose_parked_outbound(cx, machine, peer);
-        }
-        let Some(Outbound { since: Some(since), .. }) = lane.outbound else { return };
-        if since.saturating_add(PROMPT_DELAY) > cx.now {
-            return;
-        }
-        if !lane.is_flushed() {
-            return self.prompt_at.set(peer, cx.after(PROMPT_DELAY));
-        }
-        // After a reset or half a message, js-libp2p forgets the peer, and can do so after it has seen the new stream.
-        if let Some(outbound) = lane.outbound.take() {
-            self.by_stream.remove(&outbound.stream);
-            cx.transport.finish(outbound.stream);
-            cx.transport.release(outbound.stream, None);
-        }
-        self.reopen(cx, machine, peer, Some(since));
-    }
-
     fn release_inbound<E>(&mut self, cx: &mut Context<'_, E>, peer: Peer, code: u32) {
         if let Some(inbound) = lane(&mut self.lanes, peer).and_then(|lane| lane.inbound.take()) {
             self.by_stream.remove(&inbound.stream);
             cx.transport.release(inbound.stream, Some(code));
-        }
-    }
-
-    fn lose_outbound<M: Machine>(
-        &mut self,
-        cx: &mut Context<'_, M::Event>,
-        machine: &mut M,
-        peer: Peer,
-        failure: Failure,
-    ) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        let stream = lane.outbound.as_ref().filter(|_| failure == Failure::Reset).map(|outbound| outbound.stream);
-        let error = stream.and_then(|stream| read_error(cx.transport, stream));
-        if let Some(ReadError::Reset(SUPPLANTED) | ReadError::Refused(RefuseReason::Reset(SUPPLANTED))) = error {
-            return self.lose_parked_outbound(cx, machine, peer);
-        }
-
-        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
-        self.by_stream.remove(&outbound.stream);
-        let is_peer_closing = error == Some(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)));
-        cx.transport.release(outbound.stream, Some(NO_ERROR));
-        match failure {
-            // The node reports this next.
-            Failure::Disconnected => return,
-            // Giving the peer up would reset its stream, and with it the messages that its close is delivering.
-            _ if is_peer_closing && lane.protocol.is_some() && lane.inbound.is_some() => {
-                return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
-            }
-            // The peer's machine has stopped, but its last messages are still arriving.
-            Failure::Unsupported if lane.can_drain(cx.now) => return self.reopen_at.set(peer, cx.after(OPEN_RETRY)),
-            // If a new peer has opened a stream, its refusal may be older than that, and another attempt can succeed.
-            Failure::Unsupported | Failure::Closed if lane.inbound.is_none() || lane.protocol.is_some() => {
-                lane.failures = 0;
-                return self.dismiss(cx, machine, peer);
-            }
-            _ => {}
-        }
-        self.reopen(cx, machine, peer, outbound.since);
-    }
-
-    /// Gives up an outbound stream that the peer has never read, because it uses another connection.
-    fn lose_parked_outbound<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
-        self.by_stream.remove(&outbound.stream);
-        cx.transport.release(outbound.stream, Some(NO_ERROR));
-        if outbound.carried > 0 {
-            lane.report(cx, machine, outbound.carried);
-        }
-        // The peer has come to this connection meanwhile.
-        if lane.inbound.is_some() {
-            return self.reopen(cx, machine, peer, outbound.since);
-        }
-
-        lane.note_supplanted(cx, machine);
-        lane.failures = 0;
-        self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
-        self.dismiss(cx, machine, peer);
-    }
-
-    /// Replaces the outbound stream as soon as the limits allow. The machine was told of the last one at `since`.
-    fn reopen<M: Machine>(
-        &mut self,
-        cx: &mut Context<'_, M::Event>,
-        machine: &mut M,
-        peer: Peer,
-        since: Option<Instant>,
-    ) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        let limits = cx.shared.limits;
-        let has_lasted = since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
-        lane.failures = if has_lasted { 1 } else { lane.failures.saturating_add(1) };
-        lane.resets = lane.resets.saturating_add(since.is_some().into());
-        if lane.is_spent(&limits) {
-            // The minimum age stops a peer that resets every stream from causing a tight loop of connections.
-            self.reopen_at.set(peer, lane.created.saturating_add(limits.reopen_pause));
-            // That time can have passed.
-            cx.has_worked = true;
-            self.dismiss(cx, machine, peer);
-        } else if lane.failures <= limits.max_reopens {
-            self.open(cx, machine, peer);
-        } else {
-            self.reopen_at.set(peer, cx.after(limits.reopen_pause));
-            self.dismiss(cx, machine, peer);
         }
     }
 }

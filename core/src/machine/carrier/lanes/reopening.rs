@@ -1,0 +1,172 @@
+//! When the outbound stream of a lane is opened again.
+//!
+//! | outbound stream | next | when |
+//! |---|---|---|
+//! | none | proposed | the peer connects, opens a stream of its own, or a pause ends |
+//! | proposed | open | the peer has agreed and arrived: `handle_peer` or `handle_reopened` |
+//! | | none | the peer does not serve the protocol: `handle_gone` |
+//! | | none, briefly | the peer is closing the connection, and its own stream has not ended |
+//! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
+//! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
+//! | proposed, open | none, until the peer's stream or for `reopen_pause` | the peer uses another connection: `handle_gone` |
+//! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
+//! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
+
+use core::{task::Poll, time::Duration};
+
+use super::{Lanes, lane};
+use crate::{
+    Instant,
+    connection::{
+        ReadError, RefuseReason,
+        codes::stream::{NO_ERROR, SHUTDOWN, SUPPLANTED},
+    },
+    machine::{
+        Failure, Machine, Peer, Transport, Wish,
+        carrier::{
+            form::{Context, OPEN_RETRY},
+            lane::Outbound,
+        },
+    },
+    stream_id::StreamId,
+};
+
+/// How long a peer has to replace its stream. After that, this node replaces its own, because js-libp2p opens a stream
+/// only in response to a new connection or a new stream.
+pub(super) const PROMPT_DELAY: Duration = Duration::from_secs(1);
+
+/// Tells why the peer has reset a stream.
+fn read_error(transport: &mut dyn Transport, stream: StreamId) -> Option<ReadError> {
+    match transport.poll_read_chunk(stream) {
+        Poll::Ready(Err(error)) => Some(error),
+        _ => None,
+    }
+}
+
+impl Lanes {
+    /// Opens the outbound stream, unless it exists or has to wait.
+    pub(super) fn open<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        if lane.outbound.is_some() || self.reopen_at.is_set(peer) {
+            return;
+        }
+        cx.has_worked = true;
+        if lane.is_spent(&cx.shared.limits) {
+            // Another stream of the peer must not cancel the new dial.
+            self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause.max(OPEN_RETRY)));
+            return cx.transport.grant(cx.now, &Wish::Reconnect(lane.id));
+        }
+        let Some(stream) = cx.open(lane.connection, machine.protocols(), machine) else {
+            return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
+        };
+        lane.outbound = Some(Outbound::new(stream));
+        self.by_stream.insert(stream, peer);
+        self.readers.push(peer);
+    }
+
+    /// Replaces the outbound stream, unless it is younger than the loss of the inbound one.
+    pub(super) fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        if lane.is_forgotten(cx.transport) {
+            return self.lose_parked_outbound(cx, machine, peer);
+        }
+        let Some(Outbound { since: Some(since), .. }) = lane.outbound else { return };
+        if since.saturating_add(PROMPT_DELAY) > cx.now {
+            return;
+        }
+        if !lane.is_flushed() {
+            return self.prompt_at.set(peer, cx.after(PROMPT_DELAY));
+        }
+        // After a reset or half a message, js-libp2p forgets the peer, and can do so after it has seen the new stream.
+        if let Some(outbound) = lane.outbound.take() {
+            self.by_stream.remove(&outbound.stream);
+            cx.transport.finish(outbound.stream);
+            cx.transport.release(outbound.stream, None);
+        }
+        self.reopen(cx, machine, peer, Some(since));
+    }
+
+    pub(super) fn lose_outbound<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        peer: Peer,
+        failure: Failure,
+    ) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let stream = lane.outbound.as_ref().filter(|_| failure == Failure::Reset).map(|outbound| outbound.stream);
+        let error = stream.and_then(|stream| read_error(cx.transport, stream));
+        if let Some(ReadError::Reset(SUPPLANTED) | ReadError::Refused(RefuseReason::Reset(SUPPLANTED))) = error {
+            return self.lose_parked_outbound(cx, machine, peer);
+        }
+
+        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
+        self.by_stream.remove(&outbound.stream);
+        let is_peer_closing = error == Some(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)));
+        cx.transport.release(outbound.stream, Some(NO_ERROR));
+        match failure {
+            // The node reports this next.
+            Failure::Disconnected => return,
+            // Giving the peer up would reset its stream, and with it the messages that its close is delivering.
+            _ if is_peer_closing && lane.protocol.is_some() && lane.inbound.is_some() => {
+                return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
+            }
+            // The peer's machine has stopped, but its last messages are still arriving.
+            Failure::Unsupported if lane.can_drain(cx.now) => return self.reopen_at.set(peer, cx.after(OPEN_RETRY)),
+            // If a new peer has opened a stream, its refusal may be older than that, and another attempt can succeed.
+            Failure::Unsupported | Failure::Closed if lane.inbound.is_none() || lane.protocol.is_some() => {
+                lane.failures = 0;
+                return self.dismiss(cx, machine, peer);
+            }
+            _ => {}
+        }
+        self.reopen(cx, machine, peer, outbound.since);
+    }
+
+    /// Gives up an outbound stream that the peer has never read, because it uses another connection.
+    fn lose_parked_outbound<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let Some(outbound) = lane.take_outbound(cx, machine) else { return };
+        self.by_stream.remove(&outbound.stream);
+        cx.transport.release(outbound.stream, Some(NO_ERROR));
+        if outbound.carried > 0 {
+            lane.report(cx, machine, outbound.carried);
+        }
+        // The peer has come to this connection meanwhile.
+        if lane.inbound.is_some() {
+            return self.reopen(cx, machine, peer, outbound.since);
+        }
+
+        lane.note_supplanted(cx, machine);
+        lane.failures = 0;
+        self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
+        self.dismiss(cx, machine, peer);
+    }
+
+    /// Replaces the outbound stream as soon as the limits allow. The machine was told of the last one at `since`.
+    fn reopen<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        peer: Peer,
+        since: Option<Instant>,
+    ) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let limits = cx.shared.limits;
+        let has_lasted = since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
+        lane.failures = if has_lasted { 1 } else { lane.failures.saturating_add(1) };
+        lane.resets = lane.resets.saturating_add(since.is_some().into());
+        if lane.is_spent(&limits) {
+            // The minimum age stops a peer that resets every stream from causing a tight loop of connections.
+            self.reopen_at.set(peer, lane.created.saturating_add(limits.reopen_pause));
+            // That time can have passed.
+            cx.has_worked = true;
+            self.dismiss(cx, machine, peer);
+        } else if lane.failures <= limits.max_reopens {
+            self.open(cx, machine, peer);
+        } else {
+            self.reopen_at.set(peer, cx.after(limits.reopen_pause));
+            self.dismiss(cx, machine, peer);
+        }
+    }
+}
