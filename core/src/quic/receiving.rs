@@ -66,6 +66,8 @@ impl Session {
         {
             stream.purpose = Purpose::Untracked;
             self.dropped.push(id, &mut stream.output_state, Outcome::Lost(UndeliveredCause::Broken));
+        } else if let Read::Reset(code) = next {
+            self.dropped.check_gossip(id, &mut stream.output_state, code, stream.stats.bytes_sent);
         }
 
         self.window.lagging = self.window.lagging.saturating_sub(stream.lag);

@@ -32,6 +32,8 @@ pub(crate) struct OutputState {
     /// The agreed protocol, or the first one that was proposed.
     pub(crate) protocol: Option<ProtocolId>,
     outcome: Option<Outcome>,
+    /// For released gossip, the bytes of control messages after the application's last message.
+    pub(crate) gossip_tail: Option<u16>,
 }
 
 /// Output that may not have arrived.
@@ -69,7 +71,7 @@ impl OutputState {
 
     /// Moves the state out, and leaves one that can cause no further report.
     pub(crate) fn take(&mut self) -> Self {
-        mem::replace(self, Self { protocol: None, outcome: Some(Outcome::Cancelled) })
+        mem::replace(self, Self { protocol: None, outcome: Some(Outcome::Cancelled), gossip_tail: None })
     }
 }
 
@@ -80,6 +82,8 @@ pub(crate) struct Dropped {
     /// Counts only if the stream was released.
     pub(crate) state: OutputState,
     pub(crate) outcome: Outcome,
+    /// Whether its owner sends it again on the peer's next connection.
+    pub(crate) is_resumed: bool,
 }
 
 /// What a session has dropped since its connection last looked, which it does after each input and timeout.
@@ -88,7 +92,17 @@ pub(crate) struct DroppedOutputs(RareList<Dropped>);
 
 impl DroppedOutputs {
     pub(crate) fn push(&mut self, id: StreamId, state: &mut OutputState, outcome: Outcome) {
-        self.0.push(Dropped { id, state: state.take(), outcome });
+        self.0.push(Dropped { id, state: state.take(), outcome, is_resumed: false });
+    }
+
+    /// Adds released gossip if `code` is a receipt that lacks a message of the application.
+    pub(crate) fn check_gossip(&mut self, id: StreamId, state: &mut OutputState, code: u32, bytes_sent: u64) {
+        if let (Some(tail), Some(missing)) = (state.gossip_tail, codes::stream::missing(code, bytes_sent))
+            && missing > tail.into()
+        {
+            let outcome = Outcome::Lost(UndeliveredCause::Broken);
+            self.0.push(Dropped { id, state: state.take(), outcome, is_resumed: true });
+        }
     }
 
     #[inline]

@@ -358,6 +358,8 @@ impl Session {
                 _ => Outcome::Lost(UndeliveredCause::Broken),
             };
             self.dropped.push(id, &mut stream.output_state, outcome);
+        } else if let RecvHalf::Reset(code) = recv_half {
+            self.dropped.check_gossip(id, &mut stream.output_state, code, stream.stats.bytes_sent);
         }
         stream.purpose = Purpose::Untracked;
         if stream.released {

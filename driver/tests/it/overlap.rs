@@ -6,7 +6,10 @@ use futures_util::FutureExt;
 use septa_core::{
     host::{self, Running},
     multiaddr::Transport::{self, Quic, Tcp},
-    testing::identity,
+    testing::{
+        identity,
+        machines::{Messages, PROBE, Probe},
+    },
 };
 use septa_driver::{
     Stream,
@@ -16,7 +19,10 @@ use septa_driver::{
     prelude::*,
 };
 use septa_mesh::topics;
-use septa_sim::{FastCrypto, LinkOptions, Simulation};
+use septa_sim::{
+    FastCrypto, LinkOptions, Simulation,
+    plan::{Fault, PathFault, Timed},
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 4001;
@@ -139,12 +145,33 @@ impl World {
 
     /// Returns the number of subscribers.
     fn publish(&self, process: &Process, number: u8) -> usize {
+        self.try_publish(process, vec![number]).unwrap()
+    }
+
+    /// A host refuses a message if its queues are full.
+    fn try_publish(&self, process: &Process, message: Vec<u8>) -> Option<usize> {
         match process {
-            Process::Async { news, .. } => self.run(news.publish(vec![number])).unwrap(),
+            Process::Async { news, .. } => self.run(news.publish(message)).ok(),
             Process::Host { embedded, mesh } => {
-                embedded.with(|host, now, _| host[*mesh].publish(now, NEWS, &[number])).unwrap()
+                embedded.with(|host, now, _| host[*mesh].publish(now, NEWS, &message)).ok()
             }
         }
+    }
+
+    /// Starts a server and its client, and displaces that client while four seconds of messages are on their way to it.
+    fn displace_behind_backlog(&mut self, (server_key, client_key): (u8, u8)) -> [Process; 3] {
+        let (server, address) = self.start(server_key);
+        let old = self.start_client(client_key, &address, false);
+        self.wait(5 * SECOND);
+
+        let fault = Fault::Path { host: 2.try_into().unwrap(), how: PathFault::SlowLink(100_000) };
+        self.simulation.play(&[Timed { at: Duration::ZERO, length: 600 * SECOND, fault }]).unwrap();
+        for number in 0..8 {
+            self.try_publish(&server, vec![number; 50_000]);
+            self.wait(SECOND / 100);
+        }
+        let new = self.start_client(client_key, &address, true);
+        [server, old, new]
     }
 
     /// Checks that each process gets all messages of the other, from now on.
@@ -332,6 +359,65 @@ fn the_shutdown_of_a_displaced_process_fails_if_its_last_message_is_lost() {
         assert_eq!(world.publish(&old, 0), 1);
         let result = world.run(old.node().shutdown_gracefully(30 * SECOND));
         assert_eq!((server.take_news(), result.is_err()), (vec![], true));
+    }
+}
+
+#[test]
+fn a_displaced_process_behind_a_backlog_reports_its_last_message_whenever_it_ends() {
+    for keys in KEYS {
+        for delay in (0..8).map(|step| step * SECOND * 3 / 4) {
+            for mut world in World::all() {
+                let [server, mut old, _new] = world.displace_behind_backlog(keys);
+                world.wait(delay);
+
+                world.publish(&old, 0);
+                old.begin_shutdown(30 * SECOND);
+                world.wait(15 * SECOND);
+
+                let has_arrived = !server.take_news().is_empty();
+                let is_reported = old.take_reports().contains(&EventKind::Undelivered);
+                let case = format!("{:?} over {}, keys {keys:?}, after {delay:?}", world.scheduler, world.transport);
+                assert_ne!(is_reported, has_arrived, "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_displaced_process_behind_a_backlog_fails_a_checked_shutdown() {
+    for transport in [Tcp, Quic] {
+        let mut world = World::new(Scheduler::Async, transport);
+        let [server, old, _new] = world.displace_behind_backlog((1, 2));
+        world.wait(3 * SECOND / 2);
+
+        assert_eq!(world.publish(&old, 0), 1);
+        let result = world.run(old.node().shutdown_checked(30 * SECOND));
+        assert_eq!((server.take_news(), result.is_err()), (vec![], true), "{transport}");
+    }
+}
+
+#[test]
+fn a_draining_process_that_dials_again_reports_the_messages_that_its_peer_does_not_read() {
+    for (server_key, client_key) in KEYS {
+        for (transport, deadline) in [(Tcp, SECOND), (Tcp, 30 * SECOND), (Quic, 30 * SECOND)] {
+            let mut world = World::new(Scheduler::Async, transport);
+            let (server, address) = world.start(server_key);
+            let _at_server = server.node().run(Probe::<Messages>::default()).unwrap();
+            let _new = world.start_client(client_key, &address, true);
+
+            let (mut old, _) = world.start(client_key);
+            let at_old = old.node().run(Probe::<Messages>::default()).unwrap();
+            let _customer = world.employ(&mut old);
+            old.begin_shutdown(2 * SECOND + deadline);
+            world.wait(2 * SECOND);
+            world.keep(&old, &address);
+
+            at_old.with(|probe, _| probe.form.broadcast("last words"));
+            let Process::Async { node, sessions, .. } = &mut old else { panic!("a host") };
+            sessions.clear();
+            let error = world.run(node.shutdown_gracefully(deadline)).unwrap_err();
+            assert!(error.to_string().contains(PROBE.as_str()), "{error}");
+        }
     }
 }
 

@@ -105,6 +105,9 @@ impl Streams {
     #[cold]
     pub(in crate::connection) fn end_dropped_outputs(&mut self) {
         for mut dropped in self.session.dropped().take() {
+            if dropped.is_resumed && self.draining.is_none() {
+                continue;
+            }
             let state = self.entries.get_mut(&dropped.id).map_or(&mut dropped.state, |entry| &mut entry.output);
             let loss = state.end(dropped.outcome);
             self.report(loss);

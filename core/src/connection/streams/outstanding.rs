@@ -65,6 +65,12 @@ impl Entry {
         self.purpose == Purpose::Gossip && self.tracked_len() == 0
     }
 
+    /// For gossip with messages of the application, the bytes after the last one. `None` if no receipt could show more.
+    fn gossip_tail(&self) -> Option<u16> {
+        let tail = self.traffic.sent.saturating_sub(self.tracked_len());
+        u16::try_from(tail).ok().filter(|_| self.purpose == Purpose::Gossip && self.tracked_len() > 0)
+    }
+
     /// The purpose of the output so far, which needs no tracking once the peer's response has confirmed it.
     pub(super) fn current_purpose(&self, id: StreamId, session: &Mux) -> Purpose {
         if self.output.is_given_up() {
@@ -207,6 +213,7 @@ impl Streams {
         entry.track(id, &mut self.session);
         if let Some(state) = self.session.output_state(id) {
             *state = entry.output.take();
+            state.gossip_tail = entry.gossip_tail();
         }
 
         // Only Septa is known to keep the request after a reset.

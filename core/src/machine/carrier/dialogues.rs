@@ -74,7 +74,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
                 }
             }
             Input::Accepted(peer, stream) => self.accept(cx, machine, peer, stream),
-            Input::Changed(_) => {}
+            Input::Left(..) | Input::Changed(_) => {}
             Input::Stop => {
                 while let Some(id) = self.running.keys().next().copied() {
                     self.abort(cx, machine, id, NO_ERROR, Err(Failure::Disconnected));

@@ -106,6 +106,8 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
 pub(super) enum Input {
     /// Streams to the peer can be opened.
     Connected(PeerId, ConnectionId),
+    /// That connection has replaced this one, which may still be open.
+    Left(PeerId, ConnectionId),
     /// The machine knows the peer, so its messages can be read.
     Arrived(PeerId),
     /// The connection of `Connected` has ended or was replaced.

@@ -35,10 +35,14 @@ pub(super) struct Lane {
     pub(super) peer: Peer,
     pub(super) id: PeerId,
     pub(super) connection: ConnectionId,
+    /// The connection from which the lane has moved here, until the peer has been told.
+    pub(super) left: Option<ConnectionId>,
     /// The protocol with which the machine knows the peer; `None` while it does not.
     pub(super) protocol: Option<ProtocolId>,
     pub(super) inbound: Option<Inbound>,
     pub(super) outbound: Option<Outbound>,
+    /// Whether the peer has opened a stream since either end last gave the other up. Only that shows that it reads here.
+    pub(super) is_answered: bool,
     /// Outbound streams in a row that did not last.
     pub(super) failures: u32,
     /// Outbound streams that the peer has agreed on and then reset.
@@ -51,7 +55,7 @@ pub(super) struct Lane {
     /// Whether the connection is closing.
     pub(super) is_closing: bool,
     /// Whether the outbound stream is not reopened because the peer uses another connection.
-    is_supplanted: bool,
+    pub(super) is_supplanted: bool,
     /// Whether the application was told of that.
     is_failing: bool,
     /// Counts towards [`MAX_LAST_BATCHES`].
@@ -64,6 +68,8 @@ pub(super) struct Outbound {
     pub(super) stream: StreamId,
     /// When the machine was told about the stream.
     pub(super) since: Option<Instant>,
+    /// Only a Septa peer parks streams.
+    is_to_septa: bool,
     /// The rest of the last batch.
     unsent: VecDeque<Bytes>,
     /// The messages of the machine's [backlog](Machine::backlog) in the last batch.
@@ -76,7 +82,15 @@ pub(super) struct Outbound {
 
 impl Outbound {
     pub(super) fn new(stream: StreamId) -> Self {
-        Self { stream, since: None, unsent: VecDeque::new(), batched: 0, carried: 0, hold: Hold::default() }
+        Self {
+            stream,
+            since: None,
+            is_to_septa: false,
+            unsent: VecDeque::new(),
+            batched: 0,
+            carried: 0,
+            hold: Hold::default(),
+        }
     }
 
     fn owes_batch(&self, machine: &impl Machine) -> bool {
@@ -90,9 +104,11 @@ impl Lane {
             peer,
             id,
             connection,
+            left: None,
             protocol: None,
             inbound: None,
             outbound: None,
+            is_answered: false,
             failures: 0,
             resets: 0,
             created,
@@ -222,9 +238,13 @@ impl Lane {
         self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.takes_rejections(stream)
     }
 
-    /// Notes that the peer uses another connection, and tells the application unless that can be one of this node.
-    pub(super) fn note_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
-        self.is_supplanted = true;
+    /// Returns the outbound stream if it has carried messages that the peer may have parked.
+    pub(super) fn outbound_in_doubt(&self) -> Option<&Outbound> {
+        self.outbound.as_ref().filter(|outbound| outbound.is_to_septa && outbound.carried > 0 && !self.is_answered)
+    }
+
+    /// Tells the application that the peer uses another connection, unless that can be one of this node.
+    pub(super) fn report_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
         let is_alone = matches!(cx.transport.status(&self.id), Status::Established { has_duplicate: false, .. });
         if let Some(protocol) = machine.protocols().first().filter(|_| is_alone && !self.is_failing) {
             self.is_failing = true;
@@ -264,6 +284,7 @@ impl Lane {
         }
 
         outbound.since = Some(cx.now);
+        outbound.is_to_septa = cx.transport.takes_rejections(outbound.stream);
         self.leaves_at = None;
         Poll::Ready(Ok(()))
     }

@@ -1,14 +1,17 @@
 //! The streams of a [`Machine`]: whose turn it is, and which of them are read.
 
+mod closing;
 mod parked;
 mod reopening;
 
 use alloc::vec::Vec;
-use core::{task::Poll, time::Duration};
+use core::task::Poll;
 
-use self::{parked::Parked, reopening::PROMPT_DELAY};
+use self::{
+    parked::Parked,
+    reopening::{PROMPT_DELAY, report_if_parked},
+};
 use super::{
-    delivery::report_loss,
     form::{Context, Form, Input},
     inbound::Inbound,
     lane::Lane,
@@ -19,7 +22,7 @@ use crate::{
     collections::OrdMap,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, SUPPLANTED},
     machine::{Failure, Machine, Out, Peer, Wish},
-    node::{Node, UndeliveredCause},
+    node::Node,
     stream_id::StreamId,
     time::earlier,
 };
@@ -27,9 +30,6 @@ use crate::{
 /// Maximum number of messages read at once from a peer that is leaving. Stops it from holding up the others with a
 /// window full of tiny messages.
 const MAX_LAST_MESSAGES: usize = 4096;
-/// How long a new peer has to ask for the messages of a closing machine that have no recipient, as by subscribing. Stops
-/// silent peers and hopeless dials from delaying the end.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One lane for each connected peer, and at most one parked stream for each connection.
 pub(super) struct Lanes {
@@ -47,6 +47,8 @@ pub(super) struct Lanes {
     out: Out,
     /// Until when a closing machine waits for a recipient.
     greeting_until: Option<Instant>,
+    /// Until when a graceful shutdown waits for the resets of parked streams.
+    doubt_until: Option<Instant>,
     /// Whether the messages without a recipient were reported.
     has_given_up: bool,
 }
@@ -55,6 +57,11 @@ impl<M: Machine> Form<M> for Lanes {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
         match input {
             Input::Connected(id, connection) => self.add(cx, machine, id, connection),
+            Input::Left(id, connection) => {
+                if let Some(lane) = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer)) {
+                    lane.left = Some(connection);
+                }
+            }
             Input::Arrived(id) => {
                 if let Some(peer) = self.by_id.get(&id) {
                     self.readers.push(*peer);
@@ -136,6 +143,7 @@ impl<M: Machine> Form<M> for Lanes {
         }
         if let Some(closed_at) = cx.shared.closed_at {
             self.await_recipients(cx, machine, closed_at);
+            self.await_resets(cx);
         }
     }
 
@@ -150,7 +158,7 @@ impl<M: Machine> Form<M> for Lanes {
     fn backlog(&self, machine: &M) -> usize {
         let of_lanes =
             self.lanes.iter().flatten().map(|lane| lane.queued(machine).saturating_add(lane.is_held().into()));
-        of_lanes.fold(self.greeting_until.is_some().into(), usize::saturating_add)
+        of_lanes.fold(self.waits_until().is_some().into(), usize::saturating_add)
     }
 
     fn has_undelivered(&self, machine: &M) -> bool {
@@ -163,7 +171,7 @@ impl<M: Machine> Form<M> for Lanes {
 
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(
-            earlier(self.reopen_at.next(), self.greeting_until),
+            earlier(self.reopen_at.next(), self.waits_until()),
             earlier(self.prompt_at.next(), self.parked.poll_timeout()),
         )
     }
@@ -188,6 +196,7 @@ impl Lanes {
             writers: UniqueQueue::default(),
             out,
             greeting_until: None,
+            doubt_until: None,
             has_given_up: false,
         }
     }
@@ -214,6 +223,9 @@ impl Lanes {
 
     fn remove<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) {
         let Some(peer) = self.by_id.remove(&id) else { return };
+        if let Some(lane) = lane(&mut self.lanes, peer) {
+            report_if_parked(cx, machine, lane);
+        }
         self.dismiss(cx, machine, peer);
         // A peer can leave before a busy machine has learned of it.
         if let Some(lane) = lane(&mut self.lanes, peer) {
@@ -241,6 +253,7 @@ impl Lanes {
         }
         if lane.protocol.take().is_some() {
             lane.abandon_input(cx, machine);
+            lane.is_answered = false;
             machine.handle_gone(cx.now, peer);
             // The machine has forgotten the peer. The reset makes the peer start over, too.
             self.release_inbound(cx, peer, RECEIPT);
@@ -250,16 +263,25 @@ impl Lanes {
     /// Takes a stream that the peer has opened. It replaces an earlier one on its connection.
     fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId, stream: StreamId) {
         cx.transport.set_tracking(stream, machine.tracking());
-        let known = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer));
-        let Some(lane) = known.filter(|lane| lane.connection == stream.connection) else {
+        let Some(lane) = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer)) else {
             return self.parked.insert(cx, id, stream);
         };
+        // The peer has not noticed the move, and would write to the stream. Only once, since an older release tries
+        // again at once, and soon gives up.
+        if lane.left == Some(stream.connection) && cx.transport.takes_rejections(stream) {
+            lane.left = None;
+            return cx.transport.release(stream, Some(SUPPLANTED));
+        }
+        if lane.connection != stream.connection {
+            return self.parked.insert(cx, id, stream);
+        }
 
         // The machine decides about a message beyond its limit.
         let peer = lane.peer;
         let mut inbound = Inbound::new(stream, usize::MAX);
         inbound.confirm(cx.transport);
         lane.abandon_input(cx, machine);
+        lane.is_answered = true;
         if let Some(earlier) = lane.inbound.replace(inbound) {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
@@ -323,28 +345,6 @@ impl Lanes {
             }
         }
         lane.is_held()
-    }
-
-    /// Lets the messages without a recipient wait for the peers that are new or connecting.
-    fn await_recipients<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, closed_at: Instant) {
-        self.greeting_until = None;
-        if self.has_given_up || machine.backlog(None) == 0 {
-            return;
-        }
-        let candidates = self.lanes.iter().flatten().filter(|lane| lane.outbound.is_some());
-        let newest = candidates.map(|lane| lane.created).chain(cx.shared.expects_peer.then_some(cx.now)).max();
-        let until = newest.map(|newest| newest.min(closed_at).saturating_add(GREETING_TIMEOUT));
-        self.greeting_until = until.filter(|until| cx.now < *until);
-        if self.greeting_until.is_none() {
-            self.give_up_recipients(cx, machine);
-        }
-    }
-
-    fn give_up_recipients<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
-        if let (false, count @ 1..) = (self.has_given_up, machine.backlog(None)) {
-            self.has_given_up = true;
-            report_loss(cx.transport, None, machine.protocols().first(), count, UndeliveredCause::NoSubscriber);
-        }
     }
 
     fn release_inbound<E>(&mut self, cx: &mut Context<'_, E>, peer: Peer, code: u32) {

@@ -166,7 +166,8 @@ impl Peers {
         };
         match status {
             Status::Established { connection, has_duplicate } => {
-                if cx.shared.connected.get(&peer).is_none_or(|known| known.connection != connection) {
+                let known = cx.shared.connected.get(&peer).map(|known| known.connection);
+                if known != Some(connection) {
                     if form.is_reading(cx, machine, peer) {
                         return self.rechecks.set(peer, cx.after(MOVE_RECHECK));
                     }
@@ -178,6 +179,9 @@ impl Peers {
                     cx.shared.connected.insert(peer, Connected { connection, revision: None });
                     self.identifying.set(peer, cx.after(cx.shared.limits.identify_timeout));
                     form.handle(cx, machine, Input::Connected(peer, connection));
+                    if let Some(left) = known {
+                        form.handle(cx, machine, Input::Left(peer, left));
+                    }
                 }
                 if has_duplicate {
                     self.rechecks.set(peer, cx.after(RECHECK));

@@ -264,7 +264,7 @@ impl<M: Unmanaged> Form<M> for Forwarder {
                 machine.drive(io);
                 machine.release_all(io);
             }
-            Input::Connected(..) | Input::Arrived(_) | Input::Disconnected(_) | Input::Absent(_) => {}
+            Input::Connected(..) | Input::Left(..) | Input::Arrived(_) | Input::Disconnected(_) | Input::Absent(_) => {}
         }
     }
 

@@ -8,24 +8,27 @@
 //! | | none, briefly | the peer is closing the connection, and its own stream has not ended |
 //! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
 //! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
-//! | proposed, open | none, until the peer's stream or for `reopen_pause` | the peer uses another connection: `handle_gone` |
+//! | proposed, open | none, until the peer's stream or for `reopen_pause` | the peer uses another connection: `handle_gone`, once its stream has ended |
 //! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
 //! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
 use core::{task::Poll, time::Duration};
 
-use super::{Lanes, lane};
+use super::{Lanes, closing::doubt_until, lane};
 use crate::{
     Instant,
     connection::{
-        ReadError, RefuseReason,
-        codes::stream::{NO_ERROR, SHUTDOWN, SUPPLANTED},
+        CloseReason, ReadError, RefuseReason,
+        codes::{
+            self,
+            stream::{NO_ERROR, SHUTDOWN, SUPPLANTED},
+        },
     },
     machine::{
         Failure, Machine, Peer, Transport, Wish,
         carrier::{
             form::{Context, OPEN_RETRY},
-            lane::Outbound,
+            lane::{Lane, Outbound},
         },
     },
     stream_id::StreamId,
@@ -40,6 +43,25 @@ fn read_error(transport: &mut dyn Transport, stream: StreamId) -> Option<ReadErr
     match transport.poll_read_chunk(stream) {
         Poll::Ready(Err(error)) => Some(error),
         _ => None,
+    }
+}
+
+/// Whether the peer has ended a stream, or its whole connection, because it uses another connection.
+fn is_supplanted(error: &ReadError) -> bool {
+    matches!(
+        error,
+        ReadError::Reset(SUPPLANTED)
+            | ReadError::Refused(RefuseReason::Reset(SUPPLANTED))
+            | ReadError::ConnectionLost(CloseReason::Remote { code: codes::connection::SUPPLANTED })
+    )
+}
+
+/// Reports the messages of a lane whose connection ends, if the peer has parked them or could still say so.
+pub(super) fn report_if_parked<M: Machine>(cx: &mut Context<'_, M::Event>, machine: &M, lane: &Lane) {
+    let Some(outbound) = lane.outbound_in_doubt() else { return };
+    if doubt_until(cx, lane).is_some() || read_error(cx.transport, outbound.stream).as_ref().is_some_and(is_supplanted)
+    {
+        lane.report(cx, machine, outbound.carried);
     }
 }
 
@@ -70,6 +92,9 @@ impl Lanes {
         if lane.is_forgotten(cx.transport) {
             return self.lose_parked_outbound(cx, machine, peer);
         }
+        if lane.is_supplanted && lane.outbound.is_none() {
+            return self.dismiss_supplanted(cx, machine, peer);
+        }
         let Some(Outbound { since: Some(since), .. }) = lane.outbound else { return };
         if since.saturating_add(PROMPT_DELAY) > cx.now {
             return;
@@ -96,12 +121,19 @@ impl Lanes {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
         let stream = lane.outbound.as_ref().filter(|_| failure == Failure::Reset).map(|outbound| outbound.stream);
         let error = stream.and_then(|stream| read_error(cx.transport, stream));
-        if let Some(ReadError::Reset(SUPPLANTED) | ReadError::Refused(RefuseReason::Reset(SUPPLANTED))) = error {
+        if error.as_ref().is_some_and(is_supplanted) {
             return self.lose_parked_outbound(cx, machine, peer);
+        }
+        if failure == Failure::Disconnected {
+            report_if_parked(cx, machine, lane);
         }
 
         let Some(outbound) = lane.take_outbound(cx, machine) else { return };
         self.by_stream.remove(&outbound.stream);
+        // The peer has given this node up. The end of its own stream can be far behind.
+        if error == Some(ReadError::Reset(NO_ERROR)) {
+            lane.is_answered = false;
+        }
         let is_peer_closing = error == Some(ReadError::Refused(RefuseReason::Reset(SHUTDOWN)));
         cx.transport.release(outbound.stream, Some(NO_ERROR));
         match failure {
@@ -133,13 +165,22 @@ impl Lanes {
             lane.report(cx, machine, outbound.carried);
         }
         // The peer has come to this connection meanwhile.
-        if lane.inbound.is_some() {
+        if lane.inbound.is_some() && lane.is_answered {
             return self.reopen(cx, machine, peer, outbound.since);
         }
 
-        lane.note_supplanted(cx, machine);
+        lane.is_supplanted = true;
         lane.failures = 0;
         self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
+        // Otherwise `prompt` does it. Until then, the peer's last messages arrive, and this node can follow its move.
+        if lane.inbound.is_none() && !self.prompt_at.is_set(peer) {
+            self.dismiss_supplanted(cx, machine, peer);
+        }
+    }
+
+    fn dismiss_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        lane.report_supplanted(cx, machine);
         self.dismiss(cx, machine, peer);
     }
 
