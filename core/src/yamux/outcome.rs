@@ -95,11 +95,10 @@ impl DroppedOutputs {
         self.0.push(Dropped { id, state: state.take(), outcome, is_resumed: false });
     }
 
-    /// Adds released gossip if `code` is a receipt that lacks a message of the application.
+    /// Adds released gossip if the `code` of the peer's reset shows that a message of the application was not taken.
     pub(crate) fn check_gossip(&mut self, id: StreamId, state: &mut OutputState, code: u32, bytes_sent: u64) {
-        if let (Some(tail), Some(missing)) = (state.gossip_tail, codes::stream::missing(code, bytes_sent))
-            && missing > tail.into()
-        {
+        let Some(tail) = state.gossip_tail else { return };
+        if code == codes::stream::SUPPLANTED || codes::stream::missing(code, bytes_sent) > Some(tail.into()) {
             let outcome = Outcome::Lost(UndeliveredCause::Broken);
             self.0.push(Dropped { id, state: state.take(), outcome, is_resumed: true });
         }

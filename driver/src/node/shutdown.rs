@@ -155,6 +155,9 @@ impl Node {
     /// Messages that have arrived on a channel can still be taken, but their sender gets them back in doubt. Topics and
     /// machines get theirs for a quarter of a second past the deadline, and [`Unread`](super::Event::Unread) reports the rest.
     ///
+    /// A Septa peer that has not opened its own stream to a machine may be using another process of this node. So the shutdown
+    /// waits until the machine's stream is 7 s old, by when such a peer has reset it.
+    ///
     /// A relay does not wait for its circuits. It reports each as [cut off](septa_core::node::UndeliveredCause::StillRelaying).
     ///
     /// A UDP port stays in use until the end. If the next process binds `HOST:PORT` meanwhile, it starts with TCP and adds QUIC

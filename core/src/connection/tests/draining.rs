@@ -266,6 +266,43 @@ fn a_close_that_is_cut_off_reports_gossip_only_if_the_application_has_published(
 }
 
 #[test]
+fn a_reset_during_a_close_reports_released_gossip_that_lacks_a_published_message() {
+    let broken = Some(UndeliveredCause::Broken);
+    for (has_arrived, code, is_closing, loss) in [
+        (false, codes::stream::RECEIPT, true, broken),
+        (true, codes::stream::RECEIPT, true, None),
+        (true, codes::stream::SUPPLANTED, true, broken),
+        (false, codes::stream::RECEIPT, false, None),
+    ] {
+        let mut pair = open_pair();
+        let id = open_stream(&mut pair, End::Dialer);
+        let mut stream = pair.dialer.connection.stream(id);
+        stream.set_tracking(Tracking::Gossip);
+        stream.set_tracking(Tracking::Reported);
+        stream.write(b"published").unwrap();
+        if has_arrived {
+            pair.settle();
+        }
+        pair.listener.connection.stream(id).abandon(Some(code));
+
+        let mut stream = pair.dialer.connection.stream(id);
+        stream.set_tracking(Tracking::Gossip);
+        stream.write(b"control").unwrap();
+        stream.finish().unwrap();
+        stream.release();
+        if is_closing {
+            pair.dialer.connection.close(pair.now, 0);
+        }
+        pair.transmit(End::Dialer);
+        pair.transmit(End::Listener);
+        End::BOTH.into_iter().for_each(|end| _ = pair.deliver(end));
+
+        let reported = pair.dialer.connection.any_streams().unwrap().last_loss();
+        assert_eq!(reported, loss, "arrived {has_arrived}, code {code:#x}, closing {is_closing}");
+    }
+}
+
+#[test]
 fn a_retiring_connection_waits_for_a_slow_reader() {
     for end in End::BOTH {
         let mut upload = Upload::new(600_000, FAST, 2000).released();

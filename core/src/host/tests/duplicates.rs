@@ -8,10 +8,12 @@ use crate::{
     ProtocolId,
     channel::{Channel, ChannelOptions},
     connection::{self, codes, codes::connection::SUPPLANTED},
-    host, node,
+    host::{self, Running},
+    node,
     requests::{Event, RequestOptions, Requests},
+    stream_id::StreamId,
     testing::{
-        hosts::peer,
+        hosts::{Net, peer},
         machines::{Messages, PROBE, Probe, Seen},
     },
 };
@@ -76,9 +78,8 @@ fn the_notice_of_a_shutdown_is_repeated_until_a_stream_is_free() {
     assert!(net.hosts[1].node().is_peer_shutting_down(&peer(0)));
 }
 
-#[test]
-fn the_messages_on_a_stream_that_the_peer_has_parked_are_reported() {
-    let net = &mut connected(&connection::Config::default());
+/// Sends three messages from host 0 on a stream that host 1 neither reads nor answers, and returns that stream.
+fn send_to_parked(net: &mut Net) -> (Running<Probe<Messages>>, StreamId) {
     net.hosts[1].serve(net.now, &[PROBE].into_iter().collect());
     let probe = net.hosts[0].run(net.now, Probe::<Messages>::default()).unwrap();
     net.wait(SECOND);
@@ -89,20 +90,71 @@ fn the_messages_on_a_stream_that_the_peer_has_parked_are_reported() {
 
     let accepted =
         |event: &host::Event| if let host::Event::Accepted { stream, .. } = event { Some(*stream) } else { None };
-    let parked = net.events[1].iter().find_map(accepted).unwrap();
-    net.hosts[1].stream(parked).unwrap().reset(codes::stream::SUPPLANTED);
-    net.wait(10 * SECOND);
+    (probe, net.events[1].iter().find_map(accepted).unwrap())
+}
 
+/// The number of messages in each report of host 0.
+fn losses(net: &Net) -> Vec<u64> {
     let lost = |event: &host::Event| match event {
         host::Event::Node(node::Event::Undelivered(report)) => Some(report.messages),
         _ => None,
     };
-    assert_eq!(Vec::from_iter(net.events[0].iter().filter_map(lost)), [3]);
+    net.events[0].iter().filter_map(lost).collect()
+}
+
+#[test]
+fn the_messages_on_a_stream_that_the_peer_has_parked_are_reported() {
+    let net = &mut connected(&connection::Config::default());
+    let (probe, parked) = send_to_parked(net);
+    net.hosts[1].stream(parked).unwrap().reset(codes::stream::SUPPLANTED);
+    net.wait(10 * SECOND);
+
+    assert_eq!(losses(net), [3]);
     assert_eq!(from_fn(|| net.hosts[0].next_event(probe)).last(), Some(Seen::Gone(peer(1))));
 
     net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
     net.wait(SECOND);
     assert_eq!(net.hosts[0].next_event(probe), Some(Seen::Peer(peer(1), PROBE)));
+}
+
+#[test]
+fn parked_messages_are_reported_if_the_peer_closes_the_whole_connection() {
+    for (code, reports) in [(SUPPLANTED, &[3][..]), (codes::connection::NO_ERROR, &[])] {
+        let net = &mut connected(&connection::Config::default());
+        let (_, parked) = send_to_parked(net);
+        net.hosts[1].connection(parked.connection).unwrap().close(net.now, code);
+        net.wait(10 * SECOND);
+        assert_eq!(losses(net), reports);
+    }
+}
+
+#[test]
+fn a_graceful_shutdown_waits_for_the_reset_of_a_stream_that_may_be_parked() {
+    for (deadline, is_reset, reports) in [(30, true, &[3][..]), (2, false, &[3]), (30, false, &[])] {
+        let net = &mut connected(&connection::Config::default());
+        let (_, parked) = send_to_parked(net);
+        net.hosts[0].shutdown_gracefully(net.now, deadline * SECOND);
+        net.wait(3 * SECOND);
+        if is_reset {
+            net.hosts[1].stream(parked).unwrap().reset(codes::stream::SUPPLANTED);
+        }
+
+        net.wait(3 * SECOND);
+        assert_eq!(losses(net), reports, "deadline {deadline}, reset {is_reset}");
+        assert_eq!(net.hosts[1].connection_to(&peer(0)), None);
+    }
+}
+
+#[test]
+fn a_graceful_shutdown_does_not_wait_for_a_peer_that_has_opened_its_own_stream() {
+    let net = &mut connected(&connection::Config::default());
+    send_to_parked(net);
+    net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
+    net.wait(SECOND / 10);
+
+    net.hosts[0].shutdown_gracefully(net.now, 30 * SECOND);
+    net.wait(2 * SECOND);
+    assert_eq!((losses(net), net.hosts[1].connection_to(&peer(0))), (Vec::new(), None));
 }
 
 #[test]
