@@ -182,8 +182,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 Source::Incoming => self.accept(incoming, carrier, transport),
                 Source::Shutdown => {
                     let stage = self.participant.stage();
-                    if stage >= Stage::Draining {
-                        carrier.machine_mut().note_draining();
+                    // A machine with requests is drained by its handle, which also counts its work.
+                    if stage >= Stage::Draining && carrier.work().is_none() {
+                        carrier.drain();
                     }
                     transport.is_shutting_down = stage >= Stage::Delivering;
                     transport.deadline = self.participant.deadline();

@@ -1,6 +1,12 @@
 //! Topics and channels of a node whose next process starts while the old one still runs.
 
-use std::{collections::BTreeSet, iter, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    iter,
+    ops::Range,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 use futures_util::FutureExt;
 use septa_core::{
@@ -398,24 +404,38 @@ fn a_displaced_process_behind_a_backlog_fails_a_checked_shutdown() {
 
 #[test]
 fn a_draining_process_that_dials_again_reports_the_messages_that_its_peer_does_not_read() {
+    const JOB: Duration = Duration::from_millis(2500);
     for (server_key, client_key) in KEYS {
-        for (transport, deadline) in [(Tcp, SECOND), (Tcp, 30 * SECOND), (Quic, 30 * SECOND)] {
+        for (transport, deadline, is_graceful) in
+            [(Tcp, 3 * SECOND, true), (Tcp, 30 * SECOND, false), (Quic, 30 * SECOND, true)]
+        {
             let mut world = World::new(Scheduler::Async, transport);
             let (server, address) = world.start(server_key);
             let _at_server = server.node().run(Probe::<Messages>::default()).unwrap();
             let _new = world.start_client(client_key, &address, true);
 
-            let (mut old, _) = world.start(client_key);
+            let (old, old_address) = world.start(client_key);
             let at_old = old.node().run(Probe::<Messages>::default()).unwrap();
-            let _customer = world.employ(&mut old);
-            old.begin_shutdown(2 * SECOND + deadline);
+            let runtime = old.node().runtime().clone();
+            old.node().serve("/job/1", move |_, stream| runtime.sleep(JOB).map(|()| drop(stream)).map(Ok)).unwrap();
+            let (customer, _) = world.start(9);
+            let _job = world.run(customer.node().open(&old_address, "/job/1")).unwrap();
+
+            let node = old.node().clone();
+            let (sender, result) = mpsc::channel();
+            world.simulation.spawn("shutdown", async move {
+                let result = match is_graceful {
+                    true => node.shutdown_gracefully(deadline).await,
+                    false => node.shutdown_checked(deadline).await,
+                };
+                sender.send(result).unwrap();
+            });
             world.wait(2 * SECOND);
             world.keep(&old, &address);
 
             at_old.with(|probe, _| probe.form.broadcast("last words"));
-            let Process::Async { node, sessions, .. } = &mut old else { panic!("a host") };
-            sessions.clear();
-            let error = world.run(node.shutdown_gracefully(deadline)).unwrap_err();
+            world.wait(deadline);
+            let error = result.try_recv().unwrap().unwrap_err();
             assert!(error.to_string().contains(PROBE.as_str()), "{error}");
         }
     }

@@ -22,8 +22,9 @@ const RESET_TIMEOUT: Duration = PARKING_TIMEOUT.saturating_add(Duration::from_se
 /// Until when the peer can still tell that it does not read the lane's messages. `None` if it does read them.
 pub(super) fn doubt_until<E>(cx: &mut Context<'_, E>, lane: &Lane) -> Option<Instant> {
     let since = lane.outbound_in_doubt()?.since?;
-    // The older shutdowns do not wait for it, so that they end as soon as in the releases.
-    Some(since.saturating_add(RESET_TIMEOUT)).filter(|until| cx.now < *until && cx.transport.is_graceful())
+    // A peer may just be a plain reader. The older shutdowns do not wait for one that they have found connected.
+    let is_awaited = lane.is_late || cx.transport.is_graceful();
+    Some(since.saturating_add(RESET_TIMEOUT)).filter(|until| is_awaited && cx.now < *until)
 }
 
 impl Lanes {
