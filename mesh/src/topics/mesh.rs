@@ -438,7 +438,7 @@ impl Mesh {
     }
 
     /// Handles the next event of gossip. False if there is none.
-    fn dispatch(&mut self) -> bool {
+    pub(super) fn dispatch(&mut self) -> bool {
         let Some(event) = self.gate.poll_event() else { return false };
         let is_banned = |message: &gossip::Message| message.author.is_some_and(|author| self.banned.contains(&author));
         let notice = match event {

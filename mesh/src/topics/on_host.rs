@@ -24,6 +24,8 @@ use crate::{
 
 /// Maximum number of rounds in which a shutdown reads the messages that have arrived. Stops a flood from delaying it.
 const LAST_ROUNDS: usize = 256;
+/// Number of untaken events at which a shutdown closes the mesh early. Stops them from filling the memory.
+const MAX_LAST_EVENTS: usize = 4096;
 
 /// Configures a [`Mesh`].
 #[derive(Debug, Default)]
@@ -238,6 +240,29 @@ impl OnHost {
         }
         has_worked
     }
+
+    /// Closes the mesh once the connections close. Its peers publish to it until then, and would not learn of a loss.
+    fn follow_shutdown(now: Instant, carrier: &mut Carrier<Mesh>, host: &mut Host) {
+        if let Some(discovery) = &mut carrier.machine_mut().discovery {
+            discovery.machine_mut().close();
+        }
+        // The mesh reads on while its carrier is full, and only the queues of its topics are bounded.
+        if carrier.is_full() {
+            while carrier.machine_mut().dispatch() {}
+        }
+
+        let node = host.node();
+        let is_over = carrier.is_delivered() && node.tracked().all(|(peer, _)| node.connection_to(&peer).is_none());
+        if !is_over && carrier.machine().events.len() < MAX_LAST_EVENTS {
+            return;
+        }
+        for _ in 0..LAST_ROUNDS {
+            if !carrier.drive(now, host) {
+                break;
+            }
+        }
+        carrier.machine_mut().close(now);
+    }
 }
 
 impl Companion<Mesh> for OnHost {
@@ -247,12 +272,7 @@ impl Companion<Mesh> for OnHost {
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Mesh>, host: &mut Host) -> bool {
         if host.is_shutting_down() && !carrier.machine().is_closed() {
-            for _ in 0..LAST_ROUNDS {
-                if !carrier.drive(now, host) {
-                    break;
-                }
-            }
-            carrier.machine_mut().close(now);
+            Self::follow_shutdown(now, carrier, host);
         }
 
         if carrier.machine().is_closed() {

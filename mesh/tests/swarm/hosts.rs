@@ -300,6 +300,29 @@ fn a_shutdown_that_one_peer_holds_up_reports_only_that_peer() {
 }
 
 #[test]
+fn a_shutdown_takes_messages_until_too_many_events_are_untaken() {
+    let mut all = Meshes::star(3, TopicOptions::new());
+    // Host 2 takes no events, so its messages hold up the shutdown. Host 0 takes none either.
+    let sender = all.meshes[1];
+    let take_events = |net: &mut Net| {
+        while net.hosts[1].next_event(sender).is_some() {}
+        false
+    };
+    for len in [1, 1, 50_000, 50_000, 50_000, 50_000] {
+        all.publish(0, 100, len);
+        all.net.run(SECOND, take_events);
+    }
+    all.net.hosts[0].shutdown_gracefully(all.net.now, 60 * SECOND);
+
+    let mut sent = 0;
+    while !all.mesh(0).0.is_closed() && sent < 5000 {
+        sent += all.publish(1, 100, 1);
+        all.net.run(SECOND / 20, take_events);
+    }
+    assert!((4096..4300).contains(&sent), "{sent}");
+}
+
+#[test]
 fn only_accepted_messages_are_delivered_and_forwarded() {
     let mut all = Meshes::star(3, TopicOptions::new().validate(1));
     all.publish(1, 4, 1);
