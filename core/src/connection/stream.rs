@@ -319,7 +319,7 @@ impl Stream<'_> {
     #[doc(hidden)]
     pub fn abandon(&mut self, code: Option<u32>) {
         let Some(streams) = self.connection.any_streams() else { return };
-        let code = if code == Some(codes::stream::RECEIPT) { Some(streams.receipt_code(self.id)) } else { code };
+        let code = if code == Some(codes::stream::RECEIPT) { Some(streams.code_of_abandon(self.id)) } else { code };
         let Some((_, entry)) = streams.held(self.id) else { return };
         entry.is_of_machine = true;
         if code.is_some() || !(entry.finished || entry.is_finishing()) {

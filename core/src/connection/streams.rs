@@ -98,6 +98,8 @@ pub(super) struct Streams {
     /// Traffic of the streams that have ended.
     ended: ProtocolCounters,
     last_released: LastReleased,
+    /// The receipts of the latest inbound streams that machines have given up.
+    abandoned: RareList<yamux::Receipt>,
     /// The streams whose owners wait for a confirmation.
     confirming: RareList<StreamId>,
     pub(super) losses: Losses,
@@ -171,6 +173,7 @@ impl Streams {
             lost: false,
             ended: ProtocolCounters::default(),
             last_released: LastReleased::default(),
+            abandoned: RareList::default(),
             confirming: RareList::default(),
             losses: Losses::default(),
             has_new_loss: false,

@@ -1,5 +1,7 @@
 //! Topics and channels of a node whose next process starts while the old one still runs.
 
+mod backlog;
+
 use std::{
     collections::BTreeSet,
     iter,
@@ -21,14 +23,11 @@ use septa_driver::{
     Stream,
     channel::Received,
     contract::{Embedded, world::ECHO},
-    node::{Event, EventFilter, EventKind, Intent, Subscription},
+    node::{Component, Event, EventFilter, EventKind, Intent, Subscription},
     prelude::*,
 };
 use septa_mesh::topics;
-use septa_sim::{
-    FastCrypto, LinkOptions, Simulation,
-    plan::{Fault, PathFault, Timed},
-};
+use septa_sim::{FastCrypto, LinkOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 4001;
@@ -164,22 +163,6 @@ impl World {
         }
     }
 
-    /// Starts a server and its client, and displaces that client while four seconds of messages are on their way to it.
-    fn displace_behind_backlog(&mut self, (server_key, client_key): (u8, u8)) -> [Process; 3] {
-        let (server, address) = self.start(server_key);
-        let old = self.start_client(client_key, &address, false);
-        self.wait(5 * SECOND);
-
-        let fault = Fault::Path { host: 2.try_into().unwrap(), how: PathFault::SlowLink(100_000) };
-        self.simulation.play(&[Timed { at: Duration::ZERO, length: 600 * SECOND, fault }]).unwrap();
-        for number in 0..8 {
-            self.try_publish(&server, vec![number; 50_000]);
-            self.wait(SECOND / 100);
-        }
-        let new = self.start_client(client_key, &address, true);
-        [server, old, new]
-    }
-
     /// Checks that each process gets all messages of the other, from now on.
     #[track_caller]
     fn assert_exchange(&self, pair: [&Process; 2], case: &str) {
@@ -221,30 +204,36 @@ impl Process {
 
     fn take_news(&self) -> Vec<u8> {
         let next = || match self {
-            Self::Async { news, .. } => news.try_recv().unwrap(),
+            Self::Async { news, .. } => news.try_recv().unwrap_or_else(end_of_news),
             Self::Host { embedded, mesh } => embedded.with(|host, _, _| {
                 while host.next_event(*mesh).is_some() {}
-                host[*mesh].try_next(NEWS).unwrap()
+                host[*mesh].try_next(NEWS).unwrap_or_else(end_of_news)
             }),
         };
         iter::from_fn(next).map(|message| message.data[0]).collect()
     }
 
-    /// The kinds of the new reports of losses, failures and recoveries.
+    /// The kinds of the new reports of losses, and of connections that fail or recover.
     fn take_reports(&mut self) -> Vec<EventKind> {
+        let kind = |event: Event| match event {
+            Event::Undelivered(_)
+            | Event::Failing { component: Component::Connection(_), .. }
+            | Event::Recovered { component: Component::Connection(_) } => Some(event.kind()),
+            _ => None,
+        };
         match self {
-            Self::Async { reports, .. } => iter::from_fn(|| reports.try_next()).map(|event| event.kind()).collect(),
+            Self::Async { reports, .. } => iter::from_fn(|| reports.try_next()).filter_map(kind).collect(),
             Self::Host { embedded, .. } => {
-                let kind = |event| match event {
-                    host::Event::Node(
-                        report @ (Event::Undelivered(_) | Event::Failing { .. } | Event::Recovered { .. }),
-                    ) => Some(report.kind()),
-                    _ => None,
-                };
-                embedded.with(|_, _, events| events.drain(..).filter_map(kind).collect())
+                let of_node = |event| if let host::Event::Node(event) = event { kind(event) } else { None };
+                embedded.with(|_, _, events| events.drain(..).filter_map(of_node).collect())
             }
         }
     }
+}
+
+fn end_of_news(error: topics::RecvError) -> Option<topics::Message> {
+    assert_eq!(error, topics::RecvError::Closed);
+    None
 }
 
 /// Starts a client twice. With an `overlap`, the next process runs for so long before the old one begins to drain.
@@ -365,40 +354,6 @@ fn the_shutdown_of_a_displaced_process_fails_if_its_last_message_is_lost() {
         assert_eq!(world.publish(&old, 0), 1);
         let result = world.run(old.node().shutdown_gracefully(30 * SECOND));
         assert_eq!((server.take_news(), result.is_err()), (vec![], true));
-    }
-}
-
-#[test]
-fn a_displaced_process_behind_a_backlog_reports_its_last_message_whenever_it_ends() {
-    for keys in KEYS {
-        for delay in (0..8).map(|step| step * SECOND * 3 / 4) {
-            for mut world in World::all() {
-                let [server, mut old, _new] = world.displace_behind_backlog(keys);
-                world.wait(delay);
-
-                world.publish(&old, 0);
-                old.begin_shutdown(30 * SECOND);
-                world.wait(15 * SECOND);
-
-                let has_arrived = !server.take_news().is_empty();
-                let is_reported = old.take_reports().contains(&EventKind::Undelivered);
-                let case = format!("{:?} over {}, keys {keys:?}, after {delay:?}", world.scheduler, world.transport);
-                assert_ne!(is_reported, has_arrived, "{case}");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_displaced_process_behind_a_backlog_fails_a_checked_shutdown() {
-    for transport in [Tcp, Quic] {
-        let mut world = World::new(Scheduler::Async, transport);
-        let [server, old, _new] = world.displace_behind_backlog((1, 2));
-        world.wait(3 * SECOND / 2);
-
-        assert_eq!(world.publish(&old, 0), 1);
-        let result = world.run(old.node().shutdown_checked(30 * SECOND));
-        assert_eq!((server.take_news(), result.is_err()), (vec![], true), "{transport}");
     }
 }
 

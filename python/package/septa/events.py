@@ -206,6 +206,7 @@ class Dropped(Event):
     If `is_queued`, nothing is lost yet: the messages wait until the cause has ended, such as a channel that the peer
     has not opened. `messages` is their number, or 0 if they were not counted. `handle` is 0 for the bytes of streams,
     and for published messages that have not left. `protocol` is None unless the report is about a single one.
+    A topic can have lost more messages that were in transit. Rust calls this event `Undelivered`.
     """
 
     handle: int
@@ -230,7 +231,10 @@ class Reserved(Event):
 
 @dataclass(slots=True)
 class Failing(Event):
-    """A relay, mDNS or the bootstrap addresses do not work. The node keeps trying."""
+    """A relay, mDNS, the bootstrap addresses or the way to a peer do not work. The node keeps trying.
+
+    It also tells that a peer has moved its topics to another process with this node's key.
+    """
 
     part: str
     reason: str

@@ -105,6 +105,7 @@ impl Streams {
     #[cold]
     pub(in crate::connection) fn end_dropped_outputs(&mut self) {
         for mut dropped in self.session.dropped().take() {
+            self.last_released.remove(dropped.id);
             if dropped.is_resumed && self.draining.is_none() {
                 continue;
             }

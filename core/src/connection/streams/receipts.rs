@@ -24,6 +24,9 @@ const MAX_UNREAD: usize = 8;
 /// The number of released streams whose receipts are kept. If a close overtakes any data, it overtakes the latest.
 const MAX_LAST_RELEASED: usize = 4;
 
+/// The number of receipts of machines that a close repeats. A node runs few machines.
+const MAX_ABANDONED: usize = 4;
+
 /// The latest released streams, each with the receipt that would confirm it.
 #[derive(Default)]
 pub(super) struct LastReleased(RareList<(Receipt, OutputState)>);
@@ -31,6 +34,13 @@ pub(super) struct LastReleased(RareList<(Receipt, OutputState)>);
 impl LastReleased {
     pub(super) fn push(&mut self, whole: Receipt, state: OutputState) {
         self.0.push_latest((whole, state), MAX_LAST_RELEASED, |_, _| false);
+    }
+
+    /// Forgets a stream that has its outcome, so that the receipts of a close do not report it again.
+    pub(super) fn remove(&mut self, id: StreamId) {
+        for kept in self.0.take().into_iter().filter(|(whole, _)| whole.stream != id.get()) {
+            self.0.push(kept);
+        }
     }
 
     fn find(&self, id: StreamId) -> Option<&(Receipt, OutputState)> {
@@ -104,6 +114,10 @@ impl Streams {
 
         receipts.truncate(MAX_UNREAD);
         receipts.extend(unfinished);
+        // After a move to another connection, the sender recovers by itself.
+        if self.draining != Some(codes::connection::SUPPLANTED) {
+            receipts.extend_from_slice(self.abandoned.as_slice());
+        }
         receipts.truncate(MAX_RECEIPTS);
 
         // A full list tells the peer that signs of a loss may be missing.
@@ -208,8 +222,17 @@ impl Streams {
         }
     }
 
+    /// Returns the code for an inbound stream that a machine gives up. A close repeats it, because it can overtake the reset.
+    pub(in crate::connection) fn code_of_abandon(&mut self, id: StreamId) -> u32 {
+        if let Some(stats) = self.session.stream_stats(id).filter(|_| self.takes_receipts) {
+            let receipt = Receipt { stream: id.get(), len: wrapped(stats.bytes_received) };
+            self.abandoned.push_latest(receipt, MAX_ABANDONED, |_, _| false);
+        }
+        self.receipt_code(id)
+    }
+
     /// Returns the code for the reset of a stream whose reader gives it up.
-    pub(in crate::connection) fn receipt_code(&self, id: StreamId) -> u32 {
+    pub(super) fn receipt_code(&self, id: StreamId) -> u32 {
         let stats = self.session.stream_stats(id).filter(|_| self.takes_receipts);
         stats.map_or(codes::stream::NO_ERROR, |stats| codes::stream::receipt(stats.bytes_received))
     }

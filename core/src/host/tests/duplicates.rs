@@ -87,10 +87,14 @@ fn send_to_parked(net: &mut Net) -> (Running<Probe<Messages>>, StreamId) {
         net.hosts[0][probe].form.broadcast(b"hello".to_vec());
     }
     net.wait(SECOND);
+    (probe, accepted(net))
+}
 
-    let accepted =
+/// The first stream among the events of host 1.
+fn accepted(net: &Net) -> StreamId {
+    let stream =
         |event: &host::Event| if let host::Event::Accepted { stream, .. } = event { Some(*stream) } else { None };
-    (probe, net.events[1].iter().find_map(accepted).unwrap())
+    net.events[1].iter().find_map(stream).unwrap()
 }
 
 /// The number of messages in each report of host 0.
@@ -115,6 +119,30 @@ fn the_messages_on_a_stream_that_the_peer_has_parked_are_reported() {
     net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
     net.wait(SECOND);
     assert_eq!(net.hosts[0].next_event(probe), Some(Seen::Peer(peer(1), PROBE)));
+}
+
+#[test]
+fn messages_wait_for_a_peer_that_leaves_the_connection_and_returns_at_once() {
+    let net = &mut connected(&connection::Config::default());
+    let (probe, first) = send_to_parked(net);
+    let own = net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
+    net.wait(SECOND);
+
+    net.events[1].clear();
+    net.hosts[1].stream(first).unwrap().abandon(Some(codes::stream::RECEIPT));
+    net.hosts[1].stream(own).unwrap().finish().unwrap();
+    net.wait(SECOND / 4);
+    net.hosts[0][probe].form.broadcast(b"later".to_vec());
+    let second = accepted(net);
+    net.hosts[1].stream(second).unwrap().reset(codes::stream::SUPPLANTED);
+    net.wait(SECOND / 4);
+
+    net.events[1].clear();
+    net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
+    net.wait(SECOND);
+    let third = accepted(net);
+    assert_eq!(net.hosts[1].stream(third).unwrap().read_chunk(100).unwrap().unwrap()[..], *b"\x05later");
+    assert!(losses(net).is_empty());
 }
 
 #[test]

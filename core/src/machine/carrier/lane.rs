@@ -248,7 +248,8 @@ impl Lane {
 
     /// Tells the application that the peer uses another connection, unless that can be one of this node.
     pub(super) fn report_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M) {
-        let is_alone = matches!(cx.transport.status(&self.id), Status::Established { has_duplicate: false, .. });
+        let is_alone =
+            cx.transport.status(&self.id) == Status::Established { connection: self.connection, has_duplicate: false };
         if let Some(protocol) = machine.protocols().first().filter(|_| is_alone && !self.is_failing) {
             self.is_failing = true;
             let cause =

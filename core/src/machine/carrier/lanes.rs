@@ -9,7 +9,7 @@ use core::task::Poll;
 
 use self::{
     parked::Parked,
-    reopening::{PROMPT_DELAY, report_if_parked},
+    reopening::{PROMPT_DELAY, has_been_supplanted, report_if_parked},
 };
 use super::{
     form::{Context, Form, Input},
@@ -308,6 +308,10 @@ impl Lanes {
 
     fn negotiate<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer).filter(|lane| lane.is_negotiating()) else { return };
+        // The reset can come with the agreement. The machine would lose the messages that it then writes.
+        if lane.failures > 0 && lane.outbound.as_ref().is_some_and(|it| has_been_supplanted(cx.transport, it)) {
+            return self.lose_outbound(cx, machine, peer, Failure::Reset);
+        }
         // Such a peer accepts the stream, but does not read it. So messages wait until it returns, or are reported.
         let awaits_peer = self.prompt_at.is_set(peer) && lane.is_forgotten(cx.transport);
         match lane.negotiate(cx, machine, awaits_peer) {

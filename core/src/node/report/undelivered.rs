@@ -12,7 +12,7 @@ pub struct Undelivered {
     pub peer: Option<PeerId>,
     /// The protocol, if the report is about a single one.
     pub protocol: Option<ProtocolId>,
-    /// The number of messages; 0 for the bytes of streams.
+    /// The number of messages; 0 for the bytes of streams. A topic or a machine can have lost more that were in transit.
     pub messages: u64,
     /// The reason.
     pub cause: UndeliveredCause,

@@ -56,11 +56,15 @@ fn is_supplanted(error: &ReadError) -> bool {
     )
 }
 
+pub(super) fn has_been_supplanted(transport: &mut dyn Transport, outbound: &Outbound) -> bool {
+    transport.poll_lost(outbound.stream).is_ready()
+        && read_error(transport, outbound.stream).as_ref().is_some_and(is_supplanted)
+}
+
 /// Reports the messages of a lane whose connection ends, if the peer has parked them or could still say so.
 pub(super) fn report_if_parked<M: Machine>(cx: &mut Context<'_, M::Event>, machine: &M, lane: &Lane) {
     let Some(outbound) = lane.outbound_in_doubt() else { return };
-    if doubt_until(cx, lane).is_some() || read_error(cx.transport, outbound.stream).as_ref().is_some_and(is_supplanted)
-    {
+    if doubt_until(cx, lane).is_some() || has_been_supplanted(cx.transport, outbound) {
         lane.report(cx, machine, outbound.carried);
     }
 }
@@ -90,7 +94,9 @@ impl Lanes {
     pub(super) fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
         if lane.is_forgotten(cx.transport) {
-            return self.lose_parked_outbound(cx, machine, peer);
+            // The peer may just be closing the connection, so the application is not told of another process.
+            self.lose_parked_outbound(cx, machine, peer);
+            return self.dismiss(cx, machine, peer);
         }
         if lane.is_supplanted && lane.outbound.is_none() {
             return self.dismiss_supplanted(cx, machine, peer);
@@ -122,7 +128,13 @@ impl Lanes {
         let stream = lane.outbound.as_ref().filter(|_| failure == Failure::Reset).map(|outbound| outbound.stream);
         let error = stream.and_then(|stream| read_error(cx.transport, stream));
         if error.as_ref().is_some_and(is_supplanted) {
-            return self.lose_parked_outbound(cx, machine, peer);
+            // Otherwise `prompt` dismisses the peer. Until then, its last messages arrive, and this node can follow its move.
+            let is_over = lane.inbound.is_none() && !self.prompt_at.is_set(peer);
+            self.lose_parked_outbound(cx, machine, peer);
+            if is_over {
+                self.dismiss_supplanted(cx, machine, peer);
+            }
+            return;
         }
         if failure == Failure::Disconnected {
             report_if_parked(cx, machine, lane);
@@ -155,7 +167,7 @@ impl Lanes {
         self.reopen(cx, machine, peer, outbound.since);
     }
 
-    /// Gives up an outbound stream that the peer has never read, because it uses another connection.
+    /// Gives up an outbound stream that the peer has never read. Unless the peer has come meanwhile, none follows soon.
     fn lose_parked_outbound<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         let Some(lane) = lane(&mut self.lanes, peer) else { return };
         let Some(outbound) = lane.take_outbound(cx, machine) else { return };
@@ -164,7 +176,6 @@ impl Lanes {
         if outbound.carried > 0 {
             lane.report(cx, machine, outbound.carried);
         }
-        // The peer has come to this connection meanwhile.
         if lane.inbound.is_some() && lane.is_answered {
             return self.reopen(cx, machine, peer, outbound.since);
         }
@@ -172,10 +183,6 @@ impl Lanes {
         lane.is_supplanted = true;
         lane.failures = 0;
         self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause));
-        // Otherwise `prompt` does it. Until then, the peer's last messages arrive, and this node can follow its move.
-        if lane.inbound.is_none() && !self.prompt_at.is_set(peer) {
-            self.dismiss_supplanted(cx, machine, peer);
-        }
     }
 
     fn dismiss_supplanted<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
