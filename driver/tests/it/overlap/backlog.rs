@@ -89,6 +89,8 @@ fn a_message_for_a_server_that_shuts_down_arrives_or_is_reported() {
 fn a_client_that_leaves_is_not_taken_for_one_that_has_moved() {
     for mut world in World::all() {
         let (mut server, client, _) = world.start_with_backlog(KEYS[0], 30_000, 6);
+        // The close waits behind the backlog for the confirmation of this message.
+        world.publish(&client, 0);
         client.begin_shutdown(60 * SECOND);
         world.wait(30 * SECOND);
 
