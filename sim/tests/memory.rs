@@ -19,7 +19,7 @@ const NODE: isize = 16 * 1024 + 512 + 64;
 /// pointer to the framing of a WebSocket, and state for noticing a silent path.
 /// The last terms are for the state that compares receipts, for the flags of a stream at each end, for the
 /// account of unsent data and the time of last use, for the outcomes of streams, and for the notice of a shutdown.
-const CONNECTION: isize = 6 * 1024 + 2 * 96 + 128 + 2 * 8 + 2 * 64 + 2 * 96 + 2 * 16;
+const CONNECTION: isize = 6 * 1024 + 2 * 96 + 144 + 2 * 8 + 2 * 64 + 2 * 96 + 2 * 16;
 /// What all share: buffers in which they read and seal. A world of a thousand nodes must do without it.
 const SHARED: isize = 512 * 1024;
 
