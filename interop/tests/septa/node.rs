@@ -140,8 +140,10 @@ async fn two_connections_that_were_dialed_at_once_become_one_without_flapping() 
 async fn both_dial(is_wanted: fn(PeerId, PeerId) -> bool) {
     let rust = RustPeer::spawn(patient());
     let peer = septa_id(rust.peer_id());
-    let identities = (0..=u8::MAX).map(|seed| Identity::generate(Seed::from_bytes([seed; 32])));
-    let node = node(identities.into_iter().find(|identity| is_wanted(identity.peer_id(), peer)).unwrap());
+    // The peer's id is random, so it can lie beyond those of any short list.
+    let mut keys = Seed::from_bytes([24; 32]).secret_stream();
+    let mut identities = std::iter::repeat_with(|| Identity::from_ed25519_seed(keys.next_key()));
+    let node = node(identities.find(|identity| is_wanted(identity.peer_id(), peer)).unwrap());
     serve_echo(node.accept(id(&ECHO)).unwrap());
     let us = rust_id(node.peer_id());
     let our_addr = rust_addr(&node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap());
