@@ -62,7 +62,8 @@ pub struct Config {
     #[doc(alias = "mesh_outbound_min")]
     pub mesh_outbound: usize,
     /// Number of subscribers outside the mesh that are offered recent messages in a heartbeat (D_lazy), or a quarter
-    /// of them if that is more. Raising it repairs losses sooner and costs traffic. Default: 6.
+    /// of them if that is more. The others are offered a message in its last heartbeat of gossip. Raising it repairs
+    /// losses sooner and costs traffic. Default: 6.
     #[doc(alias = "gossip_lazy")]
     pub gossip_peers: usize,
     /// Whether an own message goes to every subscriber. Otherwise it goes to the mesh, or without mesh peers
@@ -93,12 +94,19 @@ pub struct Config {
     /// 8 KiB too long. Default: 56,000.
     #[doc(alias = "max_transmit_size")]
     pub max_message_len: usize,
-    /// Maximum number of messages queued for a peer. The oldest forwarded one is dropped first. Stops a slow peer from
-    /// filling memory. Default: 512.
+    /// Maximum number of messages queued for a peer. Further ones wait in the [backlog](Self::max_backlog_bytes).
+    /// Stops a slow peer from filling memory. Default: 512.
     pub max_queue_messages: usize,
     /// Maximum number of bytes of the messages queued for a peer; one message always fits. Stops a slow peer from
     /// filling memory. Default: 256 KiB.
     pub max_queue_bytes: usize,
+    /// Maximum size of the backlog, which holds the messages that found a peer's queue full, with its bookkeeping.
+    ///
+    /// All peers share it, and each message counts once. At the limit, the oldest message is dropped. A peer that reads
+    /// nothing for 10 s loses its part, or for 40 s while other peers are catching up. While a quarter of the limit
+    /// waits for most of a topic's recipients, its senders have to wait. Lowering it loses messages in shorter bursts.
+    /// Default: 16 MiB.
+    pub max_backlog_bytes: usize,
     /// Time for which a message that was published to no peer is kept for peers that subscribe. All such messages
     /// together have the limits of one queue, and the oldest is dropped first. Default: 10 s.
     pub hold_time: Duration,
@@ -166,6 +174,7 @@ impl Default for Config {
             max_message_len: PORTABLE_LEN,
             max_queue_messages: 512,
             max_queue_bytes: 256 * 1024,
+            max_backlog_bytes: 16 * 1024 * 1024,
             hold_time: Duration::from_secs(10),
             max_pending_messages: 1024,
             max_pending_bytes: 16 * 1024 * 1024,

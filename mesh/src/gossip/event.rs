@@ -123,7 +123,7 @@ pub enum Loss {
     SlowValidator,
     /// The verdict was [`Verdict::Ignore`] or [`Verdict::Reject`].
     Refused,
-    /// The queue for a peer is full.
+    /// The queue for a peer is full, and the backlog is full too, or the peer has stopped reading.
     QueueFull,
     /// The peer exceeds the topic's [rate for forwarders](super::Gossip::set_rates).
     ForwarderRate,
@@ -157,8 +157,8 @@ impl fmt::Display for Loss {
             }
             Self::Refused => "the validator did not accept them",
             Self::QueueFull => {
-                "the peer reads too slowly; send less, or raise `max_queue_messages`, `max_queue_bytes` and, for \
-                 long messages, `max_cache_bytes`"
+                "the peer reads too slowly; send less, or raise `max_backlog_bytes` and, for long messages, \
+                 `max_cache_bytes`"
             }
         })
     }

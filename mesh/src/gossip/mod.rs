@@ -2,7 +2,8 @@
 //!
 //! An author sends a message to all connected subscribers. Each forwards it to a few others, its *mesh*. Once a
 //! heartbeat, a node also offers the ids of recent messages (IHAVE), and a peer requests those that it lacks (IWANT).
-//! Delivery is likely but not certain, and messages can overtake each other.
+//! Subscribers that have no other neighbour, such as the clients of a hub, are forwarded every message although they are
+//! outside the mesh. Messages can overtake each other, and a peer that does not keep up loses some.
 //!
 //! [`Gossip`] is a [`Machine`](septa_core::machine::Machine), and [`Config`] lists its limits. To close it to
 //! strangers, wrap it in a [`Gate`](septa_core::group::Gate).

@@ -50,6 +50,8 @@ pub struct Memory {
     pub queued_messages: usize,
     /// Bytes of the messages queued for all peers. A shared message counts for each.
     pub queued_bytes: usize,
+    /// Size of the backlog of messages that found a queue full.
+    pub backlog_bytes: usize,
     /// Bytes of the ids queued for all peers. A peer has at most `max_queue_bytes` for IHAVE, 512 KiB for IWANT and
     /// 4 KiB for IDONTWANT.
     pub control_bytes: usize,

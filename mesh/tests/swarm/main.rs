@@ -18,6 +18,7 @@ mod foreign_ids;
 mod forgers;
 mod fuzzed;
 mod hosts;
+mod hubs;
 mod kad;
 mod network;
 mod node;

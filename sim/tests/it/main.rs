@@ -11,6 +11,7 @@ mod export;
 mod faults;
 mod golden;
 mod hosts;
+mod hub;
 mod lines;
 mod on_a_host;
 mod partitions;

@@ -6,7 +6,7 @@ use septa_core::Instant;
 
 use super::Gossip;
 use crate::gossip::{
-    MAX_TOPIC_LEN, SubscribeError, TopicConfig,
+    Loss, MAX_TOPIC_LEN, SubscribeError, TopicConfig,
     score::{Conduct, Threshold},
     state::{
         control::{Announcement, MeshChange},
@@ -92,9 +92,14 @@ impl Gossip {
 
     pub(super) fn add_subscriber(&mut self, key: TopicKey, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
+        let id = peer.id;
         match self.topics.get_mut(&key) {
             Some(topic) => topic.set_subscriber(slot, true),
             None => peer.add_topic(&self.config, key),
+        }
+        // A peer that returns within its backoff cannot graft, even if it has no other neighbour.
+        if let Some(rest) = self.backoffs.remaining(self.now, &id, key) {
+            self.feed(key, slot, rest);
         }
         if self.is_below(slot, Threshold::Publish) {
             return;
@@ -171,6 +176,8 @@ impl Gossip {
     }
 
     pub(super) fn remove_peer(&mut self, slot: Slot) {
+        self.drop_backlog(slot, Loss::ConnectionLost);
+        self.backlog.handle_progress(self.now, slot);
         let Some(peer) = self.peers.remove(slot) else { return };
         self.departed.keep(self.now, peer.id, peer.penalty);
         self.suspend_session(slot, peer);
@@ -193,5 +200,7 @@ impl Gossip {
         self.held.forget(slot);
         self.pending.forget(slot);
         self.splitters.remove(&slot);
+        self.held_up.remove(&slot);
+        self.release_senders();
     }
 }

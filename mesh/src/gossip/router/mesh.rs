@@ -120,6 +120,7 @@ impl Gossip {
             if !topic.warned.insert(slot) && rest > BACKOFF_ROUNDING {
                 self.penalise_early_graft(slot, rest);
             }
+            self.feed(key, slot, rest);
             return self.prune(key, slot, rest);
         }
 
@@ -129,7 +130,8 @@ impl Gossip {
             return self.prune(key, slot, self.config.prune_backoff);
         }
         if is_full && !(peer.is_outbound && self.config.mesh_size > 0) {
-            return self.prune_with_peers(key, slot, self.config.prune_backoff);
+            self.prune_for_room(key, slot);
+            return self.catch_up(key, slot);
         }
         topic.mesh.insert(slot);
         self.peers.send(slot, |control| control.cancel_change(&topic.name));
@@ -157,6 +159,7 @@ impl Gossip {
             let asked = seconds.filter(|seconds| *seconds > 0).map_or(self.config.prune_backoff, Duration::from_secs);
             self.backoffs.extend(id, key, self.after(asked.min(self.config.max_backoff)));
             self.drop_from_mesh(key, slot);
+            self.stop_feeding(key, slot);
         }
     }
 
@@ -196,7 +199,13 @@ impl Gossip {
         let required: PeerSet = outbound.take(self.config.mesh_outbound).collect();
         members.sort_by_key(|slot| !required.contains(*slot));
         for slot in members.into_iter().skip(self.config.mesh_size) {
-            self.prune_with_peers(key, slot, self.config.prune_backoff);
+            self.prune_for_room(key, slot);
         }
+    }
+
+    /// Prunes a peer because the mesh is full. The peer may have no other neighbour, so it still gets the messages.
+    fn prune_for_room(&mut self, key: TopicKey, slot: Slot) {
+        self.prune_with_peers(key, slot, self.config.prune_backoff);
+        self.feed(key, slot, self.config.prune_backoff);
     }
 }

@@ -1,11 +1,13 @@
 //! The gossipsub router: its state, and its side of the contract for protocols.
 
 mod audit;
+mod dependents;
 mod explicit;
 mod losses;
 mod membership;
 mod mesh;
 pub(crate) mod metrics;
+mod overflow;
 mod parts;
 mod penalties;
 mod prune_exchange;
@@ -43,6 +45,7 @@ use super::{
     Config, Event, FLOODSUB, HISTORY_GOSSIP, HISTORY_LENGTH, IdFunction, InvalidConfig, Signing, Stats,
     score::{Conduct, Scorer},
     state::{
+        backlog::Backlog,
         backoff::Backoffs,
         cache::Cache,
         held::Held,
@@ -108,6 +111,7 @@ pub struct Gossip {
     history_length: u64,
     history_gossip: u64,
     held: Held,
+    backlog: Backlog,
     foreign_ids: Recent<IdKey, ()>,
 
     /// Peers whose control waits for its rate limit, and when the first can go on.
@@ -119,6 +123,8 @@ pub struct Gossip {
     yielding: PeerSet,
     /// Peers that are not read until the validator has caught up.
     paused: PeerSet,
+    /// Peers that are not read until the recipients of this topic have caught up.
+    held_up: BTreeMap<Slot, TopicKey>,
     /// The overlong RPCs that are arriving.
     splitters: BTreeMap<Slot, Splitter>,
     /// Holds the RPC in which small messages are gathered.
@@ -182,12 +188,14 @@ impl Gossip {
             history_length: HISTORY_LENGTH as u64,
             history_gossip: HISTORY_GOSSIP as u64,
             held: Held::default(),
+            backlog: Backlog::default(),
             foreign_ids: Recent::new(MAX_FOREIGN_IDS),
             throttled: PeerSet::default(),
             throttled_until: Instant::NEVER,
             publishable_at: Instant::NEVER,
             yielding: PeerSet::default(),
             paused: PeerSet::default(),
+            held_up: BTreeMap::new(),
             splitters: BTreeMap::new(),
             batch: Vec::new(),
             events: VecDeque::new(),
@@ -225,6 +233,11 @@ impl Gossip {
         self.now.saturating_add(duration)
     }
 
+    /// Whether the mesh is closed, or its node is shutting down.
+    fn is_ending(&self) -> bool {
+        self.unjudged_senders.is_some()
+    }
+
     fn heartbeat(&mut self) {
         let now = self.now;
         self.heartbeat_count = self.heartbeat_count.wrapping_add(1);
@@ -237,6 +250,8 @@ impl Gossip {
         if self.heartbeat_count.is_multiple_of(self.history_length.max(HISTORY_LENGTH as u64)) {
             self.foreign_ids.age();
         }
+        self.age_dependents();
+        self.expire_backlog();
         self.end_losses();
         for topic in self.topics.keys().copied().collect::<Vec<_>>() {
             let was_sound = self.end_audit(topic);
@@ -349,6 +364,7 @@ impl Machine for Gossip {
     fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
         self.advance(now);
         self.peers.insert(PeerState::new(
+            self.now,
             peer,
             protocol,
             connection_info,
@@ -407,12 +423,12 @@ impl Machine for Gossip {
     }
 
     fn backlog(&self, peer: Option<Peer>) -> usize {
-        let Some(peer) = peer else { return self.held.unreleased() };
-        self.peers.get(peer.index()).and_then(|peer| peer.traffic.as_ref()).map_or(0, |traffic| traffic.queue.own())
+        peer.map_or_else(|| self.held.unreleased(), |peer| self.owed_to(peer.index()))
     }
 
     fn has_room(&self, peer: Peer) -> bool {
-        !self.yielding.contains(peer.index()) && !self.paused.contains(peer.index())
+        let slot = peer.index();
+        !self.yielding.contains(slot) && !self.paused.contains(slot) && !self.held_up.contains_key(&slot)
     }
 
     fn poll_peer(&mut self) -> Option<Peer> {

@@ -12,7 +12,7 @@ use crate::gossip::{
         cache::Envelope,
         keys::TopicKey,
         peer_set::{PeerSet, Slot},
-        queue::{Purpose, Queue, Queued},
+        queue::{PROMISE, Purpose, Queue, Queued},
         seen::{FirstCopy, Outcome},
     },
     wire::{self, Origin, RpcBuilder},
@@ -25,8 +25,8 @@ impl Gossip {
     /// Publishes a message, and returns the number of peers for which it was queued. The topic need not be joined.
     ///
     /// If no peer has subscribed, the message is kept for [`hold_time`](crate::gossip::Config::hold_time) and sent to
-    /// each that does. A peer whose queue is full is offered it later, if the form of its ids is known. This node gets
-    /// no event for it.
+    /// each that does. For a peer whose queue is full, it waits in the
+    /// [backlog](crate::gossip::Config::max_backlog_bytes). This node gets no event for it.
     ///
     /// # Errors
     /// The topic or the data is too long, the id is not new, every queue is full, or the topic's
@@ -45,7 +45,7 @@ impl Gossip {
             return Err(PublishError::QueuesFull);
         }
         let recipients = self.recipients(topic_key);
-        if !recipients.is_empty() && recipients.iter().all(|slot| self.full_queue(*slot, topic, data.len()).is_some()) {
+        if !recipients.is_empty() && recipients.iter().all(|slot| self.is_full(*slot, topic, data.len())) {
             return Err(PublishError::QueuesFull);
         }
 
@@ -75,7 +75,8 @@ impl Gossip {
     /// Whether a message of `len` bytes would be queued for every peer that keeps up. Wait for it, to lose nothing.
     ///
     /// Unless no peer has room, a peer does not count if a message has waited 2 seconds for it, or if most of its queue
-    /// answers its IWANT. So a slow subscriber can limit a caller that waits to one queue in about 2 seconds. Also true
+    /// answers its IWANT. So a slow subscriber can limit a caller that waits to one queue in about 2 seconds. False while
+    /// most peers are far behind in the [backlog](crate::gossip::Config::max_backlog_bytes). Also true
     /// if [`publish`](Self::publish) would fail for a reason that waiting does not change. False while the topic's
     /// [rate for authors](Self::set_rates) is used up.
     pub fn can_publish(&self, topic: &str, len: usize) -> bool {
@@ -84,26 +85,38 @@ impl Gossip {
             return false;
         }
         let recipients = self.recipients(key);
-        let full = || recipients.iter().filter_map(|slot| self.full_queue(*slot, topic, len));
+        let full = || recipients.iter().filter(|slot| self.is_full(**slot, topic, len));
         len > self.config.max_message_len
             || recipients.is_empty()
-            || (full().count() < recipients.len() && full().all(|queue| queue.is_lagging(self.now)))
+            || (full().count() < recipients.len()
+                && full().all(|slot| self.is_lagging(*slot))
+                && !self.is_congested(key, recipients.iter().copied()))
     }
 
     /// Whether no own message is queued for a peer. Messages that wait for a first subscriber do not count.
     pub fn is_flushed(&self) -> bool {
-        !self.peers.iter().any(|(_, peer)| peer.traffic.as_ref().is_some_and(|traffic| traffic.queue.own() > 0))
+        self.peers.slots().iter().all(|slot| self.owed_to(slot) == 0)
     }
 
-    fn full_queue(&self, slot: Slot, topic: &str, len: usize) -> Option<&Queue> {
+    fn queue(&self, slot: Slot) -> Option<&Queue> {
+        Some(&self.peers.get(slot)?.traffic.as_ref()?.queue)
+    }
+
+    /// Whether an own message with `len` bytes of data would find no room in the peer's queue.
+    fn is_full(&self, slot: Slot, topic: &str, len: usize) -> bool {
         let len = len.saturating_add(topic.len()).saturating_add(MAX_OVERHEAD);
-        Some(&self.peers.get(slot)?.traffic.as_ref()?.queue).filter(|queue| !queue.admits(&self.config, len))
+        self.backlog.own(slot) > 0 || self.queue(slot).is_some_and(|queue| !queue.admits(&self.config, len))
+    }
+
+    fn is_lagging(&self, slot: Slot) -> bool {
+        self.queue(slot).is_some_and(|queue| queue.is_lagging(self.now))
+            || self.backlog.peek(slot).is_some_and(|oldest| oldest.since.saturating_add(PROMISE) <= self.now)
     }
 
     fn recipients(&self, key: TopicKey) -> Vec<Slot> {
         // Backoffs can keep a mesh empty for a minute.
         let uses_mesh = !self.config.flood_publish && self.topics.get(&key).is_some_and(|topic| !topic.mesh.is_empty());
-        let peers = if uses_mesh { self.with_flooded(key, self.mesh_of(key)) } else { self.subscribers(key) };
+        let peers = if uses_mesh { self.forwarded_to(key) } else { self.subscribers(key) };
         let mut slots: Vec<Slot> = peers.iter().filter(|slot| !self.is_below(*slot, Threshold::Publish)).collect();
         if !self.config.flood_publish && !uses_mesh {
             // A secret order gives a stable fanout without any state.

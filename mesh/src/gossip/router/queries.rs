@@ -38,7 +38,7 @@ impl Gossip {
         Some(self.topics.get(&self.keys.topic(topic))?.revision)
     }
 
-    /// Returns the peers to which a topic's messages are forwarded.
+    /// Returns the peers of a topic's mesh. Messages are also forwarded to subscribers that have no other source.
     #[doc(alias = "mesh_peers")]
     pub fn mesh(&self, topic: &str) -> impl Iterator<Item = PeerId> + use<'_> {
         self.ids(&self.mesh_of(self.keys.topic(topic)))
@@ -94,6 +94,7 @@ impl Gossip {
             remote_topics: self.peers.iter().map(|(_, peer)| peer.topics.len()).sum(),
             queued_messages: traffic().map(|traffic| traffic.queue.load().messages).sum(),
             queued_bytes: traffic().map(|traffic| traffic.queue.load().bytes).sum(),
+            backlog_bytes: self.backlog.size(),
             control_bytes: traffic().map(|traffic| traffic.control.id_bytes()).sum(),
             held_bytes: self.held.bytes(),
             pending_messages: self.pending.load().messages,

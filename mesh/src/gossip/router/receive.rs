@@ -233,6 +233,7 @@ impl Gossip {
     ) -> bool {
         count(&mut self.stats.duplicates, 1);
         if first.fingerprint == fingerprint {
+            self.backlog.cancel(slot, key);
             self.note_sender(topic, slot, first.outcome);
             return false;
         }
@@ -267,7 +268,10 @@ impl Gossip {
     /// Notes that the peer, too, has sent a known message.
     fn note_sender(&mut self, topic: TopicKey, slot: Slot, outcome: Outcome) {
         match outcome {
-            Outcome::Unaccepted(ticket) => _ = self.pending.add_sender(ticket, slot),
+            Outcome::Unaccepted(ticket) => {
+                self.pending.add_sender(ticket, slot);
+                self.note_other_source(topic, slot);
+            }
             Outcome::Rejected => self.penalise_message(topic, slot, penalty::REJECTED),
             Outcome::Accepted(serial) => {
                 let Some(cached) = self.cache.get(serial) else { return };
@@ -275,13 +279,19 @@ impl Gossip {
                     return;
                 }
                 if let Some(scorer) = &mut self.scorer
-                    && cached.accepted_at.is_some()
+                    && !cached.is_own
                     && cached.envelope.topic == topic
                 {
-                    scorer.credit(self.now, slot, topic, cached.accepted_at);
+                    scorer.credit(self.now, slot, topic, Some(cached.since));
                 }
                 if let Some(topic) = self.topics.get_mut(&topic) {
                     topic.credit(slot);
+                }
+
+                let envelope = cached.envelope.clone();
+                if self.peers.get(slot).is_some_and(|peer| !envelope.is_by(&peer.id)) {
+                    self.note_other_source(topic, slot);
+                    self.decline_feeding(slot, &envelope);
                 }
             }
         }

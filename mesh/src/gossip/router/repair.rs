@@ -8,21 +8,18 @@
 //! score negative. The peer's offer can be late: rust-libp2p sends its first IHAVE 5 s after its start. py-libp2p has a
 //! default heartbeat of two minutes, and sends no IHAVE to a peer in backoff.
 
-use alloc::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use core::cmp::Reverse;
 
 use super::{Gossip, count, wrap};
 use crate::gossip::{
     MAX_ID_LEN,
     score::Threshold,
     state::{
-        cache::Envelope,
+        cache::{Cached, Envelope},
         implementation::Implementation,
         keys::{IdKey, TopicKey},
-        peer::Dialect,
+        peer::{Dialect, PeerState},
         peer_set::{PeerSet, Slot},
         queue::{PROMISE, Purpose, Queued, REFERENCE_LEN},
         seen::Outcome,
@@ -32,6 +29,20 @@ use crate::gossip::{
 
 /// Heartbeats for which an IDONTWANT holds.
 const UNWANTED_HEARTBEATS: u32 = 3;
+
+/// An offer of fewer ids says too little about a peer that requests all of them.
+const MIN_TELLING_OFFER: usize = 4;
+
+/// Which messages a peer is offered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// All recent messages, if the form of the peer's ids is known.
+    Recent,
+    /// All recent messages, or one of them if the form of the peer's ids is a guess.
+    Probe,
+    /// Works like `Probe`, for the messages in their last heartbeat of gossip that the peer was never offered.
+    LastChance,
+}
 
 impl Gossip {
     /// Reads an id that the peer has written itself, and learns its form. Returns `None` for a foreign id.
@@ -54,7 +65,7 @@ impl Gossip {
         if was_probed {
             for (key, name) in self.cache.topics() {
                 if self.subscribers(key).contains(slot) && !self.is_below(slot, Threshold::Gossip) {
-                    self.offer(key, &name, slot, false);
+                    self.offer(key, &name, slot, Scope::Recent);
                 }
             }
         }
@@ -67,6 +78,9 @@ impl Gossip {
     pub(super) fn handle_ihave(&mut self, topic: TopicKey, slot: Slot, id: &[u8]) -> Option<IdKey> {
         count(&mut self.stats.offers_received, 1);
         let read = self.read_id(slot, id);
+        if let Some((key, origin)) = read {
+            self.note_offer(topic, slot, key, origin);
+        }
         let is_wanted = match read.map(|(key, origin)| (self.seen.get(key), origin)) {
             Some((Some(copy), _)) => {
                 if let Outcome::Accepted(serial) = copy.outcome
@@ -105,6 +119,21 @@ impl Gossip {
         read.map(|(key, _)| key)
     }
 
+    /// Notes that the peer has a message, and whether it has it from another source.
+    fn note_offer(&mut self, topic: TopicKey, slot: Slot, key: IdKey, origin: Option<Origin>) {
+        self.backlog.cancel(slot, key);
+        let is_author = origin.zip(self.peers.get(slot)).is_some_and(|(origin, peer)| origin.author == peer.id);
+        // Stock peers also offer a message to the node from which they have it.
+        if !is_author && self.cached(key).is_some_and(|cached| !cached.served.contains(slot)) {
+            self.note_other_source(topic, slot);
+        }
+    }
+
+    fn cached(&mut self, key: IdKey) -> Option<&mut Cached> {
+        let Outcome::Accepted(serial) = self.seen.get(key)?.outcome else { return None };
+        self.cache.get(serial)
+    }
+
     /// Answers a request, even after an IDONTWANT. The id is an echo of ours, so it does not show the peer's form.
     pub(super) fn handle_iwant(&mut self, slot: Slot, id: &[u8]) {
         count(&mut self.stats.requests_received, 1);
@@ -130,6 +159,11 @@ impl Gossip {
                 self.held.handle_served(serial);
             }
             self.infer_subscription(answer.envelope.topic, slot);
+
+            let Some(traffic) = self.peers.get_mut(slot).map(PeerState::traffic) else { return };
+            traffic.unrequested = traffic.unrequested.and_then(|count| count.checked_sub(1));
+            let has_requested_all = traffic.unrequested == Some(0);
+            self.feed_if_starved(slot, &answer, has_requested_all);
         }
     }
 
@@ -138,8 +172,20 @@ impl Gossip {
         let (Some((key, origin)), Some(peer)) = (self.read_id(slot, id), self.peers.get_mut(slot)) else { return };
         // An author is never sent its own message.
         let is_author = origin.is_some_and(|origin| origin.author == peer.id);
-        if !is_author && peer.traffic().unwanted.len() < self.config.max_unwanted_ids {
+        if is_author {
+            return;
+        }
+        if peer.traffic().unwanted.len() < self.config.max_unwanted_ids {
             peer.traffic().unwanted.insert(key, expiry);
+        }
+
+        if let Some(message) = self.backlog.cancel(slot, key) {
+            count(&mut self.stats.held_back, 1);
+            self.offer_later(slot, &message);
+        }
+        if let Some(topic) = self.cached(key).map(|cached| cached.envelope.topic) {
+            self.note_other_source(topic, slot);
+            self.stop_feeding(topic, slot);
         }
     }
 
@@ -161,10 +207,13 @@ impl Gossip {
     }
 
     /// Offers recent messages to the mesh, to peers that have missed one, and to some other subscribers.
+    ///
+    /// The remaining subscribers are offered a message in its last heartbeat. By then any mesh has delivered it, so
+    /// that offer causes no duplicate.
     pub(super) fn emit_gossip(&mut self) {
         let mut missed = BTreeMap::<TopicKey, PeerSet>::new();
         for (slot, peer) in self.peers.iter_mut() {
-            for topic in peer.heartbeat(self.now, &self.config).into_iter().flatten() {
+            for topic in peer.heartbeat(self.now, &self.config, self.backlog.len(slot) > 0).into_iter().flatten() {
                 missed.entry(topic).or_default().insert(slot);
             }
         }
@@ -176,10 +225,11 @@ impl Gossip {
 
         for (key, name) in topics {
             let mesh = self.mesh_of(key);
+            let forwarded_to = self.forwarded_to(key);
             let missed = missed.remove(&key).unwrap_or_default();
             let subscribers = self.subscribers(key).iter().filter(|slot| self.gets_gossip(*slot));
             let (due, others): (Vec<_>, Vec<_>) =
-                subscribers.partition(|slot| mesh.contains(*slot) || self.is_flooded(*slot) || missed.contains(*slot));
+                subscribers.partition(|slot| forwarded_to.contains(*slot) || missed.contains(*slot));
             let is_in_doubt = self.topics.get(&key).is_some_and(|topic| topic.is_in_doubt());
             let share = if is_in_doubt {
                 others.len()
@@ -191,36 +241,58 @@ impl Gossip {
             let start = wrap(self.heartbeat_count.wrapping_mul(share as u64), others.len()).unwrap_or(0);
             for slot in due.iter().chain(others.iter().cycle().skip(start).take(share)) {
                 // A mesh peer would not offer the message in turn, so the probe would be wasted.
-                self.offer(key, &name, *slot, !mesh.contains(*slot));
+                self.offer(key, &name, *slot, if mesh.contains(*slot) { Scope::Recent } else { Scope::Probe });
+            }
+            for slot in others.iter().cycle().skip(start).take(others.len()).skip(share) {
+                self.offer(key, &name, *slot, Scope::LastChance);
             }
         }
     }
 
     /// Offers the peer the messages that it may lack, as far as they could leave in time, and pins them until then.
-    pub(super) fn offer(&mut self, topic: TopicKey, name: &Arc<str>, slot: Slot, can_probe: bool) {
+    pub(super) fn offer(&mut self, topic: TopicKey, name: &Arc<str>, slot: Slot, scope: Scope) {
         // The offer itself can wait for a heartbeat.
         let pinned_until = self.after(PROMISE.saturating_add(self.config.heartbeat));
         let Some(peer) = self.peers.get_mut(slot) else { return };
         let (form, is_probe) = match (peer.dialect, peer.dialect.form()) {
             (Dialect::Known(_) | Dialect::Custom, Some(form)) => (form, false),
-            (Dialect::Guessed(form), _) if can_probe => (form, true),
+            (Dialect::Guessed(form), _) if scope != Scope::Recent => (form, true),
             _ => return,
         };
-        let mut ids = VecDeque::new();
-        self.cache.visit_missing(topic, slot, |cached| {
+
+        let min_age = if scope == Scope::LastChance { self.history_gossip.saturating_sub(1) } else { 0 };
+        let repeated =
+            self.cache.unrequested(topic, slot).take(if scope == Scope::LastChance { 0 } else { usize::MAX });
+        let mut candidates: Vec<_> = self.cache.unoffered(topic, slot, min_age).chain(repeated).collect();
+        // The newest message stays in the peer's cache longest, so the peer can offer it in turn.
+        if is_probe {
+            candidates.sort_unstable_by_key(|serial| Reverse(*serial));
+        }
+
+        let mut ids = BTreeMap::new();
+        for serial in candidates {
+            let Some(cached) = self.cache.get(Some(serial)) else { continue };
             let id = cached.envelope.id(form);
             let is_unfit = peer.obstacle(&self.config, &cached.envelope).is_some();
             if is_unfit || cached.envelope.is_by(&peer.id) || id.len() > MAX_ID_LEN {
-                return true;
+                continue;
             }
             let len = Some(cached.envelope.frame.len()).filter(|len| *len <= self.config.max_common_len());
-            if !peer.traffic().queue.promise(&self.config, len.unwrap_or(REFERENCE_LEN).max(id.len())) {
-                return false;
+            let traffic = peer.traffic();
+            if !traffic.queue.promise(&self.config, len.unwrap_or(REFERENCE_LEN).max(id.len())) {
+                if ids.len() >= MIN_TELLING_OFFER {
+                    traffic.unrequested = Some(ids.len());
+                }
+                break;
             }
             cached.pinned_until = pinned_until;
-            ids.push_front(id);
-            !is_probe
-        });
+            cached.offered.insert(slot);
+            ids.insert(serial, id);
+            if is_probe {
+                break;
+            }
+        }
+
         if ids.is_empty() {
             return;
         }
@@ -228,6 +300,6 @@ impl Gossip {
             peer.dialect = Dialect::Probed(form);
         }
         count(&mut self.stats.offered, ids.len());
-        self.peers.send(slot, |control| control.offer(name, ids));
+        self.peers.send(slot, |control| control.offer(name, ids.into_values().collect()));
     }
 }

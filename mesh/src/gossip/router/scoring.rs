@@ -115,7 +115,8 @@ impl Gossip {
     pub(super) fn settle_promises(&mut self) {
         let Some(scorer) = &mut self.scorer else { return };
         scorer.settle_promises(self.now, &|slot, topic, id| {
-            let could_arrive = self.topics.contains_key(&topic) && !self.paused.contains(slot);
+            let could_arrive =
+                self.topics.contains_key(&topic) && !self.paused.contains(slot) && !self.held_up.contains_key(&slot);
             could_arrive && self.seen.get(id).is_none()
         });
     }

@@ -13,6 +13,7 @@ use crate::gossip::{
         cache::only_message,
         implementation::Implementation,
         keys::IdKey,
+        peer::PeerState,
         peer_set::Slot,
         queue::{Purpose, Queued},
     },
@@ -35,17 +36,8 @@ impl Gossip {
         let is_long = message.len() > self.config.max_common_len() && self.cache.get(message.serial).is_some();
         let reference = is_long.then(|| message.to_reference());
         let message = reference.as_ref().unwrap_or(message);
-        while let Some(peer) = self.peers.get_mut(slot) {
-            let queue = &mut peer.traffic().queue;
-            if !queue.admits(&self.config, message.len()) {
-                self.drop_for(slot, message);
-                return false;
-            }
-            let Some(oldest) = queue.displace(&self.config, message.len()) else {
-                queue.push(message.clone());
-                break;
-            };
-            self.drop_for(slot, &oldest);
+        if !self.push(slot, message) {
+            return false;
         }
         if let Some(cached) = self.cache.get(message.serial) {
             cached.served.insert(slot);
@@ -54,14 +46,39 @@ impl Gossip {
         true
     }
 
-    fn drop_for(&mut self, slot: Slot, message: &Queued) {
-        count(&mut self.stats.dropped, 1);
-        self.report_loss_at(message.envelope.topic, slot, Loss::QueueFull);
-        self.offer_later(slot, message);
+    /// Puts a message into the peer's queue or the backlog. False if it was dropped.
+    ///
+    /// A peer that depends on this node gets its messages in order. Any other peer gets the newest first, because it
+    /// probably has the older ones by the time that they could leave.
+    fn push(&mut self, slot: Slot, message: &Queued) -> bool {
+        let depends = self.depends(message.envelope.topic, slot);
+        let Some(traffic) = self.peers.get_mut(slot).map(PeerState::traffic) else { return false };
+        let has_room = traffic.queue.load().admits(&self.config, message.len());
+        traffic.is_relied_on |= depends || !has_room;
+
+        let must_wait = match message.purpose {
+            Purpose::Publish => self.backlog.own(slot) > 0,
+            Purpose::Forward => depends && (!has_room || self.backlog.len(slot) > 0),
+            Purpose::Answer => false,
+        };
+        if (must_wait && self.backlog.admits(&self.config, slot, message.len()))
+            || !traffic.queue.admits(&self.config, message.len())
+        {
+            return self.overflow(slot, message);
+        }
+
+        while let Some(queue) = self.peers.get_mut(slot).map(|peer| &mut peer.traffic().queue) {
+            let Some(oldest) = queue.displace(&self.config, message.len()) else {
+                queue.push(message.clone());
+                break;
+            };
+            self.overflow(slot, &oldest);
+        }
+        true
     }
 
     /// Has the next heartbeat offer the peer a message that it was not sent.
-    fn offer_later(&mut self, slot: Slot, message: &Queued) {
+    pub(super) fn offer_later(&mut self, slot: Slot, message: &Queued) {
         if let (Some(cached), Some(peer)) = (self.cache.get(message.serial), self.peers.get_mut(slot)) {
             cached.served.remove(slot);
             peer.traffic().missed.insert(message.envelope.topic);
@@ -114,14 +131,16 @@ impl Gossip {
     /// Takes the next message that the peer still needs, unless it is longer than `max_len`.
     fn next_frame(&mut self, slot: Slot, max_len: usize) -> Option<Bytes> {
         loop {
-            let traffic = self.peers.get_mut(slot)?.traffic.as_mut()?;
-            let message = traffic.queue.pop(max_len)?;
+            let queue = &mut self.peers.get_mut(slot)?.traffic.as_mut()?.queue;
+            let message =
+                if queue.load().messages > 0 { queue.pop(max_len)? } else { self.pop_backlog(slot, max_len)? };
+            self.backlog.handle_progress(self.now, slot);
             if message.purpose != Purpose::Answer {
                 if self.cache.get(message.serial).is_some_and(|cached| cached.known_by.contains(slot)) {
                     continue;
                 }
                 // go-libp2p sends IDONTWANT for forged copies, too, so the peer may still lack the message.
-                if traffic.unwanted.contains_key(&message.envelope.key) {
+                if self.peers.get_mut(slot)?.traffic().unwanted.contains_key(&message.envelope.key) {
                     count(&mut self.stats.held_back, 1);
                     self.offer_later(slot, &message);
                     continue;
@@ -132,7 +151,7 @@ impl Gossip {
             } else if let Some(cached) = self.cache.get(message.serial) {
                 cached.envelope.frame.clone()
             } else {
-                self.drop_for(slot, &message);
+                self.drop_for(slot, &message, Loss::QueueFull);
                 continue;
             };
             count(&mut self.stats.sent, 1);

@@ -10,7 +10,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::Gossip;
+use super::{Gossip, repair::Scope};
 use crate::gossip::state::{
     implementation::Implementation,
     keys::TopicKey,
@@ -65,7 +65,7 @@ impl Gossip {
                 {
                     peer.dialect = Dialect::Guessed(form);
                 }
-                self.offer(key, &name, slot, true);
+                self.offer(key, &name, slot, Scope::Probe);
             }
         }
     }

@@ -140,7 +140,7 @@ impl Gossip {
         self.report_loss(verified.envelope.topic, verified.message.via, cause);
     }
 
-    /// Delivers a message and forwards it to the mesh, to explicit peers and by floodsub.
+    /// Delivers a message and forwards it to the mesh, to fed and explicit peers, and by floodsub.
     pub(super) fn accept(&mut self, verified: Verified) -> Outcome {
         let Verified { envelope, message, senders, .. } = verified;
         let is_duplicate = self.has_delivered_other_form(&envelope, &message);
@@ -157,7 +157,6 @@ impl Gossip {
         }
 
         topic.credit_first(&senders, envelope.is_by(&via));
-        let mesh = topic.mesh.clone();
         self.credit_senders(envelope.topic, &senders, &via);
         if envelope.frame.len() > self.config.max_forwarded_len() {
             self.report_loss(envelope.topic, via, Loss::TooLongToForward);
@@ -166,10 +165,10 @@ impl Gossip {
 
         let serial = self.cache.insert(self.now, &self.config, &name, envelope.clone(), senders.clone());
         if let Some(cached) = self.cache.get(serial) {
-            cached.accepted_at = Some(self.now);
+            cached.is_own = false;
         }
 
-        let recipients = self.with_flooded(envelope.topic, mesh);
+        let recipients = self.forwarded_to(envelope.topic);
         let queued = Queued { envelope, serial, purpose: Purpose::Forward, since: self.now };
         let mut is_congested = false;
         for slot in recipients.iter().filter(|slot| !senders.contains(*slot)) {
@@ -183,6 +182,7 @@ impl Gossip {
             is_congested |= traffic.is_some_and(|traffic| traffic.queue.is_half_full(&self.config));
         }
 
+        self.hold_up_senders(queued.envelope.topic, &senders, &recipients);
         // Reading pauses for one turn only. That lets a burst pass, and a slow peer cannot hold up the others.
         if is_congested {
             for slot in senders.iter() {

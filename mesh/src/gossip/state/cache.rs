@@ -65,16 +65,24 @@ pub(crate) struct Cached {
     pub(crate) known_by: PeerSet,
     /// Peers for which it was queued and not dropped.
     pub(crate) served: PeerSet,
+    /// Peers to which it was offered.
+    pub(crate) offered: PeerSet,
     /// It was offered, so it stays until then.
     pub(crate) pinned_until: Instant,
-    /// When it was accepted; `None` for an own message, whose echoes earn no score.
-    pub(crate) accepted_at: Option<Instant>,
+    /// When it was accepted or published.
+    pub(crate) since: Instant,
+    /// Whether this node has published it. Its echoes then earn no score.
+    pub(crate) is_own: bool,
     /// The peers whose IWANT was answered once, twice, and so on.
     answers: Vec<PeerSet>,
     heartbeat: u64,
 }
 
 impl Cached {
+    fn may_be_missed_by(&self, slot: Slot) -> bool {
+        !self.known_by.contains(slot) && !self.served.contains(slot)
+    }
+
     /// Counts an answer to the peer. False if it has had `max`.
     pub(crate) fn count_answer(&mut self, slot: Slot, max: usize) -> bool {
         if self.answers.len() < max && self.answers.iter().all(|peers| peers.contains(slot)) {
@@ -127,7 +135,9 @@ impl Cache {
         self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
         self.entries.push_back(Cached {
             envelope,
-            accepted_at: None,
+            since: now,
+            is_own: true,
+            offered: PeerSet::default(),
             known_by,
             served: PeerSet::default(),
             pinned_until: now,
@@ -160,22 +170,41 @@ impl Cache {
         self.fresh.iter().map(|(key, (name, _))| (*key, name.clone())).collect()
     }
 
-    /// Visits the messages to offer that the peer may lack, the newest first, until `visit` returns false.
-    pub(crate) fn visit_missing(&mut self, topic: TopicKey, slot: Slot, mut visit: impl FnMut(&mut Cached) -> bool) {
-        let Some((_, serials)) = self.fresh.get(&topic) else { return };
-        for serial in serials.iter().rev() {
-            let Some(entry) = position(self.first, *serial).and_then(|index| self.entries.get_mut(index)) else {
-                return;
-            };
-            if !entry.known_by.contains(slot) && !entry.served.contains(slot) && !visit(entry) {
-                return;
-            }
-        }
+    /// Returns the messages to offer that the peer may lack and was not offered, the oldest first.
+    ///
+    /// Leaves out those that have lasted less than `min_age` heartbeats.
+    pub(crate) fn unoffered(&self, topic: TopicKey, slot: Slot, min_age: u64) -> impl Iterator<Item = Serial> {
+        let old = self.fresh(topic).take_while(move |(_, entry)| entry.heartbeat.abs_diff(self.heartbeat) >= min_age);
+        old.filter(move |(_, entry)| entry.may_be_missed_by(slot) && !entry.offered.contains(slot))
+            .map(|(serial, _)| serial)
+    }
+
+    /// Returns the messages to offer that the peer may lack although it was offered them, the newest first.
+    pub(crate) fn unrequested(&self, topic: TopicKey, slot: Slot) -> impl Iterator<Item = Serial> {
+        let entries = self.fresh(topic).rev();
+        entries
+            .filter(move |(_, entry)| entry.may_be_missed_by(slot) && entry.offered.contains(slot))
+            .map(|(serial, _)| serial)
+    }
+
+    fn fresh(&self, topic: TopicKey) -> impl DoubleEndedIterator<Item = (Serial, &Cached)> {
+        let serials = self.fresh.get(&topic).into_iter().flat_map(|(_, serials)| serials);
+        serials.filter_map(|serial| Some((*serial, self.entries.get(position(self.first, *serial)?)?)))
+    }
+
+    /// Returns all of a topic's messages from `since` on of which the peer may know nothing, the oldest first.
+    pub(crate) fn unannounced(&self, topic: TopicKey, slot: Slot, since: Instant) -> Vec<(Serial, Arc<Envelope>)> {
+        let entries = (self.first..).zip(&self.entries);
+        entries
+            .filter(|(_, entry)| entry.envelope.topic == topic && since <= entry.since)
+            .filter(|(_, entry)| entry.may_be_missed_by(slot) && !entry.offered.contains(slot))
+            .map(|(serial, entry)| (serial, entry.envelope.clone()))
+            .collect()
     }
 
     pub(crate) fn forget(&mut self, slot: Slot) {
-        for Cached { known_by, served, answers, .. } in &mut self.entries {
-            for peers in answers.iter_mut().chain([known_by, served]) {
+        for Cached { known_by, served, offered, answers, .. } in &mut self.entries {
+            for peers in answers.iter_mut().chain([known_by, served, offered]) {
                 peers.remove(slot);
             }
         }

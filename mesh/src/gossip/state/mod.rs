@@ -1,5 +1,6 @@
 //! The tables of the router. Each enforces its own limit.
 
+pub(super) mod backlog;
 pub(super) mod backoff;
 pub(super) mod cache;
 pub(super) mod control;

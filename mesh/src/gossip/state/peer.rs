@@ -62,11 +62,18 @@ pub(crate) struct Traffic {
     pub(crate) asked: usize,
     /// Topics on which a message for it was held back or dropped in this heartbeat.
     pub(crate) missed: BTreeSet<TopicKey>,
+    /// How many ids it has not requested of this heartbeat's offer, if that offer had no room for all messages.
+    pub(crate) unrequested: Option<usize>,
+    /// The topics on which it was sent all cached messages in this heartbeat. Stops each IWANT from scanning the cache.
+    pub(crate) caught_up: BTreeSet<TopicKey>,
+    /// Whether a message waits that it may get from no other peer.
+    pub(crate) is_relied_on: bool,
 }
 
 pub(crate) struct PeerState {
     handle: Peer,
     pub(crate) id: PeerId,
+    pub(crate) connected_at: Instant,
     pub(crate) is_outbound: bool,
     pub(crate) reads_idontwant: bool,
     pub(crate) implementation: Implementation,
@@ -90,6 +97,7 @@ pub(crate) struct PeerState {
 
 impl PeerState {
     pub(crate) fn new(
+        now: Instant,
         handle: Peer,
         protocol: &ProtocolId,
         connection_info: &Arrival,
@@ -100,6 +108,7 @@ impl PeerState {
         Self {
             handle,
             id: connection_info.id,
+            connected_at: now,
             is_outbound: connection_info.role == Role::Dialer,
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
             implementation,
@@ -165,7 +174,7 @@ impl PeerState {
     }
 
     /// Begins a heartbeat, and frees the traffic's memory if the peer is idle. Returns the topics that it has missed.
-    pub(crate) fn heartbeat(&mut self, now: Instant, config: &Config) -> Option<BTreeSet<TopicKey>> {
+    pub(crate) fn heartbeat(&mut self, now: Instant, config: &Config, has_backlog: bool) -> Option<BTreeSet<TopicKey>> {
         self.session.expire(now, config);
         self.session.shrink();
 
@@ -174,10 +183,14 @@ impl PeerState {
             self.dialect = Dialect::Guessed(form);
         }
         traffic.asked = 0;
+        traffic.unrequested = None;
+        traffic.caught_up.clear();
         traffic.unwanted.retain(|_, expiry| now < *expiry);
-        traffic.queue.measure(config);
+        traffic.queue.measure(config, has_backlog);
+        let is_idle = traffic.queue.load().messages == 0 && !has_backlog;
+        traffic.is_relied_on &= !is_idle;
         let missed = core::mem::take(&mut traffic.missed);
-        if traffic.unwanted.is_empty() && traffic.control.is_empty() && traffic.queue.load().messages == 0 {
+        if traffic.unwanted.is_empty() && traffic.control.is_empty() && is_idle {
             self.traffic = None;
         }
         Some(missed)

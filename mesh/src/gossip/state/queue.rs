@@ -161,10 +161,14 @@ impl Queue {
     }
 
     /// Measures the peer's pace, once a heartbeat.
-    pub(crate) fn measure(&mut self, config: &Config) {
+    pub(crate) fn measure(&mut self, config: &Config, has_backlog: bool) {
         let drained = mem::replace(&mut self.drained, (self.load.messages > 0).then_some(0));
         let scale = |bytes| (bytes as u128).saturating_mul(PROMISE.as_nanos()).checked_div(config.heartbeat.as_nanos());
         self.pace = drained.and_then(|bytes: usize| usize::try_from(scale(bytes)?).ok());
         self.promised = self.load;
+        // The stream's own buffers are full then, so an answer could not leave in time.
+        if has_backlog {
+            self.pace = Some(0);
+        }
     }
 }

@@ -19,6 +19,10 @@ pub(crate) struct Topic {
     pub(crate) revision: u64,
     /// A subset of the subscribers.
     pub(crate) mesh: PeerSet,
+    /// The subscribers that are forwarded every message even if they are outside the mesh, and until when.
+    pub(crate) fed: BTreeMap<Slot, Instant>,
+    /// The subscribers that have shown another source of messages, in this period and in the previous one.
+    pub(crate) supplied: [PeerSet; 2],
     /// Peers that have sent a GRAFT within their current backoff.
     pub(crate) warned: PeerSet,
     /// At most one for each cause.
@@ -76,6 +80,12 @@ impl Topic {
     pub(crate) fn set_subscriber(&mut self, slot: Slot, is_subscriber: bool) {
         let has_changed = if is_subscriber { self.subscribers.insert(slot) } else { self.subscribers.remove(slot) };
         self.revision = self.revision.saturating_add(has_changed.into());
+        if !is_subscriber {
+            self.fed.remove(&slot);
+            for peers in &mut self.supplied {
+                peers.remove(slot);
+            }
+        }
     }
 
     pub(crate) fn leave_mesh(&mut self, slot: Slot) -> bool {

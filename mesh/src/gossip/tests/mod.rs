@@ -1,6 +1,8 @@
 //! Tests of the machine through its public methods and its bytes. Peer `n` has `identity(n)`.
 
+mod backlog;
 mod control;
+mod dependents;
 mod explicit;
 mod history;
 mod ids;

@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// Peer 1 does not read.
+/// Peer 1 does not read, and there is no backlog.
 fn stalled() -> Script {
-    let mut s = joined(unsigned(), 3);
+    let mut s = joined(Config { max_backlog_bytes: 0, ..unsigned() }, 3);
     s.stall(1, true);
     s
 }

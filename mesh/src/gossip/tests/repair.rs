@@ -15,13 +15,18 @@ fn a_message_is_offered_for_3_heartbeats_and_answered_3_times_a_peer() {
 }
 
 #[test]
-fn gossip_goes_to_six_peers_or_a_quarter() {
+fn gossip_goes_to_six_peers_or_a_quarter_and_in_the_end_to_all() {
     for (peers, told) in [(10, 6), (80, 20)] {
         let mut s = joined(meshless(Config::default()), peers);
         s.connect(100);
         s.relay(100, &signed(1));
         s.wait(SECOND);
-        assert_eq!(s.got(Sent::IHave(id(1))).len(), told);
+        let mut offered = s.got(Sent::IHave(id(1)));
+        assert_eq!(offered.len(), told);
+
+        s.wait(2 * SECOND);
+        offered.extend(s.got(Sent::IHave(id(1))));
+        assert!((0..peers).all(|peer| offered.contains(&peer)));
     }
 }
 

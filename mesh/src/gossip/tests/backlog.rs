@@ -1,0 +1,80 @@
+//! Messages that find a queue full.
+
+use super::*;
+
+/// With its bookkeeping, 332 such messages fit into the backlog. A queue holds 5.
+const LEN: usize = 50_000;
+
+/// Peer 0 sends, and the `stalled` peers do not read.
+fn with_stalled(peers: u8, stalled: Range<u8>) -> Script {
+    let mut s = joined(unsigned(), peers);
+    stalled.for_each(|peer| s.stall(peer, true));
+    s
+}
+
+#[test]
+fn the_backlog_keeps_16_mib_in_order_for_all_peers_together() {
+    for (count, lost) in [(337, 0), (340, 3)] {
+        let mut s = with_stalled(5, 1..3);
+        (0..count).for_each(|n| s.relay(0, &sized(n, LEN)));
+        assert_eq!(s.node.memory().backlog_bytes, 332 * (LEN + 384));
+        assert!(s.node.has_room(Peer::new(0)), "half of the recipients must not hold up the others");
+
+        for peer in 1..3 {
+            s.stall(peer, false);
+            assert_eq!(s.copies(peer), Vec::from_iter((0..5).chain(5 + lost..count)));
+        }
+        assert_eq!((s.node.memory().backlog_bytes, s.node.stats().dropped), (0, 2 * lost));
+        assert_eq!(s.losses().contains(&Loss::QueueFull), lost > 0);
+    }
+}
+
+#[test]
+fn a_sender_waits_while_most_recipients_are_far_behind_and_read() {
+    let congested = || {
+        let mut s = with_stalled(4, 1..3);
+        (0..88).for_each(|n| s.relay(0, &sized(n, LEN)));
+        assert!(s.node.has_room(Peer::new(0)));
+        s.relay(0, &sized(88, LEN));
+        assert!(!s.node.has_room(Peer::new(0)));
+        s
+    };
+
+    let mut s = congested();
+    s.stall(1, false);
+    assert!(s.node.has_room(Peer::new(0)));
+
+    let mut s = congested();
+    s.wait(3 * SECOND);
+    assert!(s.node.has_room(Peer::new(0)), "peers that read nothing must not hold up the others");
+}
+
+#[test]
+fn a_peer_loses_its_backlog_if_it_reads_nothing_for_10_seconds_or_disconnects() {
+    let mut s = with_stalled(3, 1..3);
+    (0..20).for_each(|n| s.relay(0, &sized(n, LEN)));
+    s.disconnect(2);
+    s.wait(9 * SECOND);
+    assert_eq!(s.losses(), [Loss::ConnectionLost]);
+    s.wait(2 * SECOND);
+    assert_eq!((s.losses(), s.node.memory().backlog_bytes), (vec![Loss::QueueFull], 0));
+
+    s.relay(0, &sized(20, LEN));
+    assert_eq!(s.node.memory().backlog_bytes, 0);
+    s.stall(1, false);
+    assert_eq!(s.copies(1), [1, 2, 3, 4, 20]);
+}
+
+#[test]
+fn a_peer_with_another_source_gets_the_newest_first_and_none_that_it_has() {
+    let mut s = with_stalled(2, 0..0);
+    (0..2).for_each(|peer| s.relay(peer, &sized(100, LEN)));
+    s.sent.clear();
+
+    s.stall(1, true);
+    (0..9).for_each(|n| s.relay(0, &sized(n, LEN)));
+    s.relay(1, &sized(0, LEN));
+    s.send(1, rpc().idontwant([content_id(&sized(1, LEN))]));
+    s.stall(1, false);
+    assert_eq!(s.copies(1), [4, 5, 6, 7, 8, 2, 3]);
+}

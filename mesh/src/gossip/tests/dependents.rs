@@ -1,0 +1,67 @@
+//! Subscribers outside the mesh that have no other source.
+
+use super::*;
+
+const CLIENT: u8 = 12;
+
+/// The mesh is full, and has refused [`CLIENT`].
+fn refused() -> Script {
+    let mut s = joined(Config::default(), CLIENT + 1);
+    (0..=CLIENT).for_each(|peer| s.send(peer, rpc().graft(NEWS)));
+    assert_eq!(s.pruned(60), [CLIENT]);
+    s
+}
+
+fn is_fed(s: &mut Script, seqno: u64) -> bool {
+    s.relay(0, &signed(seqno));
+    s.copies(CLIENT).contains(&seqno)
+}
+
+#[test]
+fn a_refused_peer_is_fed_as_long_as_it_grafts_after_each_backoff() {
+    let mut s = refused();
+    assert!(is_fed(&mut s, 1));
+    s.wait(80 * SECOND);
+    s.send(CLIENT, rpc().graft(NEWS));
+    s.wait(89 * SECOND);
+    assert!(is_fed(&mut s, 2));
+    s.wait(2 * SECOND);
+    assert!(!is_fed(&mut s, 3));
+}
+
+#[test]
+fn idontwant_and_prune_end_the_feeding() {
+    for mut objection in [rpc().idontwant([id(1)]).clone(), rpc().prune(NEWS, 60).clone()] {
+        let mut s = refused();
+        assert!(is_fed(&mut s, 1));
+        s.send(CLIENT, &mut objection);
+        assert!(!is_fed(&mut s, 2));
+    }
+}
+
+#[test]
+fn a_request_for_an_old_message_begins_the_feeding_unless_the_peer_has_another_source() {
+    for (age, has_other_source, is_expected) in
+        [(SECOND, false, true), (SECOND / 2, false, false), (SECOND, true, false)]
+    {
+        let mut s = joined(Config::default(), CLIENT + 1);
+        (1..=2).for_each(|seqno| s.relay(0, &signed(seqno)));
+        if has_other_source {
+            s.send(CLIENT, rpc().ihave(NEWS, [id(2)]));
+        }
+        s.wait(age);
+        s.send(CLIENT, rpc().iwant([id(1)]));
+        assert_eq!(is_fed(&mut s, 3), is_expected);
+    }
+}
+
+#[test]
+fn a_duplicate_from_outside_a_complete_mesh_is_declined() {
+    let mut s = joined(Config::default(), 6);
+    (0..6).for_each(|peer| s.relay(peer, &signed(1)));
+    assert_eq!(s.got(Sent::IDontWant(id(1))), [5]);
+
+    s.disconnect(4);
+    [0, 5].into_iter().for_each(|peer| s.relay(peer, &signed(2)));
+    assert_eq!(s.got(Sent::IDontWant(id(2))), NOBODY);
+}
