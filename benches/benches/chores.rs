@@ -77,7 +77,7 @@ fn shut_down(connections: usize) -> Duration {
         }
         assert_eq!(node.stats().open, connections);
         let start = Instant::now();
-        node.shutdown(TIMEOUT).await;
+        node.shutdown_gracefully(TIMEOUT).await.expect("nothing is lost");
         let time = start.elapsed();
         assert!(time < TIMEOUT, "connections were cut off");
         time
@@ -126,7 +126,7 @@ fn change_book(folder: &Path, peers: usize, changes: usize) {
     let address: Multiaddr = "/ip4/127.0.0.1/tcp/4001".parse().expect("an address");
     let (node, _) = start_node(TIMEOUT);
     ids.iter().for_each(|id| node.add_addr(*id, &address, Provenance::Manual).expect("there is room"));
-    runtime.block_on(node.try_shutdown(TIMEOUT)).expect("the book is stored");
+    runtime.block_on(node.shutdown_gracefully(TIMEOUT)).expect("the book is stored");
     drop(node);
 
     // The shortest interval that a node accepts.
@@ -146,7 +146,7 @@ fn change_book(folder: &Path, peers: usize, changes: usize) {
         plain.write_all(&line).and_then(|()| plain.sync_all()).expect("the disk works");
         plain_times.push(start.elapsed());
     }
-    runtime.block_on(node.try_shutdown(TIMEOUT)).expect("the book is stored");
+    runtime.block_on(node.shutdown_gracefully(TIMEOUT)).expect("the book is stored");
     print(&format!("a change to a stored book of {peers} peers"), times);
     print("appending and syncing as many bytes to a plain file", plain_times);
 }

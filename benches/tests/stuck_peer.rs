@@ -111,7 +111,7 @@ async fn receive(addrs: mpsc::Sender<Vec<(PeerId, Multiaddr)>>, cues: Cues) {
     };
     join(others, join(answer, stuck)).await;
     for node in &nodes {
-        node.shutdown(TIMEOUT).await;
+        node.shutdown_gracefully(TIMEOUT).await.unwrap();
         assert_eq!(node.health().panicked_tasks, 0);
     }
 }
@@ -193,7 +193,7 @@ fn a_peer_that_never_reads_costs_the_watermark_and_nothing_to_forty_nine_others(
         // was stuck as its stream had.
         assert!(without <= (PEERS * BLOCK + quota + 64 * 1024) as isize, "{without}");
         end.send(()).unwrap();
-        sender.shutdown(TIMEOUT).await;
+        sender.shutdown_gracefully(TIMEOUT).await.unwrap();
         assert_eq!(sender.health().panicked_tasks, 0);
     });
     receivers.join().unwrap();

@@ -194,10 +194,11 @@ async fn a_thousand_persistent_peers_come_back_and_nothing_leaks() {
         noting.dials.lock().unwrap().clear();
         let addrs: Vec<Multiaddr> = killed.iter().map(|(_, addr)| addr.clone()).collect();
         // Without a goodbye.
-        let kills =
-            killed.drain(..).map(|(listener, _)| tokio::spawn(async move { listener.shutdown(Duration::ZERO).await }));
+        let kills = killed
+            .drain(..)
+            .map(|(listener, _)| tokio::spawn(async move { listener.shutdown_gracefully(Duration::ZERO).await }));
         for kill in kills.collect::<Vec<_>>() {
-            kill.await.unwrap();
+            let _ = kill.await.unwrap();
         }
         killed = listeners(&runtime, &addrs).await;
         all_established(&mut states).await;
@@ -211,9 +212,9 @@ async fn a_thousand_persistent_peers_come_back_and_nothing_leaks() {
         assert!(again.heap <= connected.heap + connected.heap / 4, "{} {}", connected.heap, again.heap);
     }
 
-    node.shutdown(Duration::from_secs(10)).await;
+    node.shutdown_gracefully(Duration::from_secs(10)).await.unwrap();
     for (listener, _) in killed {
-        listener.shutdown(Duration::from_secs(10)).await;
+        listener.shutdown_gracefully(Duration::from_secs(10)).await.unwrap();
     }
     drop((node, states, runtime, noting));
     let after = Usage::with_tasks(before.tasks).await;

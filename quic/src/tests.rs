@@ -185,7 +185,7 @@ fn a_restart_at_any_point_of_a_handshake_blames_neither_end() {
             net.step();
         }
 
-        net.hosts[1].shutdown_within(net.now, Duration::ZERO);
+        net.hosts[1].shutdown_gracefully(net.now, Duration::ZERO);
         net.step();
         net.hosts[1] = host(1, 9, &Config::default(), &real());
         net.run(SECOND, |_| false);

@@ -19,7 +19,7 @@ fn a_handler_outlives_its_caller_and_is_reported_if_a_shutdown_cuts_it_off() {
         let wait = cx.node().typed_requests::<(), ()>("/wait/1", Format::Json)?;
         assert!(!wait.request(server.peer_id(), &()).await.unwrap_err().is_unhandled());
 
-        let error = server.shutdown_checked(5 * SECOND).await.unwrap_err();
+        let error = server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
         assert_eq!(error.undelivered[0].cause, UndeliveredCause::Unanswered);
         Ok(())
     });
@@ -49,7 +49,7 @@ fn a_handler_that_misses_the_deadline_causes_no_report_for_other_clients() {
                 });
                 cx.sleep(SECOND).await;
 
-                let error = cx.node().shutdown_checked(2 * SECOND).await.unwrap_err();
+                let error = cx.node().shutdown_gracefully(2 * SECOND).await.unwrap_err();
                 let reports = Vec::from_iter(error.undelivered.iter().map(|report| (report.peer, report.cause)));
                 assert_eq!(reports, [(Some(cx.peer_id("slow")), UndeliveredCause::Unanswered)]);
                 Ok(())
@@ -75,22 +75,22 @@ fn a_long_poll_learns_of_the_shutdown_and_answers() {
         let poll = cx.spawn(async { Ok(poll.await?) });
         cx.sleep(3 * SECOND).await;
 
-        cx.timeout(3 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
+        cx.timeout(3 * SECOND, server.shutdown_gracefully(60 * SECOND)).await??;
         poll.await;
         Ok(())
     });
 }
 
 #[test]
-fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
+fn a_shutdown_waits_for_an_upload_that_flows() {
     with_server(|cx, server| async move {
         server.serve("/upload/1", |_peer, mut stream| async move {
             let upload = stream.read_all(100).await?;
             Ok(stream.send(&upload).await?)
         })?;
-        let _idle = cx.node().open(server.peer_id(), "/upload/1").await?;
+
         let mut stream = cx.node().open(server.peer_id(), "/upload/1").await?;
-        let shutdown = cx.spawn(async move { Ok(server.shutdown_checked(60 * SECOND).await?) });
+        let shutdown = cx.spawn(async move { Ok(server.shutdown_gracefully(60 * SECOND).await?) });
 
         for _ in 0..8 {
             stream.send(b"x").await?;
@@ -104,10 +104,10 @@ fn a_shutdown_waits_for_an_upload_that_flows_and_not_for_an_idle_stream() {
 }
 
 #[test]
-fn with_draining_an_upload_that_pauses_is_awaited_or_reported() {
+fn an_upload_that_pauses_is_awaited_or_reported() {
     async fn check(cx: Context, server: Node, deadline: Duration) -> septa::Result<()> {
         const PAUSE: Duration = Duration::from_secs(20);
-        let mut incoming = server.accept(ProtocolId::from_static("/upload/1"))?.with_draining();
+        let mut incoming = server.accept(ProtocolId::from_static("/upload/1"))?;
         cx.spawn(async move {
             let mut stream = incoming.next().await.unwrap().stream;
             // It hides errors, so that only the node can report the cut.
@@ -124,7 +124,7 @@ fn with_draining_an_upload_that_pauses_is_awaited_or_reported() {
             cx.sleep(PAUSE).await;
             stream.send(b"second").await.and_then(|()| stream.finish()).is_ok() && stream.read_all(100).await.is_ok()
         };
-        let (is_stored, shutdown) = tokio::join!(upload, server.shutdown_checked(deadline));
+        let (is_stored, shutdown) = tokio::join!(upload, server.shutdown_gracefully(deadline));
         assert_eq!([is_stored, shutdown.is_ok()], [PAUSE < deadline; 2]);
         Ok(())
     }
@@ -133,23 +133,6 @@ fn with_draining_an_upload_that_pauses_is_awaited_or_reported() {
         with_server_in(Test::new().listen_on(transports), |cx, server| check(cx, server, 60 * SECOND));
         with_server_in(Test::new().listen_on(transports), |cx, server| check(cx, server, 10 * SECOND));
     }
-}
-
-/// The fourth release has promised this.
-#[test]
-fn a_quiet_feed_neither_delays_nor_fails_a_shutdown() {
-    with_server(|cx, server| async move {
-        server.serve("/feed/1", |_peer, mut stream| async move {
-            stream.read_all(100).await?;
-            Ok(())
-        })?;
-        let mut stream = cx.node().open(server.peer_id(), "/feed/1").await?;
-        stream.send(b"first").await?;
-        cx.sleep(SECOND).await;
-
-        cx.timeout(3 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
-        Ok(())
-    });
 }
 
 #[test]
@@ -172,7 +155,7 @@ fn a_shutdown_waits_for_a_download_whose_handler_also_reads() {
         let mut stream = cx.node().open(server.peer_id(), "/download/1").await?;
         cx.sleep(4 * SECOND).await;
 
-        let (download, shutdown) = tokio::join!(stream.read_all(8), server.shutdown_checked(60 * SECOND));
+        let (download, shutdown) = tokio::join!(stream.read_all(8), server.shutdown_gracefully(60 * SECOND));
         assert_eq!(download?.len(), 8);
         Ok(shutdown?)
     });
@@ -195,7 +178,7 @@ fn a_stream_that_its_handler_has_passed_on_is_awaited_or_reported() {
         stream.finish()?;
         cx.sleep(SECOND).await;
 
-        let (response, shutdown) = tokio::join!(stream.read_all(4), server.shutdown_checked(10 * SECOND));
+        let (response, shutdown) = tokio::join!(stream.read_all(4), server.shutdown_gracefully(10 * SECOND));
         assert_eq!([response.is_ok(), shutdown.is_ok()], [ends; 2]);
         Ok(())
     }
@@ -214,7 +197,7 @@ fn a_protocol_whose_handle_was_dropped_before_the_shutdown_is_not_called_unsuppo
         drop(server.typed_requests::<(), ()>("/job/1", Format::Json)?);
         let peer = server.peer_id();
         let shutdown = cx.spawn(async move {
-            assert!(server.shutdown_checked(30 * SECOND).await.is_err());
+            assert!(server.shutdown_gracefully(30 * SECOND).await.is_err());
             Ok(())
         });
         cx.sleep(SECOND).await;
@@ -395,7 +378,7 @@ fn a_shutdown_waits_for_the_task_of_an_accepted_stream() {
     with_server(|cx, server| async move {
         accept_job(&cx, &server)?;
         let mut stream = cx.node().open(server.peer_id(), "/job/1").await?;
-        let shutdown = cx.spawn(async move { Ok(server.shutdown_checked(60 * SECOND).await?) });
+        let shutdown = cx.spawn(async move { Ok(server.shutdown_gracefully(60 * SECOND).await?) });
 
         for _ in 0..8 {
             stream.send(b"x").await?;
@@ -416,9 +399,9 @@ fn an_accepted_stream_that_misses_the_deadline_is_reported() {
         stream.finish()?;
         cx.sleep(SECOND).await;
 
-        let error = server.shutdown_checked(5 * SECOND).await.unwrap_err();
+        let error = server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
         assert_eq!(error.undelivered[0].peer, Some(cx.node().peer_id()));
-        assert_eq!(error.undelivered[0].cause, UndeliveredCause::InUse);
+        assert_eq!(error.undelivered[0].cause, UndeliveredCause::StillOpen);
         Ok(())
     });
 }
@@ -440,27 +423,12 @@ fn a_stream_that_its_task_has_not_read_yet_is_awaited_or_reported() {
             Ok(())
         });
 
-        let mut events = server.events();
-        server.shutdown(60 * SECOND).await;
-        let is_reported = from_fn(|| events.try_next()).any(|event| matches!(event, Event::Undelivered(_)));
-        assert_eq!(is_reported, !is_awaited);
+        assert_eq!(server.shutdown_gracefully(60 * SECOND).await.is_ok(), is_awaited);
         assert_eq!(near.read_all(0).await.is_ok(), is_awaited);
         Ok(())
     }
-    with_server(|cx, server| check(cx, server, 2 * SECOND, true));
-    with_server(|cx, server| check(cx, server, 4 * SECOND, false));
-}
-
-#[test]
-fn a_shutdown_does_not_wait_for_an_accepted_stream_that_is_idle() {
-    with_server(|cx, server| async move {
-        accept_job(&cx, &server)?;
-        let _idle = cx.node().open(server.peer_id(), "/job/1").await?;
-        cx.sleep(3 * SECOND).await;
-
-        cx.timeout(SECOND, server.shutdown_checked(60 * SECOND)).await??;
-        Ok(())
-    });
+    with_server(|cx, server| check(cx, server, 40 * SECOND, true));
+    with_server(|cx, server| check(cx, server, 70 * SECOND, false));
 }
 
 /// Returns the client's and the server's end of an upload that this task has read to its end.
@@ -476,16 +444,7 @@ async fn read_upload(cx: &Context, server: &Node) -> septa::Result<(Stream, Stre
 }
 
 #[test]
-fn an_unchecked_shutdown_does_not_wait_for_a_stream_that_its_own_task_holds() {
-    with_server(|cx, server| async move {
-        let _ends = read_upload(&cx, &server).await?;
-        cx.timeout(SECOND, server.shutdown(60 * SECOND)).await?;
-        Ok(())
-    });
-}
-
-#[test]
-fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
+fn work_in_the_task_of_a_shutdown_ends_or_is_reported() {
     async fn check(cx: Context, server: Node, work: Duration, deadline: Duration, ends: bool) -> septa::Result<()> {
         let (mut near, mut far) = read_upload(&cx, &server).await?;
         let job = async {
@@ -494,7 +453,7 @@ fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
         };
 
         let mut events = server.events();
-        let (job, shutdown, response) = tokio::join!(job, server.shutdown_checked(deadline), near.read_all(4));
+        let (job, shutdown, response) = tokio::join!(job, server.shutdown_gracefully(deadline), near.read_all(4));
         let is_reported = from_fn(|| events.try_next()).any(|event| matches!(event, Event::Undelivered(_)));
         assert_eq!([job.is_ok(), shutdown.is_ok(), !is_reported, response.is_ok()], [ends; 4]);
         Ok(())
@@ -503,14 +462,13 @@ fn work_in_the_task_of_a_checked_shutdown_ends_or_is_reported() {
     with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| {
         check(cx, server, 10 * SECOND, 5 * SECOND, false)
     });
-    with_server(|cx, server| check(cx, server, 29 * SECOND, Duration::MAX, true));
-    with_server(|cx, server| check(cx, server, 33 * SECOND, Duration::MAX, false));
+    with_server(|cx, server| check(cx, server, 33 * SECOND, Duration::MAX, true));
 }
 
 #[test]
-fn with_draining_a_shutdown_awaits_or_reports_work_whose_caller_reads_later() {
+fn a_shutdown_awaits_or_reports_work_whose_caller_reads_later() {
     async fn check(cx: Context, server: Node, deadline: Duration, ends: bool) -> septa::Result<()> {
-        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?.with_draining();
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
         let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
         near.send(b"job").await?;
         near.finish()?;
@@ -522,48 +480,13 @@ fn with_draining_a_shutdown_awaits_or_reports_work_whose_caller_reads_later() {
             let _ = far.send(b"done").await.and_then(|()| far.finish());
             near.read_all(4).await
         };
-        let (response, shutdown) = tokio::join!(job, server.shutdown_checked(deadline));
+        let (response, shutdown) = tokio::join!(job, server.shutdown_gracefully(deadline));
         assert_eq!([response.is_ok(), shutdown.is_ok()], [ends; 2]);
         Ok(())
     }
     with_server(|cx, server| check(cx, server, 5 * SECOND, false));
     with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| check(cx, server, 5 * SECOND, false));
     with_server(|cx, server| check(cx, server, 60 * SECOND, true));
-}
-
-#[test]
-fn a_stream_that_its_own_task_holds_fails_a_checked_shutdown_only_if_data_is_left() {
-    async fn check(cx: Context, server: Node, rest: &'static [u8]) -> septa::Result<()> {
-        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
-        let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
-        near.send(b"job").await?;
-        let mut far = incoming.next().await.unwrap().stream;
-        far.read_chunk().await?;
-        near.send(rest).await?;
-        near.finish()?;
-
-        assert_eq!(server.shutdown_checked(5 * SECOND).await.is_ok(), rest.is_empty());
-        Ok(())
-    }
-    with_server(|cx, server| check(cx, server, b""));
-    with_server_in(Test::new().listen_on(&[Transport::Quic]), |cx, server| check(cx, server, b""));
-    with_server(|cx, server| check(cx, server, b"rest"));
-}
-
-#[test]
-fn a_held_stream_that_its_sender_has_left_does_not_fail_a_checked_shutdown() {
-    async fn check(cx: Context, server: Node, disconnects: bool, limit: Duration) -> septa::Result<()> {
-        let (near, _held) = read_upload(&cx, &server).await?;
-        drop(near);
-        if disconnects {
-            cx.node().disconnect(server.peer_id())?;
-        }
-
-        cx.timeout(limit, server.shutdown_checked(60 * SECOND)).await??;
-        Ok(())
-    }
-    with_server(|cx, server| check(cx, server, true, 3 * SECOND));
-    with_server(|cx, server| check(cx, server, false, 30 * SECOND));
 }
 
 #[test]
@@ -577,7 +500,7 @@ fn a_shutdown_remembers_the_last_64_protocols_that_are_no_longer_served() {
         for version in 0..=64 {
             drop(server.accept(ProtocolId::new(&format!("/job/{version}"))?)?);
         }
-        assert!(cx.timeout(SECOND, server.shutdown(60 * SECOND)).await.is_err());
+        assert!(cx.timeout(SECOND, server.shutdown_gracefully(60 * SECOND)).await.is_err());
 
         for (protocol, is_forgotten) in [("/job/0", true), ("/job/1", false)] {
             let error = cx.node().open(peer, protocol).await.unwrap_err();
@@ -598,7 +521,7 @@ fn a_shutdown_at_any_moment_of_the_handshake_leaves_no_call_in_doubt() {
                 .host("server", move |cx| async move {
                     cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?.serve(|_peer, ()| async {});
                     cx.sleep(SECOND + Duration::from_millis(millis)).await;
-                    cx.node().shutdown(5 * SECOND).await;
+                    cx.node().shutdown_gracefully(5 * SECOND).await?;
                     Ok(())
                 })
                 .client("client", |cx| async move {
@@ -636,14 +559,14 @@ fn the_backoff_of_a_kept_peer_does_not_delay_the_report_of_its_denial() {
 #[test]
 fn a_stream_that_the_deadline_cuts_off_does_not_blame_the_network() {
     with_server(|cx, server| async move {
-        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?.with_draining();
+        let mut incoming = server.accept(ProtocolId::from_static("/once/1"))?;
         let mut near = cx.node().open(server.peer_id(), "/once/1").await?;
         near.finish()?;
         let mut far = incoming.next().await.unwrap().stream;
         far.read_all(0).await?;
         far.send(b"part").await?;
 
-        server.shutdown(5 * SECOND).await;
+        server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
         let error = far.send(b"rest").await.unwrap_err().to_string();
         assert!(error.contains("by this node"), "{error}");
         Ok(())

@@ -66,7 +66,7 @@ async fn call_job(node: &Node, peer: PeerId, call: Call, seconds: u8) -> Result<
 async fn run_client(key: u8, address: Multiaddr, call: Call, seconds: u8) -> Result<()> {
     let node = start(key).await?;
     call_job(&node, node.keep(&address)?, call, seconds).await?;
-    node.shutdown(5 * SECOND).await;
+    node.shutdown_gracefully(5 * SECOND).await?;
     Ok(())
 }
 
@@ -81,7 +81,7 @@ async fn overlap(listen: &str, call: Call, second_job: u8) -> Result<()> {
         sleep(4 * SECOND).await;
         run_client(client_key, address, call, second_job).await?;
         first.await??;
-        server.shutdown(SECOND).await;
+        server.shutdown_gracefully(SECOND).await?;
     }
     Ok(())
 }
@@ -123,7 +123,7 @@ fn calls_go_to_the_new_server_while_the_old_one_drains() {
             let long = tokio::spawn(jobs.with_timeout(TIMEOUT).request(server, &80));
             sleep(SECOND).await;
 
-            let shutdown = tokio::spawn(async move { old.shutdown_checked(TIMEOUT).await });
+            let shutdown = tokio::spawn(async move { old.shutdown_gracefully(TIMEOUT).await });
             sleep(SECOND).await;
             let short = tokio::spawn(jobs.request(server, &0));
             sleep(3 * SECOND).await;

@@ -139,8 +139,8 @@ fn the_shared_stream_is_not_announced_and_ends_when_idle_without_a_report() {
         assert_eq!(pair.served.untyped().answering_stats(&cx.node().peer_id()), None);
 
         assert!(pair.warm_up().await?);
-        cx.timeout(SECOND, cx.node().shutdown_checked(10 * SECOND)).await??;
-        cx.timeout(SECOND, server.shutdown_checked(10 * SECOND)).await??;
+        cx.timeout(SECOND, cx.node().shutdown_gracefully(10 * SECOND)).await??;
+        cx.timeout(SECOND, server.shutdown_gracefully(10 * SECOND)).await??;
         for event in events.iter_mut().flat_map(|events| from_fn(|| events.try_next())) {
             assert!(!matches!(event, Event::Undelivered(_) | Event::Unread { .. }), "{event}");
         }
@@ -248,7 +248,7 @@ fn a_shutdown_delivers_a_long_response_and_turns_later_calls_away() {
         cx.sleep(100 * MILLI).await;
 
         let late = jobs.with_timeout(5 * SECOND).request(peer, &SHORT);
-        let (late, shutdown) = tokio::join!(late, server.shutdown_checked(30 * SECOND));
+        let (late, shutdown) = tokio::join!(late, server.shutdown_gracefully(30 * SECOND));
         assert!(late.unwrap_err().is_unhandled());
         long.await;
         Ok(shutdown?)

@@ -1,4 +1,4 @@
-//! A graceful shutdown waits for all declared work, and the older calls no longer take a cut for a success.
+//! A graceful shutdown waits for all declared work, and reports what its deadline cuts off.
 
 use std::{future::pending, time::Duration};
 
@@ -10,7 +10,7 @@ use septa::{
 use crate::typed::with_server_in;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Longer than every pause that the older calls wait through.
+/// A long pause, which a shutdown must not take for the end of the work.
 const LONG: Duration = Duration::from_secs(50);
 const ENOUGH: Duration = Duration::from_secs(120);
 
@@ -53,58 +53,40 @@ fn it_waits_for_a_handler_that_reads_while_it_works() {
 }
 
 #[test]
-fn it_waits_for_calls_of_other_tasks_and_the_older_call_reports_them() {
-    async fn end_under_call(cx: Context, server: Node, is_graceful: bool) -> septa::Result<()> {
+fn it_waits_for_calls_of_other_tasks() {
+    on_both_transports(|cx, server| async move {
         let clock = cx.clone();
         server.typed_requests("/job/1", Format::Json)?.serve(move |_peer, ()| {
             let clock = clock.clone();
             async move { clock.sleep(5 * SECOND).await }
         });
         let call = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?.request(server.peer_id(), &());
-        let call = cx.spawn(async move {
-            assert_eq!(call.await.is_ok(), is_graceful);
-            Ok(())
-        });
+        let call = cx.spawn(async move { Ok(call.await?) });
         cx.sleep(SECOND).await;
 
-        if is_graceful {
-            cx.node().shutdown_gracefully(ENOUGH).await?;
-        } else {
-            let error = cx.node().shutdown_checked(ENOUGH).await.unwrap_err();
-            assert_eq!(error.undelivered[0].cause, UndeliveredCause::StillCalling);
-        }
+        cx.node().shutdown_gracefully(ENOUGH).await?;
         call.await;
         Ok(())
-    }
-    on_both_transports(|cx, server| end_under_call(cx, server, true));
-    on_both_transports(|cx, server| end_under_call(cx, server, false));
+    });
 }
 
 #[test]
-fn it_waits_for_an_upload_that_pauses_and_the_older_call_reports_it() {
-    async fn end_under_upload(cx: Context, server: Node, is_graceful: bool) -> septa::Result<()> {
+fn it_waits_for_an_upload_that_pauses() {
+    on_both_transports(|cx, server| async move {
         let mut incoming = server.accept(ProtocolId::from_static("/upload/1"))?;
         let mut stream = cx.node().open(server.peer_id(), "/upload/1").await?;
         stream.send(b"a").await?;
         let clock = cx.clone();
         let _upload = cx.spawn(async move {
             clock.sleep(LONG).await;
-            assert_eq!(stream.finish().is_ok(), is_graceful);
-            Ok(())
+            Ok(stream.finish()?)
         });
         cx.sleep(SECOND).await;
 
-        if is_graceful {
-            cx.node().shutdown_gracefully(ENOUGH).await?;
-        } else {
-            let error = cx.node().shutdown_checked(ENOUGH).await.unwrap_err();
-            assert_eq!(names(&error.protocols), ["/upload/1"]);
-        }
-        assert_eq!(incoming.next().await.unwrap().stream.read_all(10).await.is_ok(), is_graceful);
+        cx.node().shutdown_gracefully(ENOUGH).await?;
+        assert_eq!(incoming.next().await.unwrap().stream.read_all(10).await?, "a");
         Ok(())
-    }
-    on_both_transports(|cx, server| end_under_upload(cx, server, true));
-    on_both_transports(|cx, server| end_under_upload(cx, server, false));
+    });
 }
 
 #[test]
@@ -188,18 +170,14 @@ fn a_handler_can_begin_it_and_still_respond() {
 
 #[test]
 fn a_handler_that_awaits_a_shutdown_is_not_waited_for() {
-    async fn quit(cx: Context, node: Node, is_graceful: bool) {
-        if is_graceful {
-            node.shutdown_gracefully(ENOUGH).await.unwrap()
-        } else {
-            node.shutdown(ENOUGH).await
-        }
+    async fn quit(cx: Context, node: Node) {
+        node.shutdown_gracefully(ENOUGH).await.unwrap();
         cx.shared(|has_returned: &mut bool| *has_returned = true);
     }
 
-    async fn call(cx: Context, server: Node, is_stream: bool, is_graceful: bool) -> septa::Result<()> {
+    async fn call(cx: Context, server: Node, is_stream: bool) -> septa::Result<()> {
         let (clock, node) = (cx.clone(), server.clone());
-        let handler = move || quit(clock.clone(), node.clone(), is_graceful);
+        let handler = move || quit(clock.clone(), node.clone());
         if is_stream {
             server.serve("/quit/1", move |_peer, mut stream| {
                 let quit = handler();
@@ -221,14 +199,12 @@ fn a_handler_that_awaits_a_shutdown_is_not_waited_for() {
         assert!(cx.shared(|has_returned: &mut bool| *has_returned));
         Ok(())
     }
-    on_both_transports(|cx, server| call(cx, server, true, true));
-    on_both_transports(|cx, server| call(cx, server, true, false));
-    on_both_transports(|cx, server| call(cx, server, false, true));
-    on_both_transports(|cx, server| call(cx, server, false, false));
+    on_both_transports(|cx, server| call(cx, server, true));
+    on_both_transports(|cx, server| call(cx, server, false));
 }
 
 #[test]
-fn the_older_call_waits_for_a_blocked_writer_that_also_reads() {
+fn it_waits_for_a_blocked_writer_that_also_reads() {
     on_both_transports(|cx, server| async move {
         const PARTS: usize = 6;
         server.serve("/download/1", |_peer, stream| async move {
@@ -246,7 +222,7 @@ fn the_older_call_waits_for_a_blocked_writer_that_also_reads() {
             }
         })?;
         let mut stream = cx.node().open(server.peer_id(), "/download/1").await?.typed::<(), septa::Bytes>(Format::Cbor);
-        let shutdown = cx.spawn(async move { Ok(server.shutdown_checked(ENOUGH).await?) });
+        let shutdown = cx.spawn(async move { Ok(server.shutdown_gracefully(ENOUGH).await?) });
 
         for _ in 0..PARTS {
             cx.sleep(4 * SECOND).await;

@@ -419,7 +419,8 @@ async fn shut_down_under_uploads(cx: &Context, server: &Node, are_read: &[bool])
     }
 
     cx.sleep(SECOND / 10).await;
-    server.shutdown(5 * SECOND).await;
+    // No upload has a response, so the deadline cuts off their streams.
+    server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
     Ok(losses(cx, &mut events).await)
 }
 
@@ -457,7 +458,7 @@ async fn an_upload_that_is_never_accepted_is_reported_at_both_ends(cx: Context, 
     upload(&cx, &server).await?;
     cx.sleep(SECOND).await;
 
-    assert_eq!(server.shutdown_checked(5 * SECOND).await.unwrap_err().unread, 1);
+    assert_eq!(server.shutdown_gracefully(5 * SECOND).await.unwrap_err().unread, 1);
     assert_eq!(losses(&cx, &mut events).await, [Cause::Broken]);
     assert_eq!(count_unread(&mut server_events), 1);
     Ok(())
@@ -475,7 +476,7 @@ async fn the_receiver_reports_an_unaccepted_upload_whose_sender_has_left(cx: Con
         cx.sleep(60 * SECOND).await;
 
         if shuts_down {
-            server.shutdown(5 * SECOND).await;
+            server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
         }
         drop(incoming);
         assert_eq!(count_unread(&mut events), 1, "disconnects: {disconnects}, shuts down: {shuts_down}");

@@ -236,7 +236,7 @@ async fn a_request_can_have_1_mib_and_a_response_10() -> Result<()> {
     let error = client.request(peer, &String::new()).await.unwrap_err();
     assert!(error.to_string().contains("the response is too long"), "{error}");
 
-    server.shutdown(SECOND).await;
+    server.shutdown_gracefully(SECOND).await?;
     while let Some(event) = events.next().await {
         if matches!(event, Event::Undelivered(report) if report.to_string().contains("the response is too long")) {
             return Ok(());
@@ -253,7 +253,7 @@ fn a_cancelled_handler_delays_neither_its_client_nor_a_shutdown() {
         let response = cx.timeout(11 * SECOND, wait.request(server.peer_id(), &())).await?;
         assert_eq!(response.unwrap_err().code(), "timed_out");
 
-        cx.timeout(5 * SECOND, server.shutdown_checked(60 * SECOND)).await??;
+        cx.timeout(5 * SECOND, server.shutdown_gracefully(60 * SECOND)).await??;
         Ok(())
     });
 }

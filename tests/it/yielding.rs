@@ -131,7 +131,7 @@ async fn accepting_and_taking_events_yield() -> Result<()> {
     let server = septa::start().await?;
     let mut incoming = server.accept(ProtocolId::from_static("/test/1"))?;
     let mut events = server.events();
-    server.shutdown(Duration::ZERO).await;
+    server.shutdown_gracefully(Duration::ZERO).await?;
 
     assert_yields(async || incoming.next().await).await;
     assert_yields(async || events.next().await).await;

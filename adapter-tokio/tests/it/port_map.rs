@@ -37,7 +37,7 @@ fn a_host_on_mio_maps_its_port() {
     }
 
     // A mapping that is not removed would be reported first.
-    host.shutdown(sockets.now());
+    host.shutdown_gracefully(sockets.now(), Duration::from_secs(10));
     assert_eq!(sockets.wait(&mut host, None).unwrap(), Some(Event::ShutDown));
 }
 
@@ -49,5 +49,5 @@ async fn map_port(runtime: Arc<dyn Runtime>) {
     let listener = node.bind("0.0.0.0:0").await.unwrap().socket_addr().unwrap();
     let mapped = node.mapped_addrs().await.unwrap();
     assert_eq!(mapped[0].socket_addr(), Some(([11, 0, 0, 110], listener.port()).into()));
-    node.shutdown(Duration::from_secs(10)).await;
+    node.shutdown_gracefully(Duration::from_secs(10)).await.unwrap();
 }

@@ -33,7 +33,7 @@ async fn a_validator_that_blocks_stops_neither_other_topics_nor_the_shutdown() {
         }
         near.publish("other", "second").await.unwrap();
         assert_eq!(other.recv().await.unwrap().data, "second");
-        bob.shutdown(DEADLINE).await;
+        let _ = bob.shutdown_gracefully(DEADLINE).await;
     };
     tokio::time::timeout(DEADLINE, test).await.unwrap();
     assert_eq!(reports.try_recv().ok(), None);

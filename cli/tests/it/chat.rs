@@ -110,7 +110,7 @@ async fn a_flood_is_cut_and_reported_and_a_long_pipe_keeps_to_the_rate() {
     let notice = chat.stderr.find("writes more messages than the topic's rate allows");
     assert!(notice.contains(&node.peer_id().to_string()), "{notice}");
     flood.abort();
-    node.shutdown(DEADLINE).await;
+    let _ = node.shutdown_gracefully(DEADLINE).await;
 
     let mut honest = Chat::start(&[&address]);
     (0..1200).for_each(|number| honest.write(&format!("line {number}\n")));

@@ -224,7 +224,7 @@ fn of_two_instances_with_one_identity_the_later_is_told_and_stays_out() {
 fn a_restart_at_another_address_is_no_twin_even_if_the_clock_went_back() {
     for back in [0, 30] {
         let mut world = World::of(3);
-        world.net.hosts[2].shutdown(world.net.now);
+        world.net.hosts[2].shutdown_gracefully(world.net.now, 10 * SECOND);
         world.epoch -= back * SECOND;
         world.start(2, &[0]);
         world.run(4);

@@ -10,7 +10,7 @@ use septa_core::{
 use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
-    world::{ECHO, LONG, OTHER, identity, read_to_end, write_all},
+    world::{ECHO, LONG, OTHER, clean_up, identity, read_to_end, write_all},
 };
 use crate::node::{EventFilter, EventKind, IncomingStreams, Node, PeerState};
 
@@ -63,10 +63,7 @@ impl Nodes {
     }
 
     async fn end(self) {
-        join(self.alice.shutdown(LONG), self.bob.shutdown(LONG)).await;
-        for node in [&self.alice, &self.bob] {
-            assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
-        }
+        join(clean_up(&self.alice), clean_up(&self.bob)).await;
     }
 }
 
@@ -177,7 +174,7 @@ pub async fn shutdown(ends: &Ends) {
         let mut nodes = Nodes::new(ends, HandshakeMode::Automatic).await;
         nodes.alice.connect_to(&nodes.addr).await.unwrap();
         nodes.talk().await;
-        let early = polled(polls, nodes.bob.shutdown(LONG)).await;
+        let early = polled(polls, nodes.bob.shutdown_gracefully(LONG)).await;
         if polls > 0 {
             ends.eventually(|| nodes.bob.live_tasks() == 0).await;
         }

@@ -19,7 +19,7 @@ use septa_core::{
 use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
-    world::{LONG, identity},
+    world::{MOMENT, clean_up, identity},
 };
 use crate::{
     channel::{Channel, ChannelOptions, Epoch, Received, SendError, TrySendError, Watermarks},
@@ -121,10 +121,7 @@ impl World {
     }
 
     async fn end(&self) {
-        join(self.alice.shutdown(LONG), self.bob.shutdown(LONG)).await;
-        for node in [&self.alice, &self.bob] {
-            assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
-        }
+        join(clean_up(&self.alice), clean_up(&self.bob)).await;
     }
 }
 
@@ -223,7 +220,9 @@ pub async fn a_shutdown_ends_channels(ends: &Ends) {
     let message = Message::new(full).to_bytes();
     let (mut send, mut receive) = (pin!(world.near.send(peer, &message)), pin!(receive_all(&world.near)));
     assert!(waits(send.as_mut()).await && waits(receive.as_mut()).await);
-    let (sent, received, (), ()) = join4(send, receive, world.alice.shutdown(LONG), world.bob.shutdown(LONG)).await;
+    let [near_end, far_end] = [&world.alice, &world.bob].map(|node| node.shutdown_gracefully(MOMENT));
+    let (sent, received, near_end, _) = join4(send, receive, near_end, far_end).await;
+    assert_eq!(near_end.unwrap_err().undelivered[0].peer, Some(peer));
     assert!(matches!(sent, Err(SendError::Closed { .. })), "{sent:?}");
     // At most the one message that was begun.
     assert!(received.len() <= 1 && received.iter().all(|news| matches!(news, Received::Lost { .. })), "{received:?}");

@@ -12,7 +12,7 @@ use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
     spawned::spawn,
-    world::{LONG, identity},
+    world::{LONG, clean_up, identity},
 };
 use crate::{
     cluster::{
@@ -84,10 +84,7 @@ fn non_owner<'a>(all: &'a [Service], key: &str) -> &'a Service {
 }
 
 async fn end(all: &[Service]) {
-    join_all(all.iter().map(|one| one.node.shutdown(LONG))).await;
-    for Service { node, .. } in all {
-        assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
-    }
+    join_all(all.iter().map(|one| clean_up(&one.node))).await;
 }
 
 type Loaded = Result<u32, &'static str>;

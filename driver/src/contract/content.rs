@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::{
     ends::{Ends, any_addr},
     polled::polled,
-    world::{LONG, identity, pattern},
+    world::{LONG, clean_up, identity, pattern},
 };
 use crate::{
     content::{Content, ContentError, ContentId, PIECE_SIZE},
@@ -44,8 +44,7 @@ impl Computer {
     }
 
     async fn end(&self) {
-        self.node.shutdown(LONG).await;
-        assert_eq!((self.node.live_tasks(), self.node.health().panicked_tasks), (0, 0));
+        clean_up(&self.node).await;
     }
 }
 

@@ -14,7 +14,7 @@ use septa_core::{Instant, PeerId};
 
 use super::{
     ends::{Ends, any_addr},
-    world::{LONG, identity},
+    world::{clean_up, identity},
 };
 use crate::{
     dht::{Config, Dht, Error, Key, Mode, Record, Store, StoreId, Validator, Values},
@@ -36,8 +36,7 @@ async fn member(runtime: &Arc<dyn Runtime>, seed: u8, mode: Mode, known: Option<
 
 async fn end(nodes: &[Node]) {
     for node in nodes {
-        node.shutdown(LONG).await;
-        assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
+        clean_up(node).await;
     }
 }
 

@@ -85,7 +85,7 @@ pub async fn a_storage_that_panics_costs_a_store_alone(ends: &Ends) {
     node.add_peer(identity(2).peer_id(), &[], Intent::Dormant).unwrap();
     ends.eventually(|| storage.0.load(Ordering::SeqCst) > 2).await;
     ends.eventually(|| node.health().storage_error == Some(StorageError::Interrupted.to_string())).await;
-    node.shutdown(LONG).await;
+    assert_eq!(node.shutdown_gracefully(LONG).await.unwrap_err().storage, Some(StorageError::Interrupted));
     assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
 }
 

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::{
     ends::{Ends, any_addr},
-    world::{LONG, identity},
+    world::{LONG, clean_up, identity},
 };
 use crate::{
     content::{Content, ContentBuilder},
@@ -77,8 +77,7 @@ impl Workplace {
 
     /// Shuts the node down, and checks that nothing is left.
     pub async fn end(&self) {
-        self.node.shutdown(LONG).await;
-        assert_eq!((self.node.live_tasks(), self.node.health().panicked_tasks), (0, 0));
+        clean_up(&self.node).await;
     }
 }
 

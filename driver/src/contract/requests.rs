@@ -12,7 +12,7 @@ use septa_core::{
 use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
-    world::{LONG, identity, pattern},
+    world::{LONG, clean_up, identity, pattern},
 };
 use crate::{
     node::{Node, NodeBuilder},
@@ -58,10 +58,7 @@ impl World {
     }
 
     async fn end(self) {
-        join(self.alice.shutdown(LONG), self.bob.shutdown(LONG)).await;
-        for node in [&self.alice, &self.bob] {
-            assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
-        }
+        join(clean_up(&self.alice), clean_up(&self.bob)).await;
     }
 }
 
@@ -140,6 +137,6 @@ pub async fn a_broadcast_has_a_result_for_each(ends: &Ends) {
         let results = world.answered(broadcast).await;
         let expected = [(bob, Ok(backwards(&body))), (carol_id, Err(RequestError::Unsupported { peer: carol_id }))];
         assert_eq!(results, BTreeMap::from(expected));
-        join(carol.shutdown(LONG), world.end()).await;
+        join(clean_up(&carol), world.end()).await;
     }
 }

@@ -10,7 +10,7 @@ use septa_core::{
 
 use super::{
     ends::{Ends, any_addr},
-    world::{ECHO, LONG, OTHER, World, identity, write_all},
+    world::{ECHO, LONG, MOMENT, OTHER, World, identity, write_all},
 };
 use crate::{
     error::{AcceptError, ConnectError, ListenError},
@@ -56,13 +56,14 @@ pub async fn a_node_ends_with_all_its_tasks(ends: &Ends) {
     let mut stream = alice.open_stream(&peer, &[ECHO]).await.unwrap();
     write_all(&mut stream, b"x").await.unwrap();
     let inbound = streams.next().await.unwrap();
-    let ((), (), (), next) = futures_util::future::join4(
-        bob.shutdown(LONG),
-        alice.shutdown(LONG),
+    let (of_bob, of_alice, (), next) = futures_util::future::join4(
+        bob.shutdown_gracefully(MOMENT),
+        alice.shutdown_gracefully(MOMENT),
         async { while events.next().await.is_some() {} },
         streams.next(),
     )
     .await;
+    assert!(of_bob.is_err() || of_alice.is_err(), "the stream was still open");
     assert!(next.is_none());
     drop((stream, inbound));
     for node in [&alice, &bob] {
@@ -88,7 +89,7 @@ pub async fn an_address_is_free_when_listening_has_stopped(ends: &Ends) {
     for _ in 0..20 {
         drop(world.bob.listen(&addr).await.expect("the address is free"));
     }
-    node.shutdown(LONG).await;
+    node.shutdown_gracefully(LONG).await.unwrap();
     assert_eq!(node.live_tasks(), 0);
     world.end().await;
 }

@@ -14,7 +14,7 @@ use septa_core::Multiaddr;
 use super::{
     ends::{Ends, any_addr},
     polled::polled,
-    world::{LONG, identity},
+    world::{LONG, clean_up, identity},
 };
 use crate::{
     mesh::{Closed, Mesh, Problem, PublishError, SubscribeError, Topic, TopicOptions, Verdict, gossip},
@@ -121,10 +121,7 @@ async fn pair(ends: &Ends) -> [Member; 2] {
 }
 
 async fn end(members: &[Member]) {
-    join_all(members.iter().map(|member| member.node.shutdown(LONG))).await;
-    for Member { node, .. } in members {
-        assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
-    }
+    join_all(members.iter().map(|member| clean_up(&member.node))).await;
 }
 
 /// Only accepted messages arrive, and a panic costs one message.
@@ -196,7 +193,7 @@ pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
     let [alice, bob] = pair(ends).await;
     let topic = topic_with_unjudged_message(ends, &alice, &bob).await;
 
-    assert_eq!(bob.node.shutdown_checked(LONG).await.unwrap_err().unread, 1);
+    assert_eq!(bob.node.shutdown_gracefully(LONG).await.unwrap_err().unread, 1);
     assert_eq!(topic.next().await, None);
     end(&[alice, bob]).await;
 }
@@ -222,7 +219,7 @@ pub async fn a_subscriber_that_shuts_down_at_once_has_nothing_undelivered(ends: 
     near.wait_for_peers(1).await.unwrap();
 
     // On a busy machine, the shutdown can fail for unread input.
-    if let Err(error) = bob.node.shutdown_checked(Duration::ZERO).await {
+    if let Err(error) = bob.node.shutdown_gracefully(Duration::ZERO).await {
         assert_eq!(error.undelivered, []);
     }
     end(&[alice, bob]).await;

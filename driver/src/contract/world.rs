@@ -10,6 +10,7 @@ use crate::{
     connection::{Connection, Stream},
     endpoint::{Endpoint, EndpointBuilder, Listener},
     error::AcceptError,
+    node::Node,
     runtime::Runtime,
 };
 
@@ -20,6 +21,8 @@ pub const OTHER: ProtocolId = ProtocolId::from_static("/test/other/1");
 
 /// Enough time for a graceful shutdown.
 pub(super) const LONG: Duration = Duration::from_secs(60);
+/// A timeout or a deadline that is reached quickly.
+pub(super) const MOMENT: Duration = Duration::from_millis(20);
 
 /// Two endpoints that serve [`ECHO`].
 pub struct World {
@@ -204,4 +207,14 @@ pub async fn read_to_end(stream: &mut Stream) -> io::Result<Vec<u8>> {
     let mut all = Vec::new();
     AsyncReadExt::read_to_end(stream, &mut all).await?;
     Ok(all)
+}
+
+/// Shuts a node down at the end of a test, and checks that nothing is left of it.
+///
+/// Ignores losses, which many tests cause on purpose.
+pub(super) async fn clean_up(node: &Node) {
+    let start = node.runtime().now();
+    let outcome = node.shutdown_gracefully(LONG).await;
+    assert!(node.runtime().now() < start.saturating_add(LONG), "the test still has work: {outcome:?}");
+    assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
 }

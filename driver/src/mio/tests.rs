@@ -144,7 +144,7 @@ fn a_wait_ends_at_its_timeout_at_an_earlier_wake_and_after_the_shutdown() {
     assert_eq!(sockets.wait(&mut host, None).unwrap(), None);
 
     let address = sockets.bind(&mut host, "127.0.0.1:0").unwrap().without_peer().unwrap();
-    host.shutdown(sockets.now());
+    host.shutdown_gracefully(sockets.now(), Duration::from_secs(60));
     wait_for(&mut host, &mut sockets, |_, event| (event == Event::ShutDown).then_some(()));
     assert!(sockets.wait(&mut host, None).is_err());
     assert_eq!(sockets.bind(&mut host, &address), Err(ListenError::ShutDown));
@@ -157,7 +157,9 @@ fn a_host_that_drains_has_freed_its_tcp_port() {
     let address = address.socket_addr().unwrap();
     assert!(TcpListener::bind(address).is_err());
 
-    host.drain(sockets.now());
+    // Keeps the shutdown in its first stage.
+    host.set_has_handlers(true);
+    host.shutdown_gracefully(sockets.now(), Duration::from_secs(60));
     assert!(!frame(&mut host, &mut sockets).contains(&Event::ShutDown));
     TcpListener::bind(address).unwrap();
 }

@@ -100,7 +100,7 @@ fn a_node_tells_of_each_address_what_the_system_said() {
         fail(&faults.resolves, io::Error::other("failed to lookup address information: Name or service not known"));
         let error = node.connect_to(&name).await.unwrap_err().to_string();
         assert!(error.contains("/dns4/nosuch.test/tcp/4001: Name or service not known"), "{error}");
-        node.shutdown(Duration::ZERO).await;
+        node.shutdown_gracefully(Duration::ZERO).await.unwrap();
     });
     nodes.end();
 }

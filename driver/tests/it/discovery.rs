@@ -58,7 +58,7 @@ fn ten_nodes_that_know_one_address_find_each_other_and_stay_joined_without_it() 
         let (first, ten) = world.nodes.split_first().unwrap();
         let mut troubles: Vec<_> = ten.iter().map(troubles).collect();
         world.run(world.sleep(2 * SECOND));
-        world.run(first.shutdown(LONG));
+        world.run(first.shutdown_gracefully(LONG)).unwrap();
         for wait in [1, 150] {
             world.run(world.sleep(wait * SECOND));
             assert!(is_joined(ten), "{conditions:?}");
@@ -89,7 +89,7 @@ fn a_node_that_reaches_no_peer_says_why_once_and_once_when_that_ends() {
         [Some(Event::Recovered { component: Component::Bootstrap }), None]
     );
 
-    world.run(world.nodes[1].shutdown(LONG));
+    world.run(world.nodes[1].shutdown_gracefully(LONG)).unwrap();
     world.run(world.sleep(10 * SECOND));
     assert_eq!(only_cause(&mut troubles), expected);
     world.end();

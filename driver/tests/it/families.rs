@@ -106,7 +106,7 @@ fn a_live_ipv4_address_is_tried_second_however_many_dead_ipv6_ones_a_name_has() 
         let took = world.simulation.now().saturating_duration_since(begun);
         assert!(second.contains(&took), "a node took {took:?}");
         endpoint.shutdown(Duration::ZERO).await;
-        node.shutdown(Duration::ZERO).await;
+        let _ = node.shutdown_gracefully(Duration::ZERO).await;
     });
     world.end();
 }

@@ -166,7 +166,7 @@ fn a_machine_ends_with_its_handle_or_its_node_and_can_start_late() {
         let alice = run().unwrap();
         assert_eq!(bob.next().await, Some(Seen::Peer(peer, PROBE)));
         assert_eq!(alice.next().await, Some(Seen::Peer(world.peer(1), PROBE)));
-        world.nodes[0].shutdown(LONG).await;
+        world.nodes[0].shutdown_gracefully(LONG).await.unwrap();
         assert_eq!([alice.next().await, alice.next().await], [Some(Seen::Gone(world.peer(1))), None]);
         assert_eq!(run().err(), Some(AcceptError::ShutDown));
     }));

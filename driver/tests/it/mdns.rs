@@ -84,7 +84,7 @@ fn a_node_that_restarts_on_another_port_is_back_within_a_second() {
         lan.run(1);
         assert_eq!(stayer.connected_peers(), [node.peer_id()]);
         lan.run(45);
-        lan.0.block_on(node.shutdown(Duration::from_secs(1))).unwrap();
+        lan.0.block_on(node.shutdown_gracefully(Duration::from_secs(1))).unwrap().unwrap();
         assert_eq!(lan.tasks(), 1);
     }
 }

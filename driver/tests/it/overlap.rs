@@ -361,9 +361,7 @@ fn the_shutdown_of_a_displaced_process_fails_if_its_last_message_is_lost() {
 fn a_draining_process_that_dials_again_reports_the_messages_that_its_peer_does_not_read() {
     const JOB: Duration = Duration::from_millis(2500);
     for (server_key, client_key) in KEYS {
-        for (transport, deadline, is_graceful) in
-            [(Tcp, 3 * SECOND, true), (Tcp, 30 * SECOND, false), (Quic, 30 * SECOND, true)]
-        {
+        for (transport, deadline) in [(Tcp, 3 * SECOND), (Tcp, 30 * SECOND), (Quic, 30 * SECOND)] {
             let mut world = World::new(Scheduler::Async, transport);
             let (server, address) = world.start(server_key);
             let _at_server = server.node().run(Probe::<Messages>::default()).unwrap();
@@ -379,10 +377,7 @@ fn a_draining_process_that_dials_again_reports_the_messages_that_its_peer_does_n
             let node = old.node().clone();
             let (sender, result) = mpsc::channel();
             world.simulation.spawn("shutdown", async move {
-                let result = match is_graceful {
-                    true => node.shutdown_gracefully(deadline).await,
-                    false => node.shutdown_checked(deadline).await,
-                };
+                let result = node.shutdown_gracefully(deadline).await;
                 sender.send(result).unwrap();
             });
             world.wait(2 * SECOND);

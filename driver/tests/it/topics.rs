@@ -112,7 +112,7 @@ fn publishing_waits_for_room_and_a_shutdown_sends_the_rest() {
     assert_eq!(star.received(&reader).len(), queued);
     star.publish(&author, 100, 50_000);
     star.run(mesh.shutdown());
-    star.run(star.nodes[1].shutdown(5 * SECOND));
+    star.run(star.nodes[1].shutdown_gracefully(5 * SECOND)).unwrap();
     assert_eq!(star.received(&reader), Vec::from_iter(0..100));
 }
 
@@ -121,7 +121,7 @@ fn a_message_just_before_the_shutdown_of_the_node_arrives() {
     let star = Star::new(2);
     let reader = star.topic(0);
     let author = star.topic(1);
-    star.run(author.publish("7").then(|_| star.nodes[1].shutdown(5 * SECOND)));
+    star.run(author.publish("7").then(|_| star.nodes[1].shutdown_gracefully(5 * SECOND))).unwrap();
     assert_eq!(star.received(&reader), [7]);
 }
 
@@ -286,19 +286,19 @@ fn a_shutdown_and_a_disconnect_send_the_queued_messages() {
         if disconnects {
             star.nodes[0].disconnect(star.nodes[1].peer_id()).unwrap();
         }
-        assert_eq!(star.run(star.nodes[0].shutdown_checked(30 * SECOND)), Ok(()));
-        star.run(star.nodes[1].shutdown(SECOND));
+        assert_eq!(star.run(star.nodes[0].shutdown_gracefully(30 * SECOND)), Ok(()));
+        star.run(star.nodes[1].shutdown_gracefully(SECOND)).unwrap();
         assert_eq!(std::iter::from_fn(|| star.run(far.next())).count(), 16, "disconnects: {disconnects}");
     }
 }
 
 #[test]
-fn a_checked_shutdown_names_the_messages_that_no_peer_got() {
+fn a_shutdown_names_the_messages_that_no_peer_got() {
     let star = Star::new(2);
     let topic = star.topic(0);
     star.publish(&topic, 3, 1);
     let start = star.nodes[0].runtime().now();
-    let error = star.run(star.nodes[0].shutdown_checked(30 * SECOND)).unwrap_err();
+    let error = star.run(star.nodes[0].shutdown_gracefully(30 * SECOND)).unwrap_err();
     assert!(error.to_string().starts_with("3 messages on /meshsub/"), "{error}");
     assert!(star.nodes[0].runtime().now() < start.saturating_add(SECOND));
 }
@@ -391,10 +391,10 @@ fn a_topic_reports_the_peers_that_join_and_leave() {
 
     drop(early);
     assert_eq!(changes(), [PeerChange::Left(id(1))]);
-    star.run(star.nodes[2].shutdown(SECOND));
+    star.run(star.nodes[2].shutdown_gracefully(SECOND)).unwrap();
     assert_eq!(changes(), [PeerChange::Left(id(2))]);
 
-    star.run(star.nodes[0].shutdown(SECOND));
+    star.run(star.nodes[0].shutdown_gracefully(SECOND)).unwrap();
     assert_eq!(star.run(topic.next_peer_change()), None);
 }
 

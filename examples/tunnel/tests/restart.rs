@@ -24,7 +24,7 @@ use tokio::{
 
 /// More than all buffers on the way hold.
 const DOWNLOAD_LEN: usize = 32 * 1024 * 1024;
-/// Longer than the silence after which the older shutdowns take a stream for idle.
+/// A silence that a shutdown must not take for the end of a stream.
 const WORK_TIME: Duration = Duration::from_secs(3);
 
 /// A process of the tunnel, and the first line that it has printed.

@@ -100,13 +100,13 @@ async fn upload_and_end(program: Program, end: End) {
         drop(stream);
 
         match end {
-            End::Shutdown => node.shutdown_checked(Duration::from_secs(30)).await.unwrap(),
+            End::Shutdown => node.shutdown_gracefully(Duration::from_secs(30)).await.unwrap(),
             End::Disconnect => node.disconnect(connection.peer_id()).unwrap(),
             End::OwnCode => connection.close(42),
             End::Eviction => connection.close(connection::RESOURCE_LIMIT),
         }
         timeout(ANSWER, connection.closed()).await.unwrap();
-        node.shutdown(Duration::from_secs(30)).await;
+let _ = node.shutdown_gracefully(Duration::from_secs(30)).await;
 
         let mut is_reported = false;
         while let Some(event) = events.next().await {

@@ -57,7 +57,7 @@ async fn a_persistent_peer_that_dies_and_comes_back_is_found_again_within_its_ba
     assert_eq!(until(&mut states, PeerState::Established).await, [PeerState::Established]);
     echo_to(&node, peer).await;
     assert_eq!(states.lost_events(), 0);
-    node.shutdown(WAIT).await;
+    node.shutdown_gracefully(WAIT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,7 +93,7 @@ async fn somebody_else_on_the_port_of_a_persistent_peer_is_refused_until_it_is_b
     back.listen_on(rust_addr(&addr)).await.unwrap();
     until(&mut states, PeerState::Established).await;
     echo_to(&node, peer).await;
-    node.shutdown(WAIT).await;
+    node.shutdown_gracefully(WAIT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,7 +127,7 @@ async fn a_peer_that_dialed_us_uses_both_directions_until_it_is_banned() {
     let denied = within(events.next()).await;
     assert!(matches!(denied, Some(Event::Denied { reason: DenyReason::Banned, .. })), "{denied:?}");
     assert!(node.connection(&peer).is_none());
-    node.shutdown(WAIT).await;
+let _ = node.shutdown_gracefully(WAIT).await;
 }
 
 /// rust-libp2p never closes one of two connections. The side with the larger peer id is to choose, so the node does at
@@ -176,7 +176,7 @@ async fn both_dial(is_wanted: fn(PeerId, PeerId) -> bool) {
     assert_eq!(node.peer_info(&peer).unwrap().connections.len(), 1);
     let closed = rust.events().iter().filter(|event| matches!(event, RustEvent::ConnectionClosed { .. })).count();
     assert_eq!(closed, 1);
-    node.shutdown(WAIT).await;
+    node.shutdown_gracefully(WAIT).await.unwrap();
 }
 
 fn node(identity: Identity) -> Node {

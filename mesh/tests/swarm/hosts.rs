@@ -184,7 +184,7 @@ fn hosts_find_each_other_through_one_and_talk_on_after_it_has_left() {
     assert_eq!(all.mesh(2).0.wait_for_peers(NEWS, 4), Ok(false));
     all.wait(60 * SECOND);
     assert_eq!((&*all.events[1], &*all.events[2]), (&[Event::Peers(NEWS.into())][..], &[][..]));
-    all.net.hosts[0].shutdown(all.net.now);
+    all.net.hosts[0].shutdown_gracefully(all.net.now, 60 * SECOND);
     all.wait(SECOND);
     assert_eq!(all.mesh(0).0.try_next(NEWS), Err(RecvError::Closed));
     all.publish(1, 1, 1);
@@ -247,7 +247,7 @@ fn publishing_waits_for_room_and_closing_sends_the_rest() {
     assert_eq!(mesh.publish(now, NEWS, b"0"), Err(PublishError::Closed));
     assert!(all.net.run(SECOND, |net| net.hosts[1].next_event(all.meshes[1]) == Some(Event::Closed)));
     assert!(all.mesh(1).0.gossip().is_flushed());
-    all.net.hosts[1].shutdown(all.net.now);
+    all.net.hosts[1].shutdown_gracefully(all.net.now, 60 * SECOND);
     assert_eq!(all.received(0).len(), queued);
 }
 
@@ -294,7 +294,7 @@ fn a_shutdown_that_one_peer_holds_up_reports_only_that_peer() {
         all.net.run(SECOND, take_events);
     }
 
-    all.net.hosts[0].shutdown_within(all.net.now, SECOND / 2);
+    all.net.hosts[0].shutdown_gracefully(all.net.now, SECOND / 2);
     all.net.run(SECOND, take_events);
     assert_eq!(all.undelivered_to(), BTreeSet::from([peer(2)]));
 }
@@ -470,7 +470,7 @@ fn a_shutdown_does_not_leave_other_topics_behind_the_pause_for_a_validator() {
     let mesh = all.meshes[0];
     assert!(all.net.run(SECOND, |net| net.hosts[0][mesh].gossip().stats().verifications > 0));
     assert!(all.mesh(0).0.try_next("other").unwrap().is_none());
-    all.net.hosts[0].shutdown_within(all.net.now, Duration::ZERO);
+    all.net.hosts[0].shutdown_gracefully(all.net.now, Duration::ZERO);
     all.wait(SECOND);
     assert!(all.mesh(0).0.try_next("other").unwrap().is_some());
 }
@@ -490,7 +490,7 @@ fn a_shutdown_reports_each_sender_of_messages_without_a_verdict() {
             all.wait(SECOND / 10);
         }
 
-        all.net.hosts[0].shutdown(all.net.now);
+        all.net.hosts[0].shutdown_gracefully(all.net.now, 60 * SECOND);
         all.wait(SECOND);
         expected.sort();
         assert_eq!(all.unread_senders(), expected);
@@ -529,7 +529,7 @@ fn a_shutdown_reports_only_the_messages_that_expire_after_its_start() {
     let (mesh, now) = all.mesh(0);
     mesh.handle_shutdown(now);
     all.wait(timeout);
-    all.net.hosts[0].shutdown(all.net.now);
+    all.net.hosts[0].shutdown_gracefully(all.net.now, 60 * SECOND);
     all.wait(SECOND);
     assert_eq!(all.unread_senders(), [peer(2)]);
 }

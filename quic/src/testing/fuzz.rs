@@ -36,7 +36,7 @@ fn pair() -> (Net, MemoryPool) {
 
 /// Checks that both hosts shut down, and leave nothing in the pool.
 fn end(mut net: Net, pool: &MemoryPool) {
-    net.hosts.iter_mut().for_each(|host| host.shutdown(net.now));
+    net.hosts.iter_mut().for_each(|host| host.shutdown_gracefully(net.now, AMPLE / 2));
     assert!(net.run(AMPLE, |net| net.hosts.iter().all(Host::is_idle)), "a host does not shut down");
     drop(net);
     assert_eq!((pool.used(), pool.lent()), (0, 0));

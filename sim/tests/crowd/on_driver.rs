@@ -35,7 +35,7 @@ pub(crate) async fn serve(server: Arc<Server>) -> Fallible {
     while !server.state().must_stop {
         runtime.sleep(server.scale.read_pause).await;
     }
-    node.shutdown(SHUTDOWN_TIMEOUT).await;
+    let _ = node.shutdown_gracefully(SHUTDOWN_TIMEOUT).await;
     Ok(())
 }
 

@@ -139,7 +139,7 @@ impl Application {
         }
 
         if mem::take(&mut self.server.state().must_stop) {
-            self.host.shutdown_within(now, SHUTDOWN_TIMEOUT);
+            self.host.shutdown_gracefully(now, SHUTDOWN_TIMEOUT);
         }
     }
 

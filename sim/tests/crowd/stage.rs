@@ -145,8 +145,7 @@ impl Client {
 
     /// Begins to shut down, without waiting for the server to take what is queued.
     pub(crate) fn leave(self) {
-        let runtime = self.node.runtime().clone();
-        runtime.spawn("leave", Box::pin(async move { self.node.shutdown(Duration::from_secs(1)).await }));
+        self.node.begin_shutdown(Duration::from_secs(1));
     }
 }
 

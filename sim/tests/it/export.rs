@@ -95,8 +95,9 @@ impl Scenario for Greeting {
             assert_eq!(theirs.read_chunk().await.unwrap().as_deref(), Some(b"good morning".as_slice()));
             theirs.send(b"good \"evening\"").await.unwrap();
             assert_eq!(stream.read_chunk().await.unwrap().as_deref(), Some(b"good \"evening\"".as_slice()));
-            alice.shutdown(Duration::from_secs(1)).await;
-            bob.shutdown(Duration::from_secs(1)).await;
+            drop((stream, theirs));
+            alice.shutdown_gracefully(Duration::from_secs(1)).await.unwrap();
+            bob.shutdown_gracefully(Duration::from_secs(1)).await.unwrap();
         };
         run.simulation.block_on(talk)?;
         run.eventually("nothing", Duration::ZERO, || Err("there is\nsomething".to_owned()))

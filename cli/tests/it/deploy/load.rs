@@ -177,13 +177,13 @@ impl Load {
             // A new peer, which dials through the relay.
             let (visitor, host) = (septa_tokio::build_node(builder()).unwrap(), &self.applications[0].node);
             visitor.connect_to(&host.relay_addrs().await.unwrap()[0]).await.unwrap();
-            visitor.shutdown(DEADLINE).await;
+            visitor.shutdown_gracefully(DEADLINE).await.unwrap();
             // And one that an application dials.
             let visitor = septa_tokio::build_node(builder()).unwrap();
             let address = visitor.listen(&ANY_PORT[1].parse().unwrap()).await.unwrap();
             host.connect_to(&address).await.unwrap();
             host.remove_peer(visitor.peer_id()).unwrap();
-            visitor.shutdown(DEADLINE).await;
+            visitor.shutdown_gracefully(DEADLINE).await.unwrap();
         });
         // Within the rate of handshakes that a node allows one network.
         thread::sleep(Duration::from_millis(500));

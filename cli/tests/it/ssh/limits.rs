@@ -91,7 +91,7 @@ async fn a_stopped_client_holds_up_no_one_and_no_memory() {
             }
             lines.iter().for_each(|line| assert!(reader.stdout.find("> ").ends_with(line)));
         }
-        node.shutdown(DEADLINE).await;
+        node.shutdown_gracefully(DEADLINE).await.unwrap();
         memory.push(hub.chat.process.memory());
     }
     // The lines have 40 MB, of which gossip keeps at most 16 MiB for repairs.

@@ -91,7 +91,7 @@ impl World {
 
     fn stop_server(&mut self) {
         self.net.events[1].clear();
-        self.net.hosts[1].shutdown(self.net.now);
+        self.net.hosts[1].shutdown_gracefully(self.net.now, TIMEOUT);
         assert!(self.net.run(TIMEOUT, |net| net.events[1].contains(&Event::ShutDown)));
         self.net.wait(SECOND);
         self.net.hosts.pop();
@@ -290,7 +290,7 @@ fn a_call_that_is_told_not_to_wait_dials_once_for_the_successor_of_a_peer_that_i
         let server = world.server.take().unwrap();
         world.net.hosts[0][world.requests].request(world.net.now, peer(1), "long job", 6 * TIMEOUT).unwrap();
         assert!(world.net.run(TIMEOUT, |net| net.hosts[1][server].next_request().is_some()));
-        world.net.hosts[1].shutdown_within(world.net.now, 6 * TIMEOUT);
+        world.net.hosts[1].shutdown_gracefully(world.net.now, 6 * TIMEOUT);
 
         if has_successor {
             world.net.hosts.extend(hosts(9).hosts.pop());

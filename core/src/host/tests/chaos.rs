@@ -146,7 +146,7 @@ fn hosts_come_back_together_and_hold_nothing_after_the_shutdown() {
         }
         assert!(applications.iter().all(|application| application.received > 0), "seed {seed}");
         let now = net.now;
-        net.hosts.iter_mut().for_each(|host| host.shutdown(now));
+        net.hosts.iter_mut().for_each(|host| host.shutdown_gracefully(now, 10 * SECOND));
         run(&mut net, &mut applications, 30);
         assert_eq!(net.sockets, [], "seed {seed}");
         for (host, application) in net.hosts.iter_mut().zip(&applications) {

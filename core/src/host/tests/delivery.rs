@@ -276,7 +276,7 @@ fn messages_that_were_never_sent_are_not_blamed_on_the_reader() {
 fn a_shutdown_delivers_to_a_slow_reader_through_a_break() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
-    pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
+    pair.net.hosts[0].shutdown_gracefully(pair.net.now, 600 * SECOND);
     let before = pair.take_for(5, 1);
     cut(&mut pair.net);
     assert_eq!([before, pair.take_for(30, 1)].concat(), Vec::from_iter(0..300));
@@ -288,38 +288,22 @@ fn a_shutdown_delivers_to_a_slow_reader_through_a_break() {
 fn a_shutdown_reports_a_peer_that_has_the_messages_and_takes_none() {
     let mut pair = Pair::new();
     pair.send(0..3, 4);
-    pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
-    pair.net.wait(3 * SECOND);
+    pair.net.hosts[0].shutdown_gracefully(pair.net.now, 60 * SECOND);
+    pair.net.wait(59 * SECOND);
+    assert!(!pair.has_shut_down());
+    pair.net.wait(2 * SECOND);
     assert!(pair.has_shut_down());
-    assert_eq!(reports(&mut pair.net), [(3, Cause::NotTaken, false)]);
+    assert_eq!(reports(&mut pair.net), [(3, Cause::Stopped, false)]);
     assert_eq!(pair.take(9), [0, 1, 2]);
-}
-
-#[test]
-fn a_shutdown_waits_longer_for_a_reader_that_has_begun() {
-    for (is_at_least_once, pause) in [(false, 9 * SECOND), (true, 44 * SECOND)] {
-        let mut pair = Pair::new();
-        pair.sender().set_at_least_once(is_at_least_once);
-        pair.send(0..3, 4);
-        pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
-        pair.net.wait(SECOND);
-        for number in 0..2 {
-            assert_eq!(pair.take(1), [number]);
-            pair.net.wait(pause);
-        }
-        assert!(!pair.has_shut_down());
-        pair.net.wait(2 * SECOND);
-        assert_eq!(reports(&mut pair.net), [(1, Cause::NotTaken, false)]);
-    }
 }
 
 #[test]
 fn a_shutdown_does_not_wait_for_a_peer_that_has_shut_down() {
     let mut pair = Pair::new();
-    pair.net.hosts[1].shutdown(pair.net.now);
+    pair.net.hosts[1].shutdown_gracefully(pair.net.now, 600 * SECOND);
     pair.net.wait(SECOND);
     pair.send(0..1, 4);
-    pair.net.hosts[0].shutdown_within(pair.net.now, 600 * SECOND);
+    pair.net.hosts[0].shutdown_gracefully(pair.net.now, 600 * SECOND);
     pair.net.wait(SECOND);
     assert!(pair.has_shut_down());
     assert_eq!(reports(&mut pair.net), [(1, Cause::NotConnected, false)]);
@@ -329,7 +313,7 @@ fn a_shutdown_does_not_wait_for_a_peer_that_has_shut_down() {
 fn the_deadline_of_a_shutdown_hands_back_the_rest() {
     let mut pair = Pair::new();
     pair.send(0..300, 10_000);
-    pair.net.hosts[0].shutdown_within(pair.net.now, 20 * SECOND);
+    pair.net.hosts[0].shutdown_gracefully(pair.net.now, 20 * SECOND);
     let taken = pair.take_for(19, 1).len() as u32;
     assert!(!pair.has_shut_down());
 

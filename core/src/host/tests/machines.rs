@@ -90,7 +90,7 @@ fn a_shutdown_sends_what_machines_have_queued_and_is_the_last_event() {
     let net = &mut connected(&connection::Config::default());
     let probes = run(net, &PROBE, Limits::default());
     net.hosts[0][probes[0]].form.broadcast("bye");
-    net.hosts[0].shutdown(net.now);
+    net.hosts[0].shutdown_gracefully(net.now, 60 * SECOND);
     net.wait(SECOND);
     assert_eq!(take(net, 1, probes), [message("bye"), Seen::Gone(peer(0))]);
     assert_eq!(net.events[0].last(), Some(&Event::ShutDown));
@@ -171,7 +171,7 @@ fn the_deadline_of_a_machine_is_that_of_its_host_and_cannot_hold_the_loop() {
     assert_eq!(outputs(host, now), []);
     assert_eq!((host[ticker].ticks.len(), host.poll_timeout()), (64, Some(now)));
 
-    host.shutdown(now);
+    host.shutdown_gracefully(now, 60 * SECOND);
     assert_eq!(outputs(host, now), [Output::Event(Event::ShutDown)]);
     assert_eq!(host.poll_timeout(), None);
 }

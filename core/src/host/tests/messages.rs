@@ -122,7 +122,7 @@ fn a_shutdown_sends_what_is_queued_and_closes_the_machines() {
     let id = net.hosts[0][asking[0]].request(net.now, peer(2), "?", 60 * SECOND).unwrap();
     net.wait(SECOND);
     net.hosts[0][chat[0]].try_send(peer(1), "last").unwrap();
-    net.hosts[0].shutdown(net.now);
+    net.hosts[0].shutdown_gracefully(net.now, SECOND / 2);
     assert_eq!(count_received(net, chat), 2);
     let refused = net.hosts[0][chat[0]].try_send(peer(1), "late");
     assert!(matches!(refused, Err(TrySendError::Failed(SendError::Closed { .. }))));

@@ -103,7 +103,7 @@ fn a_write_of_several_windows_arrives_whole_despite_a_shutdown() {
 
     net.hosts[CLIENT].write(stream, &data).unwrap();
     net.hosts[CLIENT].stream(stream).unwrap().finish().unwrap();
-    net.hosts[CLIENT].shutdown(net.now);
+    net.hosts[CLIENT].shutdown_gracefully(net.now, 60 * SECOND);
     assert!(collect(&mut net) == data);
 }
 

@@ -61,7 +61,7 @@ fn losses(net: &Net) -> Vec<UndeliveredCause> {
 #[test]
 fn a_shutdown_waits_for_a_reader_that_pauses() {
     let (mut net, far) = with_backlog(false);
-    net.hosts[0].shutdown_within(net.now, 60 * SECOND);
+    net.hosts[0].shutdown_gracefully(net.now, 60 * SECOND);
     assert!(!ends_within(&mut net, 30 * SECOND));
     assert_eq!(net.hosts[0].node_mut().connect(net.now, peer(2)), Err(DialError::ShuttingDown));
 
@@ -73,18 +73,9 @@ fn a_shutdown_waits_for_a_reader_that_pauses() {
 #[test]
 fn a_deadline_reports_the_rest_before_the_end() {
     let (mut net, _) = with_backlog(false);
-    net.hosts[0].shutdown_within(net.now, 3 * SECOND);
+    net.hosts[0].shutdown_gracefully(net.now, 3 * SECOND);
     assert!(ends_within(&mut net, 4 * SECOND));
     assert_eq!(losses(&net).first(), Some(&UndeliveredCause::Stopped));
-}
-
-#[test]
-fn a_shutdown_without_a_deadline_gives_up_without_progress() {
-    let (mut net, _) = with_backlog(false);
-    net.hosts[0].shutdown(net.now);
-    assert!(!ends_within(&mut net, 9 * SECOND));
-    assert!(ends_within(&mut net, 70 * SECOND));
-    assert_ne!(losses(&net), []);
 }
 
 #[test]
@@ -111,7 +102,7 @@ fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
         if disconnects {
             net.hosts[0].node_mut().disconnect(net.now, peer(1));
         } else {
-            net.hosts[0].shutdown(net.now);
+            net.hosts[0].shutdown_gracefully(net.now, 60 * SECOND);
         }
         net.wait(5 * SECOND);
         while net.hosts[1].next_event(far).is_some() {}
@@ -133,33 +124,20 @@ fn with_upload() -> (Net, StreamId, StreamId) {
 }
 
 #[test]
-fn a_shutdown_waits_for_a_stream_until_its_peer_pauses() {
-    let (mut net, near, far) = with_upload();
-    net.hosts[0].shutdown_within(net.now, 60 * SECOND);
-    let mut upload = Vec::new();
-    for _ in 0..20 {
-        net.hosts[1].write(far, "x").unwrap();
-        net.wait(SECOND);
-        assert_eq!(net.hosts[0].read_available(near, &mut upload), Ok(false));
-    }
-    assert_eq!(upload.len(), 20);
-    assert!(ends_within(&mut net, 3 * SECOND));
-}
-
-#[test]
-fn a_draining_upload_that_pauses_is_awaited_or_reported() {
+fn an_upload_that_pauses_is_awaited_or_reported() {
     for is_answered in [true, false] {
         let (mut net, near, far) = with_upload();
-        net.hosts[0].stream(near).unwrap().set_draining();
+
         net.hosts[1].write(far, "x").unwrap();
         net.wait(SECOND);
         assert_eq!(net.hosts[0].read_available(near, &mut Vec::new()), Ok(false));
 
-        net.hosts[0].shutdown_within(net.now, 30 * SECOND);
+        net.hosts[0].shutdown_gracefully(net.now, 30 * SECOND);
         assert!(!ends_within(&mut net, 20 * SECOND));
         if is_answered {
             net.hosts[0].write(near, "done").unwrap();
             net.hosts[0].stream(near).unwrap().finish().unwrap();
+            net.hosts[0].stream(near).unwrap().release();
         }
 
         assert!(ends_within(&mut net, 11 * SECOND));
@@ -173,14 +151,14 @@ fn a_stream_that_is_not_answered_by_the_deadline_is_reported() {
     let (mut net, _, far) = with_upload();
     net.hosts[1].stream(far).unwrap().finish().unwrap();
     net.wait(10 * SECOND);
-    net.hosts[0].shutdown_within(net.now, 20 * SECOND);
+    net.hosts[0].shutdown_gracefully(net.now, 20 * SECOND);
     assert!(!ends_within(&mut net, 19 * SECOND));
     assert!(ends_within(&mut net, 21 * SECOND));
     assert!(net.events[0].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_)))));
 }
 
 #[test]
-fn a_request_that_is_never_answered_does_not_hang_a_shutdown_without_a_deadline() {
+fn a_request_that_is_never_answered_is_reported_at_the_deadline() {
     let mut net = connected(&connection::Config::default());
     let [near, far] = [0, 1].map(|host| {
         let requests = Requests::named(peer(host), "jobs", RequestOptions::default()).unwrap();
@@ -190,7 +168,7 @@ fn a_request_that_is_never_answered_does_not_hang_a_shutdown_without_a_deadline(
     net.wait(SECOND);
     assert!(net.hosts[0][near].next_request().is_some());
 
-    net.hosts[0].shutdown(net.now);
+    net.hosts[0].shutdown_gracefully(net.now, 10 * SECOND);
     assert!(ends_within(&mut net, 11 * SECOND));
     assert_eq!(losses(&net), [UndeliveredCause::Unanswered]);
 }
@@ -203,7 +181,7 @@ fn a_shutdown_waits_for_a_later_reply_or_reports_it() {
         net.hosts[1][far].form.unasked.push_back(request);
         net.wait(SECOND);
 
-        net.hosts[0].shutdown_within(net.now, 5 * SECOND);
+        net.hosts[0].shutdown_gracefully(net.now, 5 * SECOND);
         net.wait(3 * SECOND);
         net.hosts[0][near].form.replies = replies;
         assert!(ends_within(&mut net, 3 * SECOND));
@@ -265,7 +243,7 @@ fn with_whole_upload(is_read: bool) -> (Net, StreamId) {
 fn a_shutdown_tells_the_sender_of_an_unread_upload() {
     for is_read in [false, true] {
         let (mut net, _) = with_whole_upload(is_read);
-        net.hosts[0].shutdown(net.now);
+        net.hosts[0].shutdown_gracefully(net.now, SECOND);
         net.wait(5 * SECOND);
         let is_reported = net.events[1].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
         assert_eq!(is_reported, !is_read);
@@ -276,7 +254,7 @@ fn a_shutdown_tells_the_sender_of_an_unread_upload() {
 fn the_release_of_an_unread_upload_is_reported_after_its_connection_has_closed() {
     for is_read in [false, true] {
         let (mut net, receiver) = with_whole_upload(is_read);
-        net.hosts[1].shutdown(net.now);
+        net.hosts[1].shutdown_gracefully(net.now, 60 * SECOND);
         net.wait(60 * SECOND);
 
         net.hosts[0].stream(receiver).unwrap().release();

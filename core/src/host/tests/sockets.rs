@@ -195,7 +195,7 @@ fn a_shutdown_tells_when_it_is_complete() {
     let mut net = connected(&config());
     let now = net.now;
     for host in &mut net.hosts {
-        host.shutdown(now);
+        host.shutdown_gracefully(now, 60 * SECOND);
     }
     assert!(net.run(10 * SECOND, |net| net.events.iter().all(|events| events.last() == Some(&Event::ShutDown))));
     assert_eq!(net.sockets, []);
@@ -214,7 +214,7 @@ fn the_deadline_of_a_shutdown_is_not_blamed_on_the_peer() {
     let (start, host) = (net.now, &mut net.hosts[0]);
     let id = host.open(start, &peer(1), &[ECHO]).unwrap();
     host.stream(id).unwrap().write(&[1; 10_000]).unwrap();
-    host.shutdown_within(start, LATENCY);
+    host.shutdown_gracefully(start, LATENCY);
     let now = start.saturating_add(LATENCY);
     host.handle_timeout(now);
     let reason = outputs(host, now).into_iter().find_map(|output| match output {
@@ -227,7 +227,7 @@ fn the_deadline_of_a_shutdown_is_not_blamed_on_the_peer() {
 #[test]
 fn a_host_without_sockets_shuts_down_at_once() {
     let mut net = super::net(1, 1, &node::Config::default(), &config());
-    net.hosts[0].shutdown(Instant::EPOCH);
+    net.hosts[0].shutdown_gracefully(Instant::EPOCH, 60 * SECOND);
     assert_eq!(outputs(&mut net.hosts[0], Instant::EPOCH), [Output::Event(Event::ShutDown)]);
 }
 
@@ -280,7 +280,7 @@ fn what_comes_late_for_a_socket_changes_nothing() {
     let mut net = connected(&config());
     let near = connection_of(&net, 0);
     let now = net.now;
-    net.hosts[0].shutdown(now);
+    net.hosts[0].shutdown_gracefully(now, 60 * SECOND);
     assert!(net.run(10 * SECOND, |net| net.events[0].contains(&Event::ShutDown)));
     let (host, now) = (&mut net.hosts[0], net.now);
     let endpoints = Endpoints { local: addr(0), remote: addr(1) };
@@ -315,7 +315,7 @@ fn a_dial_that_fails_closes_its_socket_and_is_tried_again() {
 fn a_dial_that_is_given_up_before_anybody_heard_of_it_asks_for_nothing() {
     let mut net = super::net(1, 1, &node::Config::default(), &config());
     net.keep(0, 1);
-    net.hosts[0].shutdown(Instant::EPOCH);
+    net.hosts[0].shutdown_gracefully(Instant::EPOCH, 60 * SECOND);
     let outputs = outputs(&mut net.hosts[0], Instant::EPOCH);
     assert!(outputs.iter().all(|output| matches!(output, Output::Event(_))), "{outputs:?}");
     assert_eq!(outputs.last(), Some(&Output::Event(Event::ShutDown)));

@@ -141,7 +141,7 @@ fn a_full_machine_has_five_seconds_for_the_last_messages_of_a_peer() {
         let (now, host) = (world.net.now, &mut world.net.hosts[1]);
         world.carriers.pop().unwrap().stop(now, host);
         if disconnects {
-            host.shutdown(now)
+            host.shutdown_gracefully(now, 60 * SECOND)
         } else {
             host.serve(now, &Default::default())
         }

@@ -177,7 +177,7 @@ impl World {
     pub(super) fn wind_up(&mut self) {
         self.net.trouble = Trouble::default();
         for host in &mut self.net.hosts {
-            host.shutdown(self.net.now);
+            host.shutdown_gracefully(self.net.now, Duration::from_secs(10));
         }
         // In steps, so that what has closed is forgotten.
         for _ in 0..60 {

@@ -90,7 +90,7 @@ impl Star {
     }
 
     fn shut_down(&mut self) -> usize {
-        self.hosts[HUB].shutdown(self.now);
+        self.hosts[HUB].shutdown_gracefully(self.now, Duration::from_secs(10));
         self.count(|number, _, event| number == HUB && matches!(event, Event::Node(node::Event::Closed { .. })))
     }
 

@@ -7,13 +7,13 @@ use futures_util::future::{Either, join, join_all, select};
 use super::{
     connections::TRIES,
     pair::{Pair, each_pair, end},
-    requests::{MODES, MOMENT},
+    requests::MODES,
     subject::{Mode, Requests, Setup, Subject},
 };
 use crate::{
     contract::{
         ends::Ends,
-        world::{ECHO, LONG},
+        world::{ECHO, LONG, MOMENT},
     },
     node::{Event, UndeliveredCause},
     requests::{RequestError, RequestOptions},
@@ -73,7 +73,7 @@ pub fn work_that_misses_the_deadline_is_reported(ends: &Ends) {
         let [near, far] = [&alice, &bob].map(|node| requests(node, mode));
         let serve = async {
             let _request = far.next().await;
-            bob.shutdown_within(MOMENT).await;
+            bob.cut_off_after(MOMENT).await;
         };
         let (response, ()) = join(near.request(&bob, b"job", LONG), serve).await;
         assert!(!response.unwrap_err().is_unhandled());

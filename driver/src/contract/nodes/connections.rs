@@ -185,6 +185,7 @@ pub fn a_shutdown_sends_the_written_data_first(ends: &Ends) {
         let (mut stream, data) = (alice.open(&bob, &[ECHO]).await.unwrap(), pattern(200_000));
         stream.write(&data).await.unwrap();
         stream.finish();
+        drop(stream);
         let (_, mut inbound) = bob.accept().await;
         let (received, ()) = join(inbound.read_to_end(), alice.shutdown()).await;
         assert!(received == data);
@@ -201,12 +202,13 @@ pub fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
         setup.connections.drain_timeout = Duration::from_secs(10);
         let [alice, bob] = pair.connected(setup).await;
         let _silent = OptionFuture::from(alice.addr.socket_addr().map(|addr| pair.dialer.connect(addr))).await;
-        let (mut stream, _unread) = stream(&alice, &bob).await;
+        let (mut stream, unread) = stream(&alice, &bob).await;
         fill(&alice, &bob, &mut stream).await;
-        alice.shutdown_within(Duration::from_millis(5)).await;
+        alice.cut_off_after(Duration::from_millis(5)).await;
         // Had the connection waited for its own timeout, it would have told the peer the reason.
         let reason = closed(&bob).await;
         assert!(!matches!(reason, CloseReason::Remote { .. }), "{reason:?}");
+        drop(unread);
         bob.shutdown().await;
     });
 }
@@ -279,6 +281,7 @@ pub fn two_hundred_connections_at_once(ends: &Ends) {
             assert_eq!(inbound.read_to_end().await, peer.to_string().as_bytes());
         }
         assert!(peers.iter().all(|peer| hub.link(peer).is_some()));
+        drop(streams);
         end(peers.iter().chain([&hub])).await;
     });
 }

@@ -57,6 +57,7 @@ pub fn a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does(ends: &End
         let rest = fill(&alice, &bob, &mut stream).await;
         let ((), received) = join(write_rest(&mut stream, rest), inbound.read_to_end()).await;
         assert!(received == pattern(MUCH));
+        drop((stream, inbound));
         end([&alice, &bob]).await;
     });
 }
@@ -79,6 +80,7 @@ pub fn a_slow_reader_holds_up_nobody_else(ends: &Ends) {
         };
         let ((), received) = join(write_rest(&mut slow, rest), read).await;
         assert!(received == pattern(MUCH));
+        drop((slow, inbound));
         end([&alice, &bob]).await;
     });
 }

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     contract::{
         ends::Ends,
-        world::{LONG, pattern},
+        world::{LONG, MOMENT, pattern},
     },
     node::{Event, Misbehaviour, Rate},
     requests::{CircuitBreaker, InboundLimits, Refusal, RequestError, RequestOptions, RespondError},
@@ -21,8 +21,6 @@ use crate::{
 pub(super) const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
 /// So few that a request which is left over blocks later ones.
 const MAX_PENDING: usize = 2;
-/// A timeout that failing requests reach quickly.
-pub(super) const MOMENT: Duration = Duration::from_millis(20);
 
 /// Longer than any case takes.
 const HOUR: Duration = Duration::from_secs(3600);
@@ -265,5 +263,5 @@ pub fn a_response_that_misses_the_deadline_is_reported(ends: &Ends) {
             bob.event(|event| matches!(event, Event::Undelivered(_)).then_some(())).await;
         }
     };
-    respond_and_leave(ends, async |bob, _| bob.shutdown_within(Duration::ZERO).await, check);
+    respond_and_leave(ends, async |bob, _| bob.cut_off_after(Duration::ZERO).await, check);
 }

@@ -126,6 +126,7 @@ pub fn a_protocol_that_is_not_served_is_refused(ends: &Ends) {
         assert_eq!(alice.open(&bob, &[OTHER, OTHER]).await.err(), Some(RefuseReason::Unsupported));
         let chosen = alice.open(&bob, &[OTHER, ECHO]).await.unwrap();
         assert_eq!([chosen.protocol(), bob.accept().await.1.protocol()], [Some(ECHO), Some(ECHO)]);
+        drop((optimistic, chosen));
         end([&alice, &bob]).await;
     });
 }

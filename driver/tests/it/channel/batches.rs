@@ -88,8 +88,10 @@ fn a_shutdown_sends_the_messages_queued_just_before() {
         channels[0].send(nodes.peer(1), "first").await.unwrap();
         message(&channels[1]).await;
         channels[0].send_many(nodes.peer(1), &mut vec!["last"; 3]).await.unwrap();
-        nodes.nodes[0].shutdown(LONG).await;
-        assert_eq!(channels[1].recv_many(&mut Vec::new(), 8).now_or_never(), Some(3));
+        let mut received = Vec::new();
+        let shutdown = nodes.nodes[0].shutdown_gracefully(LONG);
+        let ended = futures_util::future::join(shutdown, channels[1].recv_many(&mut received, 8)).await;
+        assert_eq!(ended, (Ok(()), 3));
     });
     nodes.end();
 }

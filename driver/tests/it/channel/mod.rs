@@ -404,8 +404,9 @@ fn whoever_waits_when_the_node_ends_hears_it() {
         }
         let waits = channels[0].send(peer, b"waits");
         let receives = channels[0].recv();
-        let ends = nodes.nodes[0].shutdown(LONG);
-        let (sent, received, ()) = futures_util::future::join3(waits, receives, ends).await;
+        let ends = nodes.nodes[0].shutdown_gracefully(LONG);
+        let (sent, received, ended) = futures_util::future::join3(waits, receives, ends).await;
+        assert_eq!(ended.unwrap_err().undelivered[0].peer, Some(peer));
         assert!(matches!(sent, Err(SendError::Closed { .. })));
         assert!(matches!(received, None | Some(Received::Lost { .. })));
         drop(channels);

@@ -237,7 +237,8 @@ fn a_sender_that_waits_for_a_peer_that_is_away_hears_of_the_end() {
             channel.try_send(nodes.peer(1), number(count)).unwrap();
         }
         let waits = channel.send(nodes.peer(1), b"waits");
-        let (sent, ()) = futures_util::future::join(waits, nodes.nodes[0].shutdown(LONG)).await;
+        let (sent, ended) = futures_util::future::join(waits, nodes.nodes[0].shutdown_gracefully(LONG)).await;
+        assert_eq!(ended.unwrap_err().undelivered[0].messages, 10);
         assert!(matches!(sent, Err(SendError::Closed { .. })), "{sent:?}");
         assert!(matches!(channel.send(nodes.peer(1), b"late").await, Err(SendError::Closed { .. })));
         assert_eq!(channel.recv().await, None);

@@ -58,7 +58,7 @@ fn a_wrong_key_fails_the_join_and_is_reported_once() {
 #[test]
 fn a_silent_seed_fails_the_join_unless_the_instance_may_start_alone() {
     let site = Site::new(1..=2);
-    site.run(site.nodes[0].shutdown(SECOND));
+    site.run(site.nodes[0].shutdown_gracefully(SECOND)).unwrap();
     let error = site.join(1, options(1)).unwrap_err().to_string();
     assert!(error.contains("no seed answers"), "{error}");
     assert_eq!(site.join(1, options(1).start_alone(true)).unwrap().members().len(), 1);
@@ -100,7 +100,7 @@ fn at_most_sixteen_strangers_are_reported_and_later_forgotten() {
     let _strangers: Vec<_> = site.nodes[1..].iter().map(start).collect();
     site.wait(20);
     assert_eq!(first.problems().len(), 16);
-    site.run(join_all(site.nodes[1..].iter().map(|node| node.shutdown(SECOND))));
+    let _ = site.run(join_all(site.nodes[1..].iter().map(|node| node.shutdown_gracefully(SECOND))));
     site.wait(62);
     assert_eq!(first.problems(), []);
 }

@@ -74,7 +74,7 @@ fn a_fetch_resumes_after_a_shutdown_and_replaces_torn_pieces() {
         let result = row.interrupt(first.fetch(id).progress(|now| before = now.done).save(&copy), || {
             assert_fails!(row.run(second.fetch(id).save(&copy)), ContentError::InUse(_));
             row.simulation.run_for(SECOND).unwrap();
-            row.run(row.nodes[0].shutdown(Duration::ZERO));
+            let _ = row.run(row.nodes[0].shutdown_gracefully(Duration::ZERO));
         });
         assert_fails!(result, ContentError::Closed);
         assert!(!copy.exists() && before > 7 * PIECE, "{before}");
@@ -97,8 +97,9 @@ fn a_fetch_outlasts_a_cut_and_names_a_provider_that_left() {
     let [file, folder] = row.samples(20).map(|source| row.run(alice.add(source)).unwrap());
     row.interrupt(bob.fetch(file).save(row.at("to/copy")), || row.simulation.reset_connections()).unwrap();
     row.take_copy(&row.at("file"));
-    let result =
-        row.interrupt(bob.fetch(folder).save(row.at("to/copy")), || row.run(row.nodes[0].shutdown(Duration::ZERO)));
+    let result = row.interrupt(bob.fetch(folder).save(row.at("to/copy")), || {
+        drop(row.run(row.nodes[0].shutdown_gracefully(Duration::ZERO)))
+    });
     assert_fails!(result, ContentError::Fetch(FetchError::HolderLeft(_)));
 }
 

@@ -37,7 +37,7 @@ pub(super) fn connecting() -> Vec<Snapshot> {
     let (dialed, _dialer) = (stage.peer(|builder| builder), stage.visit());
     stage.node.add_peer(dialed.peer_id(), &[stage.addr(2)], Intent::Persistent).unwrap();
     stage.wait(5);
-    stage.run(stage.node.shutdown(SECOND));
+    stage.run(stage.node.shutdown_gracefully(SECOND)).unwrap();
     stage.finish()
 }
 

@@ -46,7 +46,7 @@ fn a_stream_waits_for_the_punch_and_outlives_the_relay() {
     Internet::run(async |internet| {
         let [relay, server, client] = trio(internet, HOME).await;
         let mut stream = client.open(server.peer_id(), ECHO).await.unwrap();
-        relay.shutdown(SECOND).await;
+        relay.shutdown_gracefully(SECOND).await.unwrap();
         internet.sleep(60 * SECOND).await;
         assert_echoes(&mut stream).await;
     });
@@ -67,7 +67,7 @@ fn a_punch_is_no_change_of_a_topics_peers() {
         assert_eq!(next_change(20 * SECOND).await, None);
         assert!(is_direct());
 
-        server.shutdown(SECOND).await;
+        server.shutdown_gracefully(SECOND).await.unwrap();
         assert_eq!(next_change(SECOND).await, Some(PeerChange::Left(server.peer_id())));
     });
 }

@@ -31,7 +31,8 @@ fn a_shutdown_delivers_to_a_pausing_reader_or_reports_the_loss() {
                 internet.sleep(pause * SECOND).await;
                 read_to_end(&mut stream).await.is_ok_and(|read| read == data)
             };
-            let (_, has_arrived) = join(alice.shutdown(100 * SECOND), read).await;
+            let (outcome, has_arrived) = join(alice.shutdown_gracefully(100 * SECOND), read).await;
+            assert_eq!(outcome.is_ok(), has_arrived, "{outcome:?}");
             let expected = if pause < 100 { (true, 0) } else { (false, 1) };
             assert_eq!((has_arrived, waiting(&mut losses).len()), expected, "{is_relayed}, {pause}");
         });
@@ -60,7 +61,7 @@ fn a_relayed_channel_loses_nothing_when_all_connections_break_during_a_shutdown(
                 }
             }
         };
-        let (outcome, ()) = join(alice.shutdown_checked(100 * SECOND), read).await;
+        let (outcome, ()) = join(alice.shutdown_gracefully(100 * SECOND), read).await;
         outcome.unwrap();
         assert!(near.totals().0.requeued_messages > 0);
     });

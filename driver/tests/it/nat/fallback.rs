@@ -18,7 +18,7 @@ fn a_relay_that_only_the_peer_has_named_takes_over() {
         alice.connect_to(&bob.circuit().await).await.unwrap();
         internet.sleep(SECOND).await;
 
-        first.shutdown(SECOND).await;
+        first.shutdown_gracefully(SECOND).await.unwrap_err();
         internet.sleep(SECOND).await;
         let connection = alice.connect(bob.peer_id()).await.unwrap();
         assert_eq!(connection.path().circuit().unwrap().relay, second.peer_id());

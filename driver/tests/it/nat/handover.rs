@@ -127,14 +127,15 @@ fn a_shutdown_delivers_what_was_written_to_a_circuit_and_leaves_no_task() {
 
             let (host, start) = ([&relay, &alice, &bob][first], internet.now());
             if first == 0 {
-                host.shutdown(30 * SECOND).await;
+                host.shutdown_gracefully(30 * SECOND).await.unwrap_err();
             } else {
                 let (mut writer, mut reader) = if first == 1 { (near, far) } else { (far, near) };
                 writer.send(&[7; 200_000]).await.unwrap();
                 writer.finish().unwrap();
                 drop(writer);
                 let reading = async move { read_to_end(&mut reader).await.unwrap() };
-                assert_eq!(join(host.shutdown(30 * SECOND), reading).await.1.len(), 200_000);
+                let (outcome, read) = join(host.shutdown_gracefully(30 * SECOND), reading).await;
+                assert_eq!((outcome, read.len()), (Ok(()), 200_000));
             }
             circuit.closed().await;
             assert!(internet.since(start) <= SECOND, "{:?}", internet.since(start));
@@ -154,7 +155,9 @@ fn a_shutdown_at_any_step_of_a_punch_leaves_no_task() {
                 alice.add_peer(bob.peer_id(), &[bob.circuit().await], Intent::Persistent).unwrap();
                 internet.sleep(delay).await;
                 let (host, start) = ([&relay, &alice, &bob][first], internet.now());
-                host.shutdown(30 * SECOND).await;
+                let outcome = host.shutdown_gracefully(30 * SECOND).await;
+                // The relay reports a circuit that it cuts off.
+                assert!(first == 0 || outcome.is_ok(), "{first} after {delay:?}: {outcome:?}");
                 assert!(internet.since(start) <= 3 * SECOND, "{first} after {delay:?}: {:?}", internet.since(start));
                 assert_eq!((host.live_tasks(), host.stats().connections), (0, 0));
             });

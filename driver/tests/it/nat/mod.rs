@@ -85,7 +85,7 @@ impl Internet {
         let whole = async {
             let outcome = internet.within(3600 * SECOND, case(&internet)).await.expect("the case hangs");
             for node in internet.nodes.take().into_iter().rev() {
-                node.shutdown(30 * SECOND).await;
+                let _ = node.shutdown_gracefully(30 * SECOND).await;
                 assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
             }
             outcome

@@ -187,20 +187,14 @@ impl Peer {
     }
 
     /// Shuts the peer down, and returns what it reports as lost.
-    async fn losses_of_shutdown(&self, internet: &Internet, deadline: Duration, is_graceful: bool) -> Vec<Undelivered> {
+    async fn losses_of_shutdown(&self, internet: &Internet, deadline: Duration) -> Vec<Undelivered> {
         match self {
             Self::Async(node) => {
-                let result = if is_graceful {
-                    node.shutdown_gracefully(deadline).await
-                } else {
-                    node.shutdown_checked(deadline).await
-                };
+                let result = node.shutdown_gracefully(deadline).await;
                 result.err().map(|error| error.undelivered).unwrap_or_default()
             }
             Self::Host { embedded, .. } => {
-                let begin =
-                    if is_graceful { septa_core::Host::shutdown_gracefully } else { septa_core::Host::shutdown_within };
-                embedded.with(|host, now, _| begin(host, now, deadline));
+                embedded.with(|host, now, _| host.shutdown_gracefully(now, deadline));
                 until(internet, || embedded.has_ended().then_some(())).await;
 
                 let loss = |event: &Event| match event {
@@ -215,7 +209,7 @@ impl Peer {
     /// Shuts a host down, which must leave nothing behind.
     async fn end(&self, internet: &Internet) {
         if let Self::Host { embedded, .. } = self {
-            embedded.with(|host, now, _| host.shutdown(now));
+            embedded.with(|host, now, _| host.shutdown_gracefully(now, SECOND));
             let has_ended = until(internet, || embedded.has_ended().then_some(()));
             internet.within(5 * SECOND, has_ended).await.expect("the shutdown hangs");
         }
@@ -309,7 +303,7 @@ fn the_graceful_shutdown_of_a_relay_reports_its_circuits_without_waiting_for_the
         Internet::run(async |internet| {
             let [dialer, listener, relay] = meet(internet, mix, SYMMETRIC, unlimited(), true).await;
             let start = internet.now();
-            let losses = relay.losses_of_shutdown(internet, deadline, true).await;
+            let losses = relay.losses_of_shutdown(internet, deadline).await;
             assert!(internet.since(start) < SECOND, "{mix:?}");
 
             let ends = BTreeSet::from_iter(losses.iter().filter_map(|loss| loss.peer));
@@ -321,15 +315,13 @@ fn the_graceful_shutdown_of_a_relay_reports_its_circuits_without_waiting_for_the
 }
 
 #[test]
-fn a_relay_reports_no_circuit_that_a_punch_has_replaced_and_none_in_an_older_shutdown() {
+fn a_relay_reports_no_circuit_that_a_punch_has_replaced() {
     for mix in [MIXES[0], MIXES[1]] {
-        for (router, is_graceful) in [(HOME, true), (SYMMETRIC, false)] {
-            Internet::run(async |internet| {
-                let [dialer, listener, relay] = meet(internet, mix, router, unlimited(), true).await;
-                assert_eq!(relay.losses_of_shutdown(internet, SECOND, is_graceful).await, [], "{mix:?}");
-                end(internet, [dialer, listener]).await;
-            });
-        }
+        Internet::run(async |internet| {
+            let [dialer, listener, relay] = meet(internet, mix, HOME, unlimited(), true).await;
+            assert_eq!(relay.losses_of_shutdown(internet, SECOND).await, [], "{mix:?}");
+            end(internet, [dialer, listener]).await;
+        });
     }
 }
 
@@ -381,7 +373,7 @@ fn a_draining_host_leaves_its_reservation_to_its_next_process() {
             }
             assert!(!old.host().has_ended());
             for peer in [old, new, relay] {
-                peer.losses_of_shutdown(internet, Duration::ZERO, true).await;
+                peer.losses_of_shutdown(internet, Duration::ZERO).await;
             }
         });
     }
@@ -461,7 +453,7 @@ fn a_host_refuses_the_identity_and_the_machine_of_another_peer() {
         embedded.with(|host, now, _| {
             assert_eq!(nat.unwrap().run_on(host, now).unwrap_err(), AcceptError::OtherPeer(other.peer_id()));
             assert!(!host.sign_addrs(now, runtime.unix_time(), other.into()));
-            host.shutdown(now);
+            host.shutdown_gracefully(now, SECOND);
         });
     });
 }

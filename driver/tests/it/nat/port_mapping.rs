@@ -78,7 +78,7 @@ fn a_late_router_is_reported_once_and_a_restart_is_repaired() {
 
         internet.set_port_mapping(router, false);
         let start = internet.now();
-        home.shutdown(SECOND).await;
+        home.shutdown_gracefully(SECOND).await.unwrap();
         assert_eq!(internet.since(start), SECOND);
         assert_eq!(waiting(&mut events), [not_removed()]);
     });
@@ -98,11 +98,11 @@ fn a_port_is_free_for_a_neighbour_after_a_host_a_node_or_a_listener_has_ended() 
         let addrs = vec![tcp(router.ip()).with_peer(id).unwrap()];
         let reachability = embedded.with(|host, _, _| host[nat].reachability());
         assert_eq!(reachability, Some(Reachability::Public { addrs, reason: Reason::PortMapped }));
-        embedded.with(|host, now, _| host.shutdown(now));
+        embedded.with(|host, now, _| host.shutdown_gracefully(now, 30 * SECOND));
         internet.sleep(SECOND).await;
         assert_eq!(embedded.with(|_, _, events| events.pop()), Some(host::Event::ShutDown));
 
-        start_neighbour().await.shutdown(30 * SECOND).await;
+        start_neighbour().await.shutdown_gracefully(30 * SECOND).await.unwrap();
 
         let third = start_neighbour().await;
         third.stop_listening(&third.listen_addrs()[0]);
@@ -118,7 +118,7 @@ fn a_host_reports_a_mapping_that_its_shutdown_leaves_behind() {
         let (embedded, ..) = start_host(internet).await;
         internet.set_port_mapping(router, false);
 
-        embedded.with(|host, now, _| host.shutdown(now));
+        embedded.with(|host, now, _| host.shutdown_gracefully(now, 30 * SECOND));
         internet.sleep(3 * SECOND).await;
         let events = embedded.with(|_, _, events| std::mem::take(events));
         assert_eq!(events, [host::Event::Node(not_removed()), host::Event::ShutDown]);

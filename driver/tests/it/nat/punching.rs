@@ -133,7 +133,7 @@ fn the_sessions_with_a_hundred_homes_all_outlive_the_relay() {
         }
 
         let sessions = join_all(circuits.iter().map(|circuit| operator.open(circuit, ECHO))).await;
-        relay.shutdown(SECOND).await;
+        relay.shutdown_gracefully(SECOND).await.unwrap();
         for session in sessions {
             assert_echoes(&mut session.unwrap()).await;
         }

@@ -58,7 +58,7 @@ fn assert_reachable_after(downtime: Duration, crashes: bool, seed: u64) {
             let fault = Fault::Crash { host, restart: Restart::Same };
             internet.play(&[Timed { at: Duration::ZERO, length: downtime, fault }]).unwrap();
         } else {
-            relay.shutdown(30 * SECOND).await;
+            let _ = relay.shutdown_gracefully(30 * SECOND).await;
         }
         internet.sleep(downtime / 2).await;
         assert_eq!(bob.relay_addrs().await.unwrap_err().errors[0].0, id);
@@ -177,7 +177,7 @@ fn a_stored_circuit_address_leads_to_the_peer_again() {
         let first = start().unwrap();
         first.add_peer(peer, &[circuit], Intent::Persistent).unwrap();
         first.connect(peer).await.unwrap();
-        first.try_shutdown(30 * SECOND).await.unwrap();
+        first.shutdown_gracefully(30 * SECOND).await.unwrap();
         drop(first);
         // Until then, the router would still let the old connection's packets in.
         internet.sleep(2 * HOME.lifetime).await;

@@ -155,7 +155,7 @@ fn a_wall_clock_that_is_set_back_or_stands_before_1970_loses_and_lengthens_no_ba
             first.ban(forever, None).unwrap();
             first.ban(hour, Some(Duration::from_secs(3600))).unwrap();
             nodes.sleep(Duration::from_secs(600)).await;
-            first.shutdown(LONG).await;
+            first.shutdown_gracefully(LONG).await.unwrap();
             clock.set_wall(after);
             let second = make();
             let left = |peer: PeerId| {

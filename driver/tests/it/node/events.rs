@@ -92,7 +92,7 @@ fn subscriptions_end_with_the_node_and_tell_all_until_then() {
         drop(alice.events());
         alice.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();
         until(&mut events, PeerState::Established).await;
-        alice.shutdown(LONG).await;
+        alice.shutdown_gracefully(LONG).await.unwrap();
         let mut last = Vec::new();
         while let Some(event) = events.next().await {
             last.push(event.kind());

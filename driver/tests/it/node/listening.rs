@@ -44,7 +44,7 @@ fn a_listener_without_descriptors_says_so_once_and_once_more_when_it_works_again
         nodes.sleep(Duration::from_millis(2)).await;
         assert_eq!(events.try_next(), Some(Event::Recovered { component: Component::Listener(addr) }));
         assert!(node.health().is_healthy);
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(events.next().await, None);
     });
     nodes.nodes.push(node);
@@ -69,7 +69,7 @@ fn a_listener_whose_task_has_died_says_so() {
         assert_eq!(events.try_next(), None);
         node.listen(&nodes.addr(0)).await.unwrap();
         assert_eq!(events.next().await, Some(Event::Recovered { component: Component::Listener(addr) }));
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(events.next().await, None);
     });
     nodes.end();
@@ -91,7 +91,7 @@ fn stopping_a_listener_that_fails_is_no_failure() {
             nodes.sleep(Duration::from_secs(1)).await;
             assert_eq!(events.try_next(), None);
         }
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
     });
     nodes.end();
 }

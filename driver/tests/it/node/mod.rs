@@ -97,7 +97,7 @@ impl Nodes {
     pub(crate) fn end(self) {
         self.run(async {
             for node in &self.nodes {
-                node.shutdown(LONG).await;
+                let _ = node.shutdown_gracefully(LONG).await;
                 let stats = node.stats();
                 assert_eq!((node.live_tasks(), stats.connections, stats.dialing, stats.queued), (0, 0, 0, 0));
                 assert_eq!(node.health().panicked_tasks, 0);

@@ -65,7 +65,7 @@ fn a_node_that_restarts_finds_its_persistent_peers_and_keeps_its_bans() {
         first.ban(carol, Some(Duration::from_secs(3600))).unwrap();
         first.set_metadata(bob.peer_id(), "name", b"bob").unwrap();
         // In the middle of the dial.
-        first.shutdown(LONG).await;
+        first.shutdown_gracefully(LONG).await.unwrap();
         assert!(nodes.simulation.now() < septa_core::Instant::from_nanos(1_000_000_000));
         let second = second();
         assert!(second.recollection().set_aside.is_none());
@@ -99,7 +99,7 @@ fn changes_are_gathered_and_stored_once_each_interval_and_at_the_end() {
         assert_eq!(storage.stores(), 1);
         assert_eq!(storage.kept.lock().unwrap().as_ref().unwrap().peers.len(), 50);
         node.add_peer(peer(99), &[nodes.addr(7)], Intent::Dormant).unwrap();
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(storage.stores(), 2, "what was not stored yet is stored at the end");
         assert_eq!(storage.kept.lock().unwrap().as_ref().unwrap().peers.len(), 51);
     });
@@ -135,7 +135,7 @@ fn a_storage_that_fails_is_tried_again_and_shown_in_the_health() {
         // One that fails at the end does not hold up the end.
         *storage.failing.lock().unwrap() = true;
         node.remove_peer(nodes.peer(0)).unwrap();
-        node.shutdown(LONG).await;
+        assert!(node.shutdown_gracefully(LONG).await.unwrap_err().storage.is_some());
         assert!(!node.health().is_running);
     });
     nodes.nodes.push(node);
@@ -186,10 +186,14 @@ fn the_end_tells_whether_everything_was_stored() {
         for (node, is_full) in [(&first, true), (&second, false)] {
             *storage.failing.lock().unwrap() = is_full;
             node.add_peer(nodes.peer(0), &[nodes.addr(7)], Intent::Dormant).unwrap();
-            let expected = if is_full { Err(StorageError::DiskFull { path: "/full".into() }) } else { Ok(()) };
-            assert_eq!(node.try_shutdown(LONG).await, expected);
+            let expected = if is_full { Err(Some(StorageError::DiskFull { path: "/full".into() })) } else { Ok(()) };
+            assert_eq!(node.shutdown_gracefully(LONG).await.map_err(|error| error.storage), expected);
         }
-        assert_eq!(nodes.nodes[0].try_shutdown(LONG).await, Ok(()), "there is nothing to store without a storage");
+        assert_eq!(
+            nodes.nodes[0].shutdown_gracefully(LONG).await,
+            Ok(()),
+            "there is nothing to store without a storage"
+        );
     });
     nodes.nodes.extend([first, second]);
     nodes.end();
@@ -232,7 +236,7 @@ fn a_full_book_is_not_written_anew_for_a_few_peers() {
             node.add_peer(peer, &[nodes.addr(7)], Intent::Dormant).unwrap();
             nodes.sleep(Duration::from_millis(1500)).await;
         }
-        assert_eq!(node.try_shutdown(LONG).await, Ok(()));
+        assert_eq!(node.shutdown_gracefully(LONG).await, Ok(()));
         node
     });
     let after = std::fs::read(&path).unwrap();
@@ -268,7 +272,7 @@ fn a_flush_stores_at_once_and_returns_the_outcome_of_a_store_that_began_after_it
         assert_eq!((node.flush_book().await, stored_bans()), (Ok(()), 2));
         assert!(nodes.simulation.now() < septa_core::Instant::from_nanos(1_000_000_000), "no interval was waited for");
 
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(node.flush_book().await, Ok(()));
     });
     nodes.nodes.push(node);
@@ -302,8 +306,10 @@ fn a_storage_that_hangs_does_not_hold_up_the_end_beyond_its_deadline() {
         nodes.sleep(Duration::from_secs(1)).await;
         assert!(!node.health().is_healthy);
         let begin = nodes.simulation.now();
-        let (flushed, ()) = futures_util::future::join(node.flush_book(), node.shutdown(Duration::from_secs(2))).await;
+        let (flushed, ended) =
+            futures_util::future::join(node.flush_book(), node.shutdown_gracefully(Duration::from_secs(2))).await;
         assert_eq!(flushed, Err(StorageError::Unfinished));
+        assert_eq!(ended.unwrap_err().storage, Some(StorageError::Unfinished));
         let took = nodes.simulation.now().saturating_duration_since(begin);
         assert!(took >= Duration::from_secs(2) && took < Duration::from_millis(2100), "{took:?}");
         assert_eq!(node.live_tasks(), 0);

@@ -57,7 +57,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
         let mut failures = alice.subscribe(EventFilter::new().kind(EventKind::DialFailed));
         alice.add_peer(bob_id, &[addr], Intent::Persistent).unwrap();
         until(&mut seen, PeerState::Established).await;
-        bob.shutdown(LONG).await;
+        bob.shutdown_gracefully(LONG).await.unwrap();
         until(&mut seen, PeerState::Backoff).await;
         let Some(Event::DialFailed { attempts, retry_at: Some(_), .. }) = failures.next().await else { panic!() };
         assert_eq!(attempts[0].why, DialFailure::Refused);
@@ -68,7 +68,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
         assert!(count >= 2);
         assert!(attempts[0].why.to_string().contains("peer"), "{}", attempts[0].why);
         assert_ne!(alice.state(&bob_id), PeerState::Established);
-        impostor.shutdown(LONG).await;
+        impostor.shutdown_gracefully(LONG).await.unwrap();
 
         let back = again(2);
         back.listen(&nodes.addr(1)).await.unwrap();

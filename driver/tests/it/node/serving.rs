@@ -149,14 +149,12 @@ fn handlers_run_at_the_same_time() {
 }
 
 #[test]
-fn a_shutdown_waits_for_a_working_handler_but_not_for_an_idle_peer() {
+fn a_shutdown_waits_for_a_working_handler() {
     let (world, server, client, address) = pair(calm());
     serve_slowly(&world, &server, 5 * SECOND);
-    let _idle = world.run(client.open(&address, ECHO)).unwrap();
-
     let stop = async {
         world.sleep(SECOND).await;
-        server.shutdown_checked(LONG).await
+        server.shutdown_gracefully(LONG).await
     };
     let (response, stopped) = world.run(join(ask(&client, &address, b"x"), stop));
     assert_eq!(response.unwrap(), "x");
@@ -172,11 +170,11 @@ fn a_handler_that_misses_the_deadline_is_cancelled_and_reported() {
 
     let stop = async {
         world.sleep(SECOND).await;
-        server.shutdown_checked(SECOND).await
+        server.shutdown_gracefully(SECOND).await
     };
     let (response, stopped) = world.run(join(ask(&client, &address, b"x"), stop));
     assert!(response.is_err());
-    assert_eq!(stopped.unwrap_err().undelivered[0].cause, UndeliveredCause::Stopped);
+    assert_eq!(stopped.unwrap_err().undelivered[0].cause, UndeliveredCause::StillRunning);
     assert!(world.simulation.now().as_nanos() < 4_000_000_000);
     world.end();
 }
@@ -204,7 +202,7 @@ fn open_reaches_a_server_that_has_restarted() {
         server.serve(ECHO, echo).unwrap();
         world.run(ask(&client, &address, b"")).unwrap();
 
-        world.run(server.shutdown(Duration::ZERO));
+        let _ = world.run(server.shutdown_gracefully(Duration::ZERO));
         let server = Node::builder(Identity::from_ed25519_seed([1; 32])).build(world.hosts[0].clone()).unwrap();
         server.serve(ECHO, echo).unwrap();
         world.run(server.listen(&world.addr(0))).unwrap();

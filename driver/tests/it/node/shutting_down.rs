@@ -18,7 +18,7 @@ fn after_the_end_every_method_says_so() {
     nodes.run(async {
         let mut events = alice.events();
         let mut streams = alice.accept(ECHO).unwrap();
-        alice.shutdown(LONG).await;
+        alice.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(alice.add_peer(bob, &[], Intent::Persistent), Err(DialError::ShuttingDown));
         assert_eq!(alice.connect(bob).await.unwrap_err(), ReachError::ShutDown(ShutDown));
         assert_eq!(
@@ -41,7 +41,7 @@ fn after_the_end_every_method_says_so() {
         assert!(!alice.health().is_running && alice.connection(&bob).is_none());
         assert_eq!(events.next().await, None);
         assert!(streams.next().await.is_none());
-        alice.shutdown(LONG).await;
+        alice.shutdown_gracefully(LONG).await.unwrap();
     });
     nodes.end();
 }
@@ -62,7 +62,7 @@ fn twenty_shutdowns_at_once_end_together_and_so_does_whoever_waits() {
                 let (alice, simulation) = (alice.clone(), nodes.simulation.clone());
                 async move {
                     simulation.sleep(Duration::from_millis(number)).await;
-                    alice.shutdown(LONG).await;
+                    alice.shutdown_gracefully(LONG).await.unwrap();
                     assert_eq!(alice.live_tasks(), 0);
                 }
             });
@@ -85,13 +85,15 @@ fn what_was_written_arrives_before_the_end() {
             let data = pattern(30_000);
             stream.write_all(&data).await.unwrap();
             stream.close().await.unwrap();
+            drop(stream);
             let read = async {
                 let mut inbound = streams.next().await.unwrap().stream;
                 let mut all = Vec::new();
                 inbound.read_to_end(&mut all).await.unwrap();
                 all
             };
-            let (all, ()) = futures_util::future::join(read, alice.shutdown(LONG)).await;
+            let (all, ended) = futures_util::future::join(read, alice.shutdown_gracefully(LONG)).await;
+            assert_eq!(ended, Ok(()), "{conditions:?}");
             assert!(all == data, "{conditions:?}");
         });
         nodes.end();
@@ -107,7 +109,7 @@ fn a_peer_that_never_answers_is_cut_off_at_the_deadline() {
         alice.connect_to(&addr).await.unwrap();
         nodes.simulation.cut_network();
         let begin = nodes.simulation.now();
-        alice.shutdown(Duration::from_millis(300)).await;
+        alice.shutdown_gracefully(Duration::from_millis(300)).await.unwrap();
         let took = nodes.simulation.now().saturating_duration_since(begin);
         assert!(took <= Duration::from_millis(301), "{took:?}");
         assert_eq!(alice.live_tasks(), 0);
@@ -126,7 +128,7 @@ fn a_dial_that_hangs_does_not_hold_up_the_end() {
         alice.add_peer(nodes.peer(1), &[nodes.addr(1)], Intent::Persistent).unwrap();
         nodes.sleep(Duration::from_millis(100)).await;
         let begin = nodes.simulation.now();
-        alice.shutdown(LONG).await;
+        alice.shutdown_gracefully(LONG).await.unwrap();
         assert!(nodes.simulation.now().saturating_duration_since(begin) < Duration::from_secs(3));
         nodes.simulation.heal_network();
     });

@@ -50,14 +50,14 @@ fn a_displaced_process_behind_a_backlog_reports_its_last_message_whenever_it_end
 }
 
 #[test]
-fn a_displaced_process_behind_a_backlog_fails_a_checked_shutdown() {
+fn a_displaced_process_behind_a_backlog_fails_its_shutdown() {
     for transport in [Tcp, Quic] {
         let mut world = World::new(Scheduler::Async, transport);
         let [server, old, _new] = world.displace_behind_backlog((1, 2));
         world.wait(3 * SECOND / 2);
 
         assert_eq!(world.publish(&old, 0), 1);
-        let result = world.run(old.node().shutdown_checked(30 * SECOND));
+        let result = world.run(old.node().shutdown_gracefully(30 * SECOND));
         assert_eq!((server.take_news(), result.is_err()), (vec![], true), "{transport}");
     }
 }

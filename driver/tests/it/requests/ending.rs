@@ -167,8 +167,9 @@ fn whoever_waits_when_the_node_ends_hears_it() {
             let asking = ask(&nodes, &requests[0], nodes.peer(1), b"?", ENOUGH);
             let nobody = ask(&nodes, &requests[0], stranger(), b"?", ENOUGH);
             let asked = requests[1].next().await.unwrap();
-            let ((asking, nobody), next, ()) =
-                join3(join(asking, nobody), requests[0].next(), nodes.nodes[0].shutdown(LONG)).await;
+            let ((asking, nobody), next, ended) =
+                join3(join(asking, nobody), requests[0].next(), nodes.nodes[0].shutdown_gracefully(LONG)).await;
+            assert!(ended.unwrap_err().protocols.contains(&protocol));
             assert!(matches!(asking, Err(RequestError::Closed { .. } | RequestError::Lost { .. })), "{asking:?}");
             assert_eq!(nobody, Err(RequestError::Closed { protocol: protocol.clone() }), "{mode:?}");
             assert!(next.is_none());

@@ -6,6 +6,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context as TaskContext, Poll},
+    time::Duration,
 };
 
 use septa_core::{
@@ -29,6 +30,9 @@ use super::{
     context::{Context, State},
     work::{Shared, Violation, Work},
 };
+
+/// The deadline of the shutdown that [`Context::end`] begins.
+const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(60);
 
 /// A host with its sockets and its application. Each run of the task is one pass of the pump.
 pub(super) struct EventLoop {
@@ -143,7 +147,7 @@ impl Pass<'_> {
 
     fn shut_down_if_asked(&mut self, host: &mut Host) {
         if std::mem::take(&mut self.state.wants_shutdown) {
-            host.shutdown(self.state.now);
+            host.shutdown_gracefully(self.state.now, SHUTDOWN_DEADLINE);
         }
     }
 

@@ -110,7 +110,8 @@ impl<'r> Network<'r> {
     }
 
     pub(super) fn shut_down(&self, node: &Node) -> Result<(), Failed> {
-        Ok(self.run.simulation.block_on(node.shutdown(SHUTDOWN_TIMEOUT))?)
+        let _ = self.run.simulation.block_on(node.shutdown_gracefully(SHUTDOWN_TIMEOUT))?;
+        Ok(())
     }
 
     pub(super) fn isolate(&self, place: usize, length: Duration) -> Result<(), Failed> {

@@ -85,7 +85,7 @@ impl Scheduler for OnDriver {
     fn shutdown(&mut self, deadline: Duration) {
         let node = self.node.clone();
         self.running.push(Box::pin(async move {
-            let outcome = node.shutdown_checked(deadline).await;
+            let outcome = node.shutdown_gracefully(deadline).await;
             Output::ShutDown(outcome.err().map(|error| error.undelivered).unwrap_or_default())
         }));
     }

@@ -110,6 +110,6 @@ impl Scheduler for OnHost {
 
     fn shutdown(&mut self, deadline: Duration) {
         self.reports.clear();
-        self.host.shutdown_within(self.runtime.now(), deadline);
+        self.host.shutdown_gracefully(self.runtime.now(), deadline);
     }
 }

@@ -49,9 +49,10 @@ impl Cluster<'_> {
     }
 
     fn shut_down_in_time(&self, node: &Node) -> Result<(), Failed> {
-        let shutdown = within(&**node.runtime(), 2 * SHUTDOWN, node.shutdown(SHUTDOWN));
+        let shutdown = within(&**node.runtime(), 2 * SHUTDOWN, node.shutdown_gracefully(SHUTDOWN));
         match self.run.simulation.block_on(shutdown)? {
-            Some(()) => Ok(()),
+            // The load has lost streams to the faults, and can be running still.
+            Some(_) => Ok(()),
             None => {
                 let why = format!("{} has {:?}", node.peer_id(), node.stats());
                 Err(Failed::Unmet { wish: "a shutdown ends in time".to_owned(), why })
@@ -66,7 +67,8 @@ impl Cluster<'_> {
             stream.negotiated().await.ok()?;
             // The shutdown begins before the connection's task runs.
             exchange::write(&mut stream, key, FINAL_WRITE).await.ok()?;
-            within(&**node.runtime(), 2 * SHUTDOWN, node.shutdown(SHUTDOWN)).await
+            drop(stream);
+            within(&**node.runtime(), 2 * SHUTDOWN, node.shutdown_gracefully(SHUTDOWN)).await
         };
         let wish = "data written before a shutdown arrives";
         if self.run.simulation.block_on(speak)?.is_none() {

@@ -130,7 +130,8 @@ impl Scheduler for OnDriver {
 
     fn shutdown(&mut self, deadline: Duration) {
         let node = self.node.clone();
-        self.shutdown = Some(Box::pin(async move { node.shutdown(deadline).await }));
+        // The ledger takes the losses from the events.
+        self.shutdown = Some(Box::pin(async move { drop(node.shutdown_gracefully(deadline).await) }));
     }
 }
 

@@ -155,6 +155,6 @@ impl Scheduler for OnHost {
 
     fn shutdown(&mut self, deadline: Duration) {
         self.is_shutting_down = true;
-        self.host.shutdown_within(self.runtime.now(), deadline);
+        self.host.shutdown_gracefully(self.runtime.now(), deadline);
     }
 }

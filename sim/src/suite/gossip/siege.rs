@@ -83,7 +83,7 @@ impl<'r> Siege<'r> {
 
     pub(super) fn end(self) -> Result<(), Failed> {
         for attacker in self.others.iter().chain([&self.watcher]) {
-            self.run.simulation.block_on(attacker.node.shutdown(Duration::from_secs(1)))?;
+            let _ = self.run.simulation.block_on(attacker.node.shutdown_gracefully(Duration::from_secs(1)))?;
         }
         Ok(())
     }

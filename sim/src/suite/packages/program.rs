@@ -60,7 +60,7 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     team.set_awaited(place, None);
     until(&*boot.runtime, || (*lock(&team.phase) >= leaves).then_some(())).await;
     follower.iter().for_each(Follower::review);
-    node.shutdown(Duration::from_secs(10)).await;
+    let _ = node.shutdown_gracefully(Duration::from_secs(10)).await;
     Ok(())
 }
 

@@ -112,7 +112,7 @@ impl<'s> Stage<'s> {
     /// Shuts all nodes down.
     pub(super) async fn clear(&self) -> Outcome {
         for node in self.nodes.take().into_iter().rev() {
-            node.shutdown(Duration::from_secs(30)).await;
+            let _ = node.shutdown_gracefully(Duration::from_secs(30)).await;
             expect(node.health().panicked_tasks == 0, || "a task has panicked".to_owned())?;
         }
         Ok(())

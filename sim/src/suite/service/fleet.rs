@@ -218,7 +218,8 @@ impl<'r> Fleet<'r> {
             .simulation
             .block_on(pod.cluster.leave())?
             .map_err(|error| pod.unmet("an instance can leave", error))?;
-        Ok(self.run.simulation.block_on(pod.node.shutdown(5 * SECOND))?)
+        let _ = self.run.simulation.block_on(pod.node.shutdown_gracefully(5 * SECOND))?;
+        Ok(())
     }
 
     pub(super) fn shut_down(&self) -> Result<(), Failed> {

@@ -307,14 +307,17 @@ impl Subject {
 
     /// Shuts the node down, stores its address book, and checks that nothing is left of it.
     pub(in crate::contract::nodes) async fn shutdown(&self) {
-        self.shutdown_within(LONG).await;
+        let start = self.runtime.now();
+        self.cut_off_after(LONG).await;
+        assert!(self.runtime.now() < start.saturating_add(LONG), "the test still has work, such as an open stream");
     }
 
     /// Works like [`shutdown`](Self::shutdown), and cuts off what is left after `deadline`.
-    pub(in crate::contract::nodes) async fn shutdown_within(&self, deadline: Duration) {
+    pub(in crate::contract::nodes) async fn cut_off_after(&self, deadline: Duration) {
         match &self.inner {
             Inner::Async { node, .. } => {
-                node.try_shutdown(deadline).await.unwrap();
+                // Tests read the losses from the events, which a host has too.
+                assert_eq!(node.shutdown_gracefully(deadline).await.err().and_then(|error| error.storage), None);
                 let stats = node.stats();
                 assert_eq!(
                     (node.live_tasks(), stats.connections, stats.dialing, node.health().panicked_tasks),
@@ -322,7 +325,7 @@ impl Subject {
                 );
             }
             Inner::Host { embedded, book, .. } => {
-                embedded.with(|host, now, _| host.shutdown_within(now, deadline));
+                embedded.with(|host, now, _| host.shutdown_gracefully(now, deadline));
                 embedded.until(|_, _, events| events.contains(&host::Event::ShutDown).then_some(())).await;
                 assert!(embedded.has_ended());
                 if let Some(path) = book {
@@ -353,7 +356,7 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
     let node = builder.build(runtime.clone()).unwrap();
     let (events, streams) = (node.events().into(), node.accept(setup.serves).unwrap().into());
     let Ok(addr) = node.listen(&setup.listen).await else {
-        node.shutdown(LONG).await;
+        node.shutdown_gracefully(LONG).await.unwrap();
         return None;
     };
     Some((Inner::Async { node, events, streams }, addr.without_peer().unwrap()))

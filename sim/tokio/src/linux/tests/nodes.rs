@@ -179,7 +179,7 @@ fn a_backlog_of_costly_messages_does_not_outlast_the_deadline_of_a_shutdown() {
         let start = std::time::Instant::now();
         std::thread::sleep(SECOND);
 
-        let result = node.shutdown_checked(deadline).await;
+        let result = node.shutdown_gracefully(deadline).await;
         assert!(start.elapsed() < deadline + 3 * SECOND, "{:?}", start.elapsed());
         let is_complete = burst.with(|burst, _| burst.received == COUNT);
         assert_eq!(is_complete, deadline > 20 * SECOND);

@@ -96,7 +96,7 @@ fn a_host_that_works_on_after_its_return() {
         named("careful", |_| async {
             let node = septa_tokio::start().await?;
             node.bind("0.0.0.0:7000").await?;
-            tokio::spawn(async move { node.shutdown(SECOND).await }).await?;
+            tokio::spawn(async move { node.shutdown_gracefully(SECOND).await }).await??;
             Ok(())
         }),
         named("with a task", |_| async {
