@@ -187,15 +187,33 @@ impl Context {
         Ok(endpoint)
     }
 
-    /// Closes all connections gracefully.
-    pub(crate) async fn end(self) {
+    /// Shuts down each node that the command has left running, and closes the connections of each endpoint.
+    pub(crate) async fn end(self) -> Result<(), Failure> {
         let ends = self.ends.into_inner().into_iter().map(|end| async move {
             match end {
-                End::Node(node) => node.shutdown(SHUTDOWN).await,
-                End::Endpoint(endpoint) => endpoint.shutdown(SHUTDOWN).await,
+                End::Node(node) => shut_down(&node).await,
+                End::Endpoint(endpoint) => {
+                    endpoint.shutdown(SHUTDOWN).await;
+                    Ok(())
+                }
             }
         });
-        join_all(ends).await;
+        join_all(ends).await.into_iter().collect()
+    }
+}
+
+/// Shuts a node down gracefully. Fails if its address book was not stored.
+///
+/// Undelivered data is no failure here, because each command has already confirmed the user's data end to end: by the
+/// receipts of a chat, the verdict of a receiver, the quorum of a DHT or the handover of a cluster. The rest is the
+/// program's own traffic, such as a farewell that no peer hears, and the circuits and downloads of peers, which resume.
+pub(crate) async fn shut_down(node: &Node) -> Result<(), Failure> {
+    match node.shutdown_gracefully(SHUTDOWN).await.err().and_then(|error| error.storage) {
+        None => Ok(()),
+        Some(error) => Err(Failure::new(
+            format_args!("the book is not up to date: {error}"),
+            "the next run starts from the last stored version",
+        )),
     }
 }
 

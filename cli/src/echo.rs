@@ -1,6 +1,7 @@
 //! Both ends of an echo: the server sends back what it reads, the client checks every byte.
 
 use std::{
+    io,
     sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
@@ -9,8 +10,8 @@ use futures_util::{
     AsyncReadExt, AsyncWriteExt,
     future::{try_join, try_join_all},
 };
-use septa_core::{ProtocolId, Seed};
-use septa_driver::{Connection, Stream};
+use septa_core::{ProtocolId, Seed, connection::codes};
+use septa_driver::{Connection, Node, Stream};
 
 use crate::failure::Failure;
 
@@ -140,17 +141,30 @@ impl Pattern {
     }
 }
 
-fn broken(error: std::io::Error) -> Failure {
+fn broken(error: io::Error) -> Failure {
     Failure::new(format_args!("the stream broke: {error}"), "check the peer's log")
         .with_code(crate::error_code::of_stream(&error))
 }
 
 /// Echoes the data on `stream` until its end, then finishes this side, too. Returns the byte count.
-pub(crate) async fn serve(mut stream: Stream) -> std::io::Result<u64> {
+///
+/// A client can hold its stream for ever, so a shutdown of the node resets the stream instead of waiting for it.
+pub(crate) async fn serve(node: Node, mut stream: Stream) -> io::Result<u64> {
+    tokio::select! {
+        biased;
+        echoed = copy_back(&mut stream) => echoed,
+        () = node.shutting_down() => {
+            stream.reset(codes::stream::SHUTDOWN);
+            Err(io::Error::other("this node is shutting down"))
+        }
+    }
+}
+
+async fn copy_back(stream: &mut Stream) -> io::Result<u64> {
     let mut echoed = 0;
-    while let Some(mut chunk) = stream.read_chunk().await.map_err(std::io::Error::other)? {
+    while let Some(mut chunk) = stream.read_chunk().await.map_err(io::Error::other)? {
         echoed += chunk.len() as u64;
-        stream.write_chunk(&mut chunk).await.map_err(std::io::Error::other)?;
+        stream.write_chunk(&mut chunk).await.map_err(io::Error::other)?;
     }
     stream.close().await?;
     Ok(echoed)

@@ -77,7 +77,8 @@ fn main() -> ExitCode {
 
             // The outcome is printed as soon as it is known, because closing connections takes time.
             let code = report(outcome, output);
-            runtime.block_on(context.end());
+            let ended = runtime.block_on(context.end());
+            let code = if code == 0 { report(ended, output) } else { code };
             otlp::flush();
             // A resolver or a disk can block a thread for minutes.
             runtime.shutdown_background();

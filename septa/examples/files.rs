@@ -2,7 +2,7 @@
 //!
 //! Run it with `cargo run -p septa --features content --example files`.
 
-use std::{env, fs, path::Path, process};
+use std::{env, fs, path::Path, process, time::Duration};
 
 use septa::content::Content;
 
@@ -41,7 +41,7 @@ async fn share_and_fetch(scratch: &Path) -> septa::Result<()> {
     let postcard = fs::read_to_string(copy.join("postcard.txt"))?;
     println!("The postcard says: {postcard}");
 
-    bob_files.shutdown().await;
-    alice_files.shutdown().await;
+    bob.shutdown_gracefully(Duration::from_secs(5)).await?;
+    alice.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }

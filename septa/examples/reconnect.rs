@@ -2,7 +2,7 @@
 //!
 //! Run it with `cargo run -p septa --example reconnect`.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use septa::{Event, Format, Node, PeerId, TypedChannel};
 use tokio::{
@@ -32,6 +32,9 @@ async fn main() -> septa::Result<()> {
 
     tokio::try_join!(send(&outbox, peer), receive(&inbox))?;
     println!("all {MESSAGES} messages arrived, once and in order");
+
+    alice.shutdown_gracefully(Duration::from_secs(5)).await?;
+    bob.shutdown_gracefully(Duration::from_secs(5)).await?;
     Ok(())
 }
 

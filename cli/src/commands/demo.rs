@@ -32,7 +32,7 @@ pub(crate) async fn run(context: &Context, timeout: Duration) -> Result<(), Fail
 
 async fn show(context: &Context, alice: &Node, bob: &Node) -> Result<(), Failure> {
     let output = context.output;
-    tokio::spawn(serve(bob.accept(ECHO).map_err(|error| works_or(&error))?));
+    tokio::spawn(serve(bob.clone(), bob.accept(ECHO).map_err(|error| works_or(&error))?));
     let address = bob.listen(&super::loopback()?).await.map_err(|error| works_or(&error))?;
     output.note(format_args!("Two nodes in this process, joined by loopback TCP:"));
     output.note(format_args!("  dialer    {}", alice.peer_id()));
@@ -48,9 +48,9 @@ async fn show(context: &Context, alice: &Node, bob: &Node) -> Result<(), Failure
 }
 
 /// Echoes every stream.
-async fn serve(mut streams: IncomingStreams) {
+async fn serve(node: Node, mut streams: IncomingStreams) {
     while let Some(inbound) = streams.next().await {
-        tokio::spawn(echo::serve(inbound.stream));
+        tokio::spawn(echo::serve(node.clone(), inbound.stream));
     }
 }
 

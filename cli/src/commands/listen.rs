@@ -22,7 +22,7 @@ use crate::{
         ListenArgs,
         address::{Binding, any_tcp_port},
     },
-    context::{Context, FALLBACK, SHUTDOWN},
+    context::{Context, FALLBACK, SHUTDOWN, shut_down},
     echo,
     failure::Failure,
     log,
@@ -69,16 +69,11 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
         _ = signals::stop_requested() => {}
         () = super::elapsed(timeout) => {}
     }
-    let stored = node.try_shutdown(SHUTDOWN).await;
+    let stored = shut_down(&node).await;
     monitors.stop().await;
     // These tasks end with the node, after printing how each connection ended.
     let _ = tokio::time::timeout(SHUTDOWN, tasks.join_all()).await;
-    stored.map_err(|error| {
-        Failure::new(
-            format_args!("the book is not up to date: {error}"),
-            "the next run starts from the last stored version",
-        )
-    })
+    stored
 }
 
 fn open_book(file: &Path) -> Result<FileStorage, Failure> {
@@ -100,7 +95,7 @@ fn subscribe(
     tell_damage(node.recollection(), output);
     for protocol in BTreeSet::from_iter(echo.iter().cloned()) {
         let streams = node.accept(protocol).map_err(|error| Failure::new(error, "choose another --echo protocol"))?;
-        tasks.spawn(serve(streams, output));
+        tasks.spawn(serve(node.clone(), streams, output));
     }
     Ok((events, KeptPeers::remembered(node, output)))
 }
@@ -240,20 +235,20 @@ async fn identify(node: Node, peer: PeerId, id: ConnectionId, output: Output) {
     }
 }
 
-async fn serve(mut streams: IncomingStreams, output: Output) {
+async fn serve(node: Node, mut streams: IncomingStreams, output: Output) {
     let protocol = streams.protocol().clone();
     while let Some(inbound) = streams.next().await {
-        tokio::spawn(serve_stream(inbound, protocol.clone(), output));
+        tokio::spawn(serve_stream(node.clone(), inbound, protocol.clone(), output));
     }
 }
 
-async fn serve_stream(inbound: InboundStream, protocol: ProtocolId, output: Output) {
+async fn serve_stream(node: Node, inbound: InboundStream, protocol: ProtocolId, output: Output) {
     let (peer, protocol) = (inbound.peer.to_string(), protocol.as_str());
     output.print(
         format_args!("stream opened by {peer}: {}", untrusted(protocol)),
         json!({ "event": "stream opened", "peer": peer, "protocol": protocol }),
     );
-    match echo::serve(inbound.stream).await {
+    match echo::serve(node, inbound.stream).await {
         Ok(bytes) => output.print(
             format_args!("echo finished for {peer}: {bytes} bytes"),
             json!({ "event": "echo finished", "peer": peer, "protocol": protocol, "bytes": bytes }),

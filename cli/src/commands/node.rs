@@ -33,7 +33,7 @@ use crate::{
         NodeFlags,
         address::{self, Binding},
     },
-    context::{AGENT, Context, FALLBACK, SHUTDOWN},
+    context::{AGENT, Context, FALLBACK, shut_down},
     control::{Server, Socket, Target},
     failure::Failure,
     http, log,
@@ -211,10 +211,10 @@ async fn leave_when_stopped(target: &Target, mut servers: Vec<Server>) -> Result
     if let Some(service) = &target.packages {
         // The clients go first, so that they repeat their calls instead of seeing them fail.
         join_all(servers.iter_mut().map(Server::stop)).await;
-        service.stop().await;
+        service.stop().await?;
     }
     // The socket is held until the ports are closed, so that a successor can wait for it to disappear.
-    target.node.shutdown(SHUTDOWN).await;
+    let stored = shut_down(&target.node).await;
     join_all(servers.iter_mut().map(Server::stop)).await;
-    left
+    left.and(stored)
 }

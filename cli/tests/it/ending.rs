@@ -5,7 +5,7 @@ use std::fs::OpenOptions;
 
 use serde_json::Value;
 
-use crate::support::{Folder, Listen, Reader, Running, command, json_lines, septa, stderr, stdout};
+use crate::support::{Folder, Listen, Reader, Running, chat::Chat, command, json_lines, septa, stderr, stdout};
 
 /// An identity that is never read to its end: the disk hangs.
 struct HangingDisk {
@@ -140,4 +140,41 @@ fn perf_and_echo_tell_how_far_they_came_when_their_time_is_up() {
     let [compared, failure] = &json_lines(&stdout(&septa(&echo)))[..] else { panic!("two lines") };
     assert!(compared["bytes"].as_u64().is_some_and(|bytes| bytes > 0), "{compared}");
     assert_eq!(failure["ok"], false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listener_resets_an_idle_echo_instead_of_waiting_for_it() {
+    let mut listen = Listen::start(&["--echo", "/echo/1"]);
+    let node = septa_tokio::start().await.unwrap();
+    let mut stream = node.open(node.keep(&listen.address).unwrap(), "/echo/1").await.unwrap();
+    stream.send(b"x").await.unwrap();
+    assert_eq!(stream.read_chunk().await.unwrap().unwrap(), "x");
+
+    listen.process.signal("TERM");
+    let rest = listen.lines.rest();
+    assert_eq!(listen.process.wait().code(), Some(0));
+    assert!(rest.contains(&format!("echo broken for {}: this node is shutting down", node.peer_id())), "{rest}");
+    stream.read_chunk().await.unwrap_err();
+}
+
+#[test]
+fn a_signal_fails_a_chat_that_reads_a_pipe_only_if_a_line_is_unconfirmed() {
+    for (is_heard, code) in [(true, 0), (false, 1)] {
+        let alice = Chat::start(&[]);
+        let mut bob = Chat::start(&[&alice.address()]);
+        bob.stderr.find(" joined");
+        if !is_heard {
+            alice.process.pause();
+        }
+        bob.write("last words\n");
+        if is_heard {
+            alice.stdout.find("> last words");
+        } else {
+            bob.stderr.find(" does not respond");
+        }
+
+        bob.process.signal("TERM");
+        assert_eq!(bob.process.wait().code(), Some(code));
+        assert_eq!(bob.stderr.rest().contains("septa: 1 of your lines may not have arrived"), !is_heard);
+    }
 }

@@ -13,7 +13,7 @@ use std::{
 };
 
 use septa::{
-    Event::Failing,
+    Event::{Failing, Undelivered},
     Instant,
     host::{Event, Host, Running, new_seed},
     nat::{Nat, NatConfig},
@@ -45,9 +45,11 @@ fn main() -> septa::Result<()> {
     host[mesh].subscribe(now, TOPIC)?;
 
     let mut input = Input { lines: read_lines(sockets.waker()), unsent: None };
+    let mut outcome = Ok(());
     loop {
         match sockets.wait(&mut host, None)? {
-            Some(Event::ShutDown) => return Ok(()),
+            Some(Event::ShutDown) => return outcome,
+            Some(Event::Node(Undelivered(loss))) => outcome = Err(loss.into()),
             Some(Event::Node(Failing { component, cause })) => eprintln!("{component} fails: {cause}"),
             _ => {}
         }

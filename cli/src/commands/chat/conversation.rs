@@ -41,7 +41,7 @@ pub(super) struct Visit {
 pub(super) async fn of_owner(room: &Room, peer_timeout: Duration) -> Result<(), Failure> {
     let unreadable =
         |error: io::Error| Failure::new(format_args!("cannot read the input: {error}"), "check its source");
-    let (owner, is_script) = (&room.owner, !room.owner.is_typing && !room.is_open);
+    let (owner, is_script) = (&room.owner, is_script(room));
     let mut inputs = input::read(owner.has_editor()).map_err(unreadable)?;
     while let Some(input) = inputs.recv().await {
         let input = match (input.map_err(unreadable), &owner.outlet) {
@@ -63,7 +63,25 @@ pub(super) async fn of_owner(room: &Room, peer_timeout: Duration) -> Result<(), 
             break;
         }
     }
-    match if is_script { settle(owner, peer_timeout).await } else { 0 } {
+    if is_script { confirm(owner, peer_timeout).await } else { Ok(()) }
+}
+
+/// Waits briefly for the owner's last lines, as after a signal. A script fails where a person gets a notice.
+pub(super) async fn end_of_owner(room: &Room) -> Result<(), Failure> {
+    if is_script(room) {
+        return confirm(&room.owner, LAST_RECEIPTS).await;
+    }
+    warn_of_last_lines(&room.owner).await;
+    Ok(())
+}
+
+fn is_script(room: &Room) -> bool {
+    !room.owner.is_typing && !room.is_open
+}
+
+/// Fails unless a neighbour confirms each line within `limit`.
+async fn confirm(writer: &Person, limit: Duration) -> Result<(), Failure> {
+    match settle(writer, limit).await {
         0 => Ok(()),
         count => Err(Failure::new(unconfirmed(count), "check the network, and send again").with_code(("lost", true))),
     }
@@ -83,7 +101,7 @@ pub(super) async fn of_guest(room: &Room, Visit { guest, has_terminal, mut lines
 }
 
 /// Tells a person who leaves about the lines that are still unconfirmed.
-pub(super) async fn warn_of_last_lines(person: &Person) {
+async fn warn_of_last_lines(person: &Person) {
     settle(person, LAST_RECEIPTS).await;
     if person.unconfirmed.get() > 0 {
         person.notice(unconfirmed(person.unconfirmed.get()));

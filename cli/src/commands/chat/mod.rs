@@ -129,9 +129,11 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
             outcome = conversation::of_owner(&room, args.timeout) => outcome,
             () = room.listen() => Err(Failure::bug("the chat has stopped")),
         };
-        let last_lines = OptionFuture::from(outcome.is_ok().then(|| conversation::warn_of_last_lines(&room.owner)));
-        tokio::join!(last_lines, OptionFuture::from(server.as_ref().map(Server::close)));
-        outcome
+        let last_lines = async {
+            outcome?;
+            conversation::end_of_owner(&room).await
+        };
+        tokio::join!(last_lines, OptionFuture::from(server.as_ref().map(Server::close))).0
     };
     let outcome = tokio::select! {
         outcome = foreground => outcome,

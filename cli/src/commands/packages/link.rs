@@ -133,7 +133,7 @@ impl<'a> ServiceClient<'a> {
                 response = answer(service, call, &mut show) => return response.map(Outcome::Answer),
                 () = service.successor() => show(Event::Heartbeat),
             }
-            self.close().await;
+            self.close().await?;
             sleep(LEAD).await;
         }
         let request = Request::Packages { call: Box::new(call.clone()) };
@@ -141,13 +141,13 @@ impl<'a> ServiceClient<'a> {
     }
 
     /// Stops the node, if this process runs it.
-    pub(super) async fn close(&mut self) {
-        if let Some((service, server)) = &mut self.own {
-            // The clients go first, so that they repeat their calls instead of seeing them fail.
-            server.stop().await;
-            service.stop().await;
-        }
+    pub(super) async fn close(&mut self) -> Result<(), Failure> {
+        let Some((service, server)) = &mut self.own else { return Ok(()) };
+        // The clients go first, so that they repeat their calls instead of seeing them fail.
+        server.stop().await;
+        let stored = service.stop().await;
         self.own = None;
+        stored
     }
 }
 

@@ -42,8 +42,8 @@ pub(crate) async fn run(context: &Context, command: PackageCommand) -> Result<()
         outcome = work => outcome,
         by = signals::stop_requested() => if is_endless { Ok(()) } else { Err(Failure::stopped(by)) },
     };
-    link.close().await;
-    outcome.map_err(|failure| link.advise(failure))
+    let stored = link.close().await;
+    outcome.and(stored).map_err(|failure| link.advise(failure))
 }
 
 /// Returns the node and the registry that a command is about.

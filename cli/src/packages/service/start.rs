@@ -27,7 +27,7 @@ use tokio::{
 use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
 use crate::{
     args::address::{Binding, any_tcp_port},
-    context::{Context, QUICK_FALLBACK, SHUTDOWN},
+    context::{Context, QUICK_FALLBACK, shut_down},
     failure::Failure,
     identity_file, log,
     own_sockets::{first_port, listen_again, listen_preferably},
@@ -150,11 +150,12 @@ impl Service {
     }
 
     /// Saves everything, and frees the home folder and the port for the next process.
-    pub(crate) async fn stop(&self) {
+    pub(crate) async fn stop(&self) -> Result<(), Failure> {
         join_all(self.followed().iter().map(|registry| registry.shutdown())).await;
         tokio::join!(self.files.shutdown(), self.mesh.shutdown());
-        self.node.shutdown(SHUTDOWN).await;
+        let stored = shut_down(&self.node).await;
         self.book.close();
+        stored
     }
 }
 
