@@ -189,6 +189,9 @@ impl Host {
         }
 
         let mut carrier = Carrier::new(machine);
+        if self.stage() == Stage::Draining {
+            carrier.drain();
+        }
         let reserved = self.heap.as_ref().map_or(0, |heap| carrier.bound_heap(heap.scale()));
         self.reserve_heap(reserved).map_err(|needed| AcceptError::HeapTooSmall { needed })?;
 
@@ -352,6 +355,7 @@ impl Host {
     pub(super) fn drain_machines(&mut self) {
         for slot in self.machines.iter_mut().flat_map(|machines| &mut machines.slots) {
             slot.carrier.drain();
+            slot.is_due = true;
         }
     }
 

@@ -72,6 +72,8 @@ pub enum Wish {
     EndSearch(PeerId),
     /// Move to another live connection of the peer, if it has one. The peer may run twice, and this process refuses work.
     SwitchConnection(PeerId),
+    /// Move to the next process of a peer that has refused a request, if the peer has announced its shutdown.
+    DialSuccessor(PeerId),
 }
 
 impl Wish {
@@ -98,6 +100,8 @@ impl Wish {
             Self::Withdraw(peer, addr) => node.withdraw_addr(now, peer, addr),
             Self::EndSearch(peer) => node.end_lookup(now, *peer),
             Self::SwitchConnection(peer) => _ = node.switch_connection(now, *peer),
+            Self::DialSuccessor(peer) if node.is_peer_shutting_down(peer) => node.dial_successor(now, *peer),
+            Self::DialSuccessor(_) => {}
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

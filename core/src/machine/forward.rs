@@ -10,6 +10,7 @@ macro_rules! forward_protocol {
         $($($crate::forward_protocol!(@$method $inner);)*)?
         $crate::forward_protocol! { @mut $inner
             handle_dial_failed(peer: &$crate::PeerId, attempts: &[$crate::node::FailedAttempt])
+            handle_draining()
             handle_dialed(outcome: &$crate::node::Dialed)
             handle_known_peers(peers: &[$crate::PeerId])
             handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
@@ -18,9 +19,8 @@ macro_rules! forward_protocol {
         fn note_node_event(&mut self, event: &$crate::node::Event) {
             self.$inner.note_node_event(event);
         }
-        fn note_draining(&mut self) {
-            self.$inner.note_draining();
-        }
+        $crate::forward_protocol!(@get $inner pending_calls -> usize);
+        $crate::forward_protocol!(@get $inner pending_work -> usize);
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);

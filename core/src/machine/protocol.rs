@@ -65,10 +65,6 @@ pub trait Protocol {
     #[doc(hidden)]
     fn note_node_event(&mut self, event: &Event) {}
 
-    /// Notes that a shutdown has begun, so that the node refuses new work. It can be called more than once.
-    #[doc(hidden)]
-    fn note_draining(&mut self) {}
-
     /// Drops the input of [banned](Node::is_banned) peers that the application has not taken. Follows each change of bans.
     #[doc(hidden)]
     fn drop_banned(&mut self, node: &Node) {}
@@ -84,11 +80,36 @@ pub trait Protocol {
     /// Handles the response to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}
 
-    /// Handles the node's shutdown. Messages that the machine writes in response are still sent.
+    /// Handles the beginning of the node's shutdown. Comes once, also to a machine that is started later.
     ///
-    /// It comes once the application has answered the requests and streams that it had taken, since those can need
-    /// the machine.
+    /// Refuse new work of peers from now on, so that they cannot prolong the shutdown. Go on taking the application's
+    /// calls, because its running handlers can need the machine.
+    fn handle_draining(&mut self, now: Instant) {}
+
+    /// Handles the end of the application's work in a shutdown. Comes once, after
+    /// [`handle_draining`](Self::handle_draining).
+    ///
+    /// Fail the application's calls from now on. Connections are still open: messages that the machine writes in response
+    /// are sent, and the shutdown waits for the [work](Self::pending_work) that it begins here.
     fn handle_shutdown(&mut self, now: Instant) {}
+
+    /// Counts the application's calls that have no result yet. Leave out cancelled calls and background work.
+    ///
+    /// A shutdown keeps the whole node usable while there are any. Those that are left at its deadline make it fail with
+    /// [`StillCalling`](crate::node::UndeliveredCause::StillCalling) and the first of the [protocols](Self::protocols).
+    /// It is called often, so it must be cheap.
+    fn pending_calls(&self) -> usize {
+        0
+    }
+
+    /// Counts the work that the machine has accepted and must finish, such as the requests of peers.
+    ///
+    /// A shutdown waits until it is 0, both before and after [`handle_shutdown`](Self::handle_shutdown). Work that is left
+    /// at the deadline makes it fail with [`Stopped`](crate::node::UndeliveredCause::Stopped). It is called often, so it
+    /// must be cheap.
+    fn pending_work(&self) -> usize {
+        0
+    }
 
     /// Whether the protocol recovers from lost messages by itself. Must not change.
     ///

@@ -239,6 +239,10 @@ impl Protocol for Opener {
         &[]
     }
 
+    fn pending_calls(&self) -> usize {
+        self.calls.len()
+    }
+
     fn poll_event(&mut self) -> Option<OpenOutcome> {
         self.outcomes.pop_front()
     }
@@ -281,10 +285,6 @@ impl Unmanaged for Opener {
 
     fn has_event(&self) -> bool {
         !self.outcomes.is_empty()
-    }
-
-    fn calls(&self) -> usize {
-        self.calls.len()
     }
 
     fn drive(&mut self, io: &mut Io<'_>) {

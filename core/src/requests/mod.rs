@@ -333,6 +333,10 @@ impl Protocol for Requests {
         self.setup.options.priority
     }
 
+    fn pending_calls(&self) -> usize {
+        self.client.calls.open.len()
+    }
+
     fn drop_banned(&mut self, node: &node::Node) {
         self.server.drop_banned(node);
     }
@@ -382,10 +386,6 @@ impl Unmanaged for Requests {
 
     fn work(&self) -> Option<usize> {
         Some(if self.is_closed() { 0 } else { self.answering() })
-    }
-
-    fn calls(&self) -> usize {
-        self.client.calls.open.len()
     }
 
     fn drive(&mut self, io: &mut Io<'_>) {

@@ -33,6 +33,8 @@ impl Node {
     /// Peers that are already connected arrive, too. The machine runs until it is [stopped](Running::stop), its last
     /// handle is dropped, or the node has shut down. If it panics, only its own task and streams end.
     ///
+    /// A shutdown waits for its [calls](Protocol::pending_calls) and its [accepted work](Protocol::pending_work).
+    ///
     /// # Errors
     /// One of its protocols is already served, or the node was shut down. The machine is dropped.
     #[doc(alias = "with_behaviour")]
@@ -52,10 +54,19 @@ impl Node {
     where
         M: Runnable<F, Event: Send> + Send + 'static,
     {
-        Ok(Running {
-            owner: Arc::new(Owner(Task::spawn(self, "machine", Carrier::new(machine), observer)?)),
-            budget: Arc::default(),
-        })
+        let mut carrier = Carrier::new(machine);
+        if observer.as_ref().is_some_and(|observer| observer.counts_calls()) {
+            carrier.ignore_calls();
+        }
+        let shared = Task::spawn(self, "machine", carrier, observer)?;
+
+        // From the start, because the application can begin a shutdown while it holds the machine's lock.
+        let mut state = shared.lock();
+        state.are_calls_awaited = true;
+        state.update_work();
+        drop(state);
+
+        Ok(Running { owner: Arc::new(Owner(shared)), budget: Arc::default() })
     }
 }
 
@@ -73,7 +84,12 @@ impl<M: Protocol> Running<M> {
     ///
     /// Still works after the machine has stopped, but nothing is sent.
     pub fn with<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
-        let result = self.without_waking(command);
+        let shared = &self.owner.0;
+        let mut state = shared.lock();
+        let result = command(state.carrier.machine_mut(), shared.runtime.now());
+        state.update_work();
+        drop(state);
+
         self.wake();
         result
     }

@@ -13,6 +13,11 @@ use crate::waiters::Woken;
 ///
 /// Its methods run under the machine's lock. It is dropped when the task ends.
 pub(crate) trait Observer<M: Protocol>: Send {
+    /// Whether the handles count the application's calls for a shutdown, so that the carrier must not.
+    fn counts_calls(&self) -> bool {
+        false
+    }
+
     /// Gives the machine input that no carrier has.
     fn before_turn(&mut self, machine: &mut M, now: Instant);
 

@@ -50,16 +50,16 @@ pub(super) struct State<M: Protocol> {
     pub(super) wakes_at: Instant,
     /// Kept until the task ends, which can be after the last handle is dropped.
     pub(super) closing_hook: Option<Arc<ClosingHook>>,
-    /// Whether a graceful shutdown has begun, which also waits for the application's own calls.
+    /// Whether each turn counts the machine's calls. Those of requests and the opener count only during a shutdown.
     pub(super) are_calls_awaited: bool,
-    /// Set while a shutdown waits for the machine's work.
+    /// Set while the machine has work that a shutdown waits for.
     pub(super) work: Option<Work>,
     /// A value of the handles that must not be dropped before the task ends.
     pub(super) guard: Option<Arc<dyn Send + Sync>>,
 }
 
 impl<M: Protocol> State<M> {
-    /// Makes a shutdown that has begun wait as long as the machine has work of the application.
+    /// Makes a shutdown wait as long as the machine has work of the application.
     pub(super) fn update_work(&mut self) {
         let calls = if self.are_calls_awaited { self.carrier.calls() } else { 0 };
         if calls == 0 && self.carrier.work().unwrap_or(0) == 0 {
@@ -127,6 +127,9 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         wakeups.wake(Source::Bans);
         wakeups.wake(Source::NodeEvents);
         wakeups.wake(Source::Incoming);
+        if participant.stage() != Stage::Running {
+            wakeups.wake(Source::Shutdown);
+        }
 
         let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
         let state = Mutex::new(State {
@@ -169,12 +172,14 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let shared = self.shared.clone();
         let sources = ready!(shared.wakeups.poll_take(cx.waker()));
         let mut state = shared.lock();
+        // The end of a connection can overtake the news of the deadline, and must not pass for the end of the work.
+        let stage_check = state.work.is_some().then_some(Source::Shutdown);
         let State { carrier, transport: Some(transport), waiters, should_stop, incoming, wakes_at, .. } = &mut *state
         else {
             return Poll::Ready(());
         };
 
-        for source in sources {
+        for source in sources.into_iter().chain(stage_check) {
             match source {
                 Source::Application => {}
                 Source::Bans => transport.node.with_core(|core| carrier.drop_banned(core)),

@@ -228,7 +228,7 @@ impl Protocol for Nat {
         self.circuits.handle_dialed(&mut self.cx, outcome);
     }
 
-    fn note_draining(&mut self) {
+    fn handle_draining(&mut self, _: Instant) {
         self.reservations.drain();
     }
 

@@ -74,11 +74,6 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
         None
     }
 
-    /// See [`Carrier::calls`](super::Carrier::calls).
-    fn calls(&self, _: &M) -> usize {
-        0
-    }
-
     /// Measures the output that a closing machine has yet to deliver. It is 0 at the end, and falls with progress.
     fn backlog(&self, machine: &M) -> usize;
 

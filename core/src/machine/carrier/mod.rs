@@ -5,6 +5,7 @@ mod conversation;
 mod delivery;
 mod demand;
 mod dialogues;
+mod ending;
 mod exchanges;
 mod form;
 mod inbound;
@@ -35,6 +36,7 @@ use crate::{
 };
 pub(crate) use admission::{Excess, Verdict};
 pub(crate) use delivery::{Hold, report_loss};
+use ending::Ending;
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
 pub(crate) use redial::Redial;
@@ -65,7 +67,7 @@ const LAST_ROUNDS: usize = 64;
 /// 3. Call [`drive`](Self::drive). If it returns true, begin another round without sleeping.
 /// 4. Sleep no longer than until [`poll_timeout`](Self::poll_timeout).
 ///
-/// The other `handle_*` methods are for owners of another [`Transport`].
+/// A shutdown of the host waits only for the machines of `Host::run`. The other `handle_*` methods are for owners of another [`Transport`].
 #[doc(alias = "ConnectionHandler")]
 pub struct Carrier<M: Protocol> {
     machine: M,
@@ -77,8 +79,7 @@ pub struct Carrier<M: Protocol> {
     /// Connections of which [`handle_connection`](Self::handle_connection) was told since the last round.
     connections: OrdSet<ConnectionId>,
     is_closing: bool,
-    /// Whether the machine was told of the node's shutdown.
-    knows_shutdown: bool,
+    ending: Ending,
     /// The node's count of bans when the machine last dropped their input.
     known_bans: u64,
 }
@@ -116,7 +117,7 @@ impl<M: Protocol> Carrier<M> {
             accepted: OrdMap::new(),
             connections: OrdSet::new(),
             is_closing: false,
-            knows_shutdown: false,
+            ending: Ending::default(),
             // Differs from every count, so that the machine also learns of the bans that the node has restored.
             known_bans: u64::MAX,
         }
@@ -187,7 +188,7 @@ impl<M: Protocol> Carrier<M> {
     /// Returns true if anything has happened. Then another round is needed, but other work can go first.
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
-        let Self { machine, form, peers, shared, accepted, connections, is_closing, knows_shutdown, .. } = self;
+        let Self { machine, form, peers, shared, accepted, connections, is_closing, ending, .. } = self;
         if let Some(admission) = &mut shared.admission {
             admission.measure_lag(now);
         }
@@ -199,11 +200,9 @@ impl<M: Protocol> Carrier<M> {
             return cx.has_worked;
         }
 
-        if !*knows_shutdown && cx.transport.is_shutting_down() {
-            *knows_shutdown = true;
-            machine.handle_shutdown(now);
-        }
-        if *is_closing || *knows_shutdown {
+        // Channels, requests and the opener know the peers of their calls, and name those in reports of their own.
+        ending.update(cx, machine, form.tracks_peers());
+        if *is_closing || ending.knows_shutdown() {
             cx.shared.closed_at.get_or_insert(now);
         }
 
@@ -296,7 +295,7 @@ impl<M: Protocol> Carrier<M> {
     #[doc(hidden)]
     pub fn drain(&mut self) {
         self.form.drain(&mut self.machine);
-        self.machine.note_draining();
+        self.ending.drain();
     }
 
     /// Counts the requests that the application has taken and not answered. `None` for a machine without requests.
@@ -305,10 +304,20 @@ impl<M: Protocol> Carrier<M> {
         self.form.work(&self.machine)
     }
 
-    /// Counts the application's own calls that have no result yet.
+    /// Counts the machine's [calls](Protocol::pending_calls) and its [accepted work](Protocol::pending_work).
     #[doc(hidden)]
     pub fn calls(&self) -> usize {
-        self.form.calls(&self.machine)
+        if self.shared.is_stopped {
+            return 0;
+        }
+        self.ending.calls(&self.machine).saturating_add(self.machine.pending_work())
+    }
+
+    /// Leaves it to the owner to wait for the application's calls in a shutdown, and to report those that are cut off.
+    ///
+    /// For an owner whose calls have steps outside the machine, or that also uses the machine for background work.
+    pub fn ignore_calls(&mut self) {
+        self.ending.ignores_calls = true;
     }
 
     /// Prepares for a stop, as a shutdown of the node does. It takes effect in the next round, which is due.
@@ -327,7 +336,7 @@ impl<M: Protocol> Carrier<M> {
     pub(crate) fn backlog(&self) -> usize {
         match self.shared.closed_at {
             _ if self.shared.is_stopped => 0,
-            Some(_) => self.form.backlog(&self.machine),
+            Some(_) => self.form.backlog(&self.machine).saturating_add(self.machine.pending_work()),
             None => usize::MAX,
         }
     }
@@ -353,6 +362,7 @@ impl<M: Protocol> Carrier<M> {
         }
 
         let cx = &mut Context { now, transport, shared: &mut self.shared, has_worked: false };
+        self.ending.report_work(cx, &self.machine);
         self.form.handle(cx, &mut self.machine, Input::Stop);
         self.peers.stop(cx, &mut self.machine, &mut *self.form);
         cx.collect_events(&mut self.machine);

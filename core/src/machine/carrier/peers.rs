@@ -276,7 +276,7 @@ impl Peers {
                     self.kept.release(peer);
                     cx.transport.grant(cx.now, &command);
                 }
-                Wish::SwitchConnection(peer) => {
+                Wish::SwitchConnection(peer) | Wish::DialSuccessor(peer) => {
                     cx.transport.grant(cx.now, &command);
                     // The peer's state stays the same, so no event follows.
                     self.changed.insert(peer);

@@ -55,11 +55,6 @@ pub(crate) trait Unmanaged: Protocol {
         None
     }
 
-    /// See [`Carrier::calls`].
-    fn calls(&self) -> usize {
-        0
-    }
-
     /// Gives each stream that is ready one turn, and handles deadlines.
     fn drive(&mut self, io: &mut Io<'_>);
 
@@ -306,10 +301,6 @@ impl<M: Unmanaged> Form<M> for Forwarder {
 
     fn work(&self, machine: &M) -> Option<usize> {
         machine.work()
-    }
-
-    fn calls(&self, machine: &M) -> usize {
-        machine.calls()
     }
 
     fn bound_heap(&mut self, machine: &mut M, scale: Scale) -> Option<usize> {

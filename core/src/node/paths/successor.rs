@@ -51,7 +51,6 @@ impl Node {
         !self.stage.refuses_inbound() && current.is_some_and(is_wanted)
     }
 
-    #[cfg(test)]
     pub(crate) fn is_peer_shutting_down(&self, id: &PeerId) -> bool {
         self.connection_to(id).and_then(|current| self.connections.get(&current)).is_some_and(|it| it.is_shutting_down)
     }

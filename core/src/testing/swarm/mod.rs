@@ -434,6 +434,7 @@ impl<M: Protocol> Swarm<M> {
             | Wish::Withdraw(..)
             | Wish::EndSearch(_)
             | Wish::SwitchConnection(_)
+            | Wish::DialSuccessor(_)
             | Wish::StayRelayed(_)
             | Wish::Report(_)
             | Wish::ReportAs(..)
