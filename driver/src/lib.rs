@@ -40,6 +40,8 @@ pub mod adapter;
 mod blocking;
 mod broadcast;
 mod budget;
+#[cfg(feature = "dht")]
+mod calls;
 pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;

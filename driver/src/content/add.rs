@@ -41,6 +41,7 @@ impl Content {
     /// # Errors
     /// The node was shut down.
     pub async fn add_bytes(&self, bytes: impl Into<Bytes>) -> Result<ContentId, ContentError> {
+        let _call = self.shared().begin_call()?;
         self.add_in_memory(bytes.into(), Kind::File).await
     }
 
@@ -61,6 +62,7 @@ impl Content {
     /// # Errors
     /// See [`add`](Self::add).
     pub async fn id_of(&self, path: impl AsRef<Path>) -> Result<ContentId, ContentError> {
+        let _call = self.shared().begin_call()?;
         Ok(self.hash(self.scan(Selection::of(path.as_ref())).await?, drop).await?.id())
     }
 
@@ -182,6 +184,7 @@ impl<'a> IntoFuture for Add<'a> {
             if copies && content.store_path().is_none() {
                 return Err(ContentError::NoStore);
             }
+            let _call = content.shared().begin_call()?;
             Ok(content.add_scanned(content.scan(selection).await?, copies, reporter.0).await?.id())
         })
     }

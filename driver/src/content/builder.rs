@@ -6,8 +6,11 @@ use std::{
     sync::Arc,
 };
 
-use septa_core::group::{ExchangeGate, Group};
-use septa_mesh::content::{Config, Transfers};
+use septa_core::{
+    group::{ExchangeGate, Group},
+    machine::Protocol,
+};
+use septa_mesh::content::{Config, PROTOCOL, Transfers};
 
 use super::{
     error::{At, ContentError},
@@ -17,7 +20,10 @@ use super::{
     table::Table,
     worker,
 };
-use crate::{files::Disk, node::Node};
+use crate::{
+    files::Disk,
+    node::{AcceptError, Node},
+};
 
 impl Content {
     /// Serves content on `node` with the default settings, and remembers it in the folder `store`.
@@ -115,6 +121,7 @@ impl ContentBuilder {
             return Err(io::Error::other(why)).at(store.as_deref().unwrap_or(Path::new(".")));
         }
 
+        let _call = node.begin_call(PROTOCOL).map_err(|_| AcceptError::ShutDown)?;
         let runtime = node.runtime().clone();
         let table = Table::default();
         let for_store = volume.clone();
@@ -135,10 +142,12 @@ impl ContentBuilder {
             }
         });
 
-        let machine =
-            node.run_observed(ExchangeGate::new(machine, group)?, Some(Box::new(Dispatcher(table.clone()))))?;
+        let gate = ExchangeGate::new(machine, group)?;
+        let protocol = gate.protocols()[0].clone();
+        let machine = node.run_observed(gate, Some(Box::new(Dispatcher(table.clone()))))?;
         let buffers = READ_BUFFERS.into();
-        let content = Content::new(Arc::new(Shared { runtime, machine, table, volume, store_path, keep, buffers }));
+        let shared = Shared { node: node.clone(), protocol, machine, table, volume, store_path, keep, buffers };
+        let content = Content::new(Arc::new(shared));
         for _ in 0..worker::WORKERS {
             node.spawn("content disk", worker::run(content.shared().clone()));
         }

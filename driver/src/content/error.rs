@@ -19,7 +19,7 @@ pub(super) type Result<T> = std::result::Result<T, ContentError>;
 pub enum ContentError {
     /// The peers did not deliver.
     #[error(transparent)]
-    Fetch(#[from] FetchError),
+    Fetch(FetchError),
     /// The destination exists. It is unchanged.
     #[error("{0:?} exists already; {advice}", advice = self.advice())]
     Exists(PathBuf),
@@ -107,6 +107,12 @@ septa_core::error_codes!(ContentError {
     Self::Unsupported { .. } | Self::NoStore | Self::IsFolder(_) => ("invalid_argument", false),
     Self::Node(_) | Self::Protocol(_) => ("invalid_argument", false),
 });
+
+impl From<FetchError> for ContentError {
+    fn from(error: FetchError) -> Self {
+        if error == FetchError::Closed { Self::Closed } else { Self::Fetch(error) }
+    }
+}
 
 /// Adds the path to the error of a file operation.
 pub(super) trait At<T> {

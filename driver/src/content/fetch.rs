@@ -36,7 +36,14 @@ impl Content {
     ///
     /// Content that this node has is copied, and needs no peer. Each verified piece is served at once.
     pub fn fetch<'a>(&self, id: ContentId) -> Fetch<'a> {
-        Fetch { content: self.clone(), id, request: Request::default(), max_size: None, reporter: Reporter::default() }
+        Fetch {
+            content: self.clone(),
+            id,
+            request: Request::default(),
+            max_size: None,
+            is_background: false,
+            reporter: Reporter::default(),
+        }
     }
 }
 
@@ -48,6 +55,7 @@ pub struct Fetch<'a> {
     id: ContentId,
     request: Request,
     max_size: Option<u64>,
+    is_background: bool,
     reporter: Reporter<'a>,
 }
 
@@ -81,6 +89,13 @@ impl<'a> Fetch<'a> {
     /// Calls `report` when further pieces are verified, up to once for each.
     pub fn progress(mut self, report: impl FnMut(Progress) + Send + 'a) -> Self {
         self.reporter = Reporter(Box::new(report));
+        self
+    }
+
+    /// Makes the fetch neither delay nor fail a shutdown.
+    #[cfg(feature = "packages")]
+    pub(crate) fn in_background(mut self) -> Self {
+        self.is_background = true;
         self
     }
 
@@ -130,6 +145,7 @@ impl<'a> Fetch<'a> {
 
     async fn run(mut self, target: Target, default_max_size: u64) -> Result<Arc<Held>, ContentError> {
         let shared = self.content.shared().clone();
+        let _call = if self.is_background { None } else { Some(shared.begin_call()?) };
         let id = self.id;
         let max = self.max_size.unwrap_or(default_max_size);
         self.request.max_size = max;
@@ -225,6 +241,8 @@ impl Fetching<'_> {
     /// A failed lookup is no error: a neighbour may still get the content, and the machine reports it if none does.
     async fn look_up(&self) {
         let Some(dht) = self.shared.table.with(|state| state.dht.clone()) else { return };
+        // A shutdown waits for the fetch itself, unless that is in the background.
+        let dht = dht.in_background();
         for provider in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_PROVIDERS).await.unwrap_or_default() {
             // The DHT has put those addresses into the book that are safe to dial. A DNS name could lead anywhere.
             self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, provider.id, &[]));

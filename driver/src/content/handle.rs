@@ -6,7 +6,12 @@ use septa_core::group::Group;
 use septa_mesh::hash::{ContentId, Kind};
 use sha2::{Digest, Sha256};
 
-use super::{error::ContentError, files::Held, info::Info, shared::Shared};
+use super::{
+    error::ContentError,
+    files::Held,
+    info::Info,
+    shared::{Delivery, Shared},
+};
 use crate::dht::Dht;
 
 /// Adds, fetches and serves files and folders. Cheap to clone; dropping the last clone stops serving.
@@ -14,6 +19,10 @@ use crate::dht::Dht;
 /// Every peer that knows an id can fetch its content, unless a [group](super::ContentBuilder::group) is set. Calls that
 /// change the same content wait for each other. Dropping a future cancels its call, but a last step that has begun,
 /// such as the final rename, still ends.
+///
+/// The node's [shutdown](crate::Node::shutdown_gracefully) waits for every call but [`lost`](Self::lost), and for the pieces
+/// that peers have requested. It refuses further requests, unless [`copies`](Self::copies) is waiting. If its deadline cuts
+/// anything off, it fails, and the calls end with [`ContentError::Closed`].
 #[derive(Clone)]
 #[must_use = "dropping the handle stops serving"]
 #[doc(alias = "blobs")]
@@ -28,6 +37,17 @@ impl Content {
 
     pub(super) fn shared(&self) -> &Arc<Shared> {
         &self.0.0
+    }
+
+    /// Makes the node's shutdown wait until the result is dropped.
+    #[cfg(feature = "packages")]
+    pub(crate) fn begin_call(&self) -> Result<crate::calls::Call, ContentError> {
+        self.shared().begin_call()
+    }
+
+    /// Lets peers fetch pieces during the node's shutdown, for a call that waits until they have some content.
+    pub(crate) fn begin_delivery(&self) -> Delivery {
+        Delivery::new(self.shared().clone())
     }
 
     fn held(&self, id: ContentId) -> Option<Arc<Held>> {
@@ -105,6 +125,7 @@ impl Content {
     /// The content is not held, has changed or cannot be read.
     pub async fn sha256(&self, id: ContentId) -> Result<[u8; 32], ContentError> {
         let held = self.held(id).ok_or(ContentError::NotHeld(id))?;
+        let _call = self.shared().begin_call()?;
         let each = |shared: &Shared, (held, hasher): &mut (Arc<Held>, Sha256), number| {
             shared.read(held, &held.piece(number), &[]).map(|bytes| hasher.update(bytes))
         };
@@ -121,6 +142,7 @@ impl Content {
         if held.info.kind == Kind::Folder {
             return Err(ContentError::IsFolder(id));
         }
+        let _call = self.shared().begin_call()?;
         let each = |shared: &Shared, (held, file): &mut (Arc<Held>, Vec<u8>), number| {
             shared.read(held, &held.piece(number), &[]).map(|bytes| file.extend_from_slice(&bytes))
         };
@@ -133,6 +155,8 @@ impl Content {
     /// This node does not have the content, or was shut down.
     pub async fn copies(&self, id: ContentId, count: usize) -> Result<(), ContentError> {
         let shared = self.shared();
+        let _call = shared.begin_call()?;
+        let _delivery = self.begin_delivery();
         let mut is_enough = false;
         while !is_enough {
             self.held(id).ok_or(ContentError::NotHeld(id))?;
@@ -165,6 +189,7 @@ impl Content {
     /// # Errors
     /// The store cannot be changed. The content can then be served again after a restart.
     pub async fn remove(&self, id: ContentId) -> Result<(), ContentError> {
+        let _call = self.shared().begin_call()?;
         let claim = self.shared().table.claim(id, false).await?;
         self.remove_bytes(id);
         self.shared().blocking(move |shared| shared.remove(&claim)).await

@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::{
-    Instant,
+    Instant, ProtocolId,
     group::{self, ExchangeGate},
     machine::{Buffers, Carrier, Protocol},
 };
@@ -20,8 +20,9 @@ use super::{
 };
 use crate::{
     blocking::Blocking,
+    calls::Call,
     machine::{Observer, Running},
-    runtime::Runtime,
+    node::Node,
     tasks::yield_now,
     waiters::Woken,
 };
@@ -34,7 +35,8 @@ pub(super) const READ_BUFFERS: Buffers = Buffers::new(16);
 type Machine = ExchangeGate<Transfers>;
 
 pub(super) struct Shared {
-    pub(super) runtime: Arc<dyn Runtime>,
+    pub(super) node: Node,
+    pub(super) protocol: ProtocolId,
     pub(super) machine: Running<Machine>,
     pub(super) table: Table,
     pub(super) volume: Volume,
@@ -44,6 +46,11 @@ pub(super) struct Shared {
 }
 
 impl Shared {
+    /// Makes the node's shutdown wait until the result is dropped.
+    pub(super) fn begin_call(&self) -> Result<Call> {
+        self.node.begin_call(self.protocol.clone()).map_err(|_| ContentError::Closed)
+    }
+
     /// Changes the machine and the table together, and gives the machine's task a turn.
     pub(super) fn with<T>(&self, change: impl FnOnce(&mut State, &mut Transfers, Instant) -> T) -> T {
         let result = self.without_turn(change);
@@ -100,7 +107,7 @@ impl Shared {
             Ok(())
         })?;
         let busy = Busy(self.clone());
-        Ok(self.files().blocking(&*self.runtime, move || work(&busy.0)))
+        Ok(self.files().blocking(&**self.node.runtime(), move || work(&busy.0)))
     }
 
     /// Calls `each` with the number of every piece on blocking threads, and reports the bytes that are done.
@@ -120,6 +127,22 @@ impl Shared {
             yield_now().await;
         }
         Ok(state)
+    }
+}
+
+/// Lets peers fetch pieces during the node's shutdown, until it is dropped.
+pub(crate) struct Delivery(Arc<Shared>);
+
+impl Delivery {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        shared.without_turn(|_, machine, _| machine.begin_delivery());
+        Self(shared)
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        self.0.without_turn(|_, machine, _| machine.end_delivery());
     }
 }
 
@@ -148,6 +171,10 @@ impl Drop for Busy {
 pub(super) struct Dispatcher(pub(super) Table);
 
 impl Observer<Machine> for Dispatcher {
+    fn counts_calls(&self) -> bool {
+        true
+    }
+
     fn before_turn(&mut self, _: &mut Machine, _: Instant) {}
 
     fn after_turn(&mut self, carrier: &mut Carrier<Machine>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {

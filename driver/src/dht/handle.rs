@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, ProtocolId};
 use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, Provided, QueryId, Target, Values};
 
 use super::{
@@ -20,12 +20,19 @@ use crate::{
 ///
 /// Every method is cancel safe. A query waits while [`Config::max_queries`] others run, and then takes at most about
 /// 30 s for its lookup. If a search for peers has found any, it returns those instead of an [`Error`].
+///
+/// The node's [shutdown](Node::shutdown_gracefully) waits for the queries whose futures exist, and fails if its deadline cuts
+/// one off. It does not wait for [`wait_for_peers`](Self::wait_for_peers), or for the background work of announcing and
+/// republishing. A server finishes the requests that it has taken, and refuses further ones.
 #[derive(Clone, Debug)]
 #[must_use = "dropping the handle leaves the network"]
 #[doc(alias("kademlia", "kad"))]
 pub struct Dht {
     pub(super) running: Running<Kademlia>,
     results: Results,
+    node: Node,
+    /// The protocol that a shutdown names for the queries that it cuts off. `None` if it does not wait for them.
+    awaited_as: Option<ProtocolId>,
 }
 
 impl Dht {
@@ -54,11 +61,19 @@ impl Dht {
     pub fn with_values(node: &Node, config: Config, values: Values) -> Result<Self, JoinError> {
         // Otherwise a peer could end the DHT with one value that a validator does not expect.
         let values = values.guarded_by(|call| _ = catch_unwind(AssertUnwindSafe(call)));
+        let awaited_as = Some(config.protocol.clone());
         let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed()).with_values(values);
         machine.set_transports(node.with_core(|core| core.transports()));
         let results = Results::default();
         let collector = Collector::new(node.clone(), results.clone());
-        Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })
+        let running = node.run_observed(machine, Some(Box::new(collector)))?;
+        Ok(Self { running, results, node: node.clone(), awaited_as })
+    }
+
+    /// Returns a handle whose queries neither delay nor fail a shutdown.
+    #[cfg(feature = "content")]
+    pub(crate) fn in_background(self) -> Self {
+        Self { awaited_as: None, ..self }
     }
 
     /// Sets whether one public IP network gets only a few places; see [`Kademlia::limit_ip_groups`].
@@ -162,6 +177,9 @@ impl Dht {
         &self,
         start: impl Fn(&mut Kademlia, Instant) -> Result<QueryId, Error>,
     ) -> Result<Collected, Error> {
+        let call = self.awaited_as.clone().map(|protocol| self.node.begin_call(protocol));
+        let _call = call.transpose().map_err(|_| Error::Closed)?;
+
         let id = loop {
             self.running.until(Kademlia::can_query).await.then_some(()).ok_or(Error::Closed)?;
             let register = |id: &QueryId| _ = self.results.lock().insert(*id, Collected::default());

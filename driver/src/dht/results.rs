@@ -50,6 +50,10 @@ impl Drop for Collector {
 }
 
 impl Observer<Kademlia> for Collector {
+    fn counts_calls(&self) -> bool {
+        true
+    }
+
     fn before_turn(&mut self, machine: &mut Kademlia, now: Instant) {
         machine.set_addrs(now, &self.node.announced_addrs());
     }

@@ -8,15 +8,16 @@ use septa_mesh::{
     folder::{ItemKind, Manifest},
     hash::Kind,
     mdns,
-    offer::Code,
+    offer::{Code, PROTOCOL},
 };
 
 use crate::{
     blocking::Blocking,
+    calls::Call,
     content::{Content, ContentError},
     machine::{Exchange, Observer, Protocol, Running},
     mesh::discovery::Discovery,
-    node::Node,
+    node::{AcceptError, Node},
     waiters::Woken,
 };
 
@@ -30,12 +31,19 @@ pub(super) struct End<M: Exchange> {
 
 impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
     pub(super) async fn open(node: &Node, code: &Code, new: impl FnOnce(Instant) -> M) -> Result<Self, ContentError> {
+        let _call = node.begin_call(PROTOCOL).map_err(|_| AcceptError::ShutDown)?;
         let code = code.clone();
         let group = Blocking::new(&**node.runtime(), move || code.group()).done().await.ok_or(ContentError::Closed)?;
         let content = Content::builder(node).group(group.clone()).open().await?;
         let gate = ExchangeGate::new(new(node.runtime().now()), Some(group))?;
         let gate = node.run_observed(gate, Some(Box::new(Discard)))?;
         Ok(Self { node: node.clone(), content, gate, mdns: None })
+    }
+
+    /// Makes the node's shutdown wait until the result is dropped.
+    pub(super) fn begin_call(&self) -> Result<Call, ContentError> {
+        let protocol = self.gate.without_waking(|gate, _| gate.protocols()[0].clone());
+        self.node.begin_call(protocol).map_err(|_| ContentError::Closed)
     }
 
     pub(super) fn start_mdns(&mut self) {

@@ -45,6 +45,8 @@ pub struct Saved {
 }
 
 /// The search for an offer, and its download. Dropping it ends both.
+///
+/// The node's [shutdown](Node::shutdown_gracefully) waits for its calls, and fails if its deadline cuts one off.
 #[derive(Debug)]
 #[must_use = "dropping the handle ends the search"]
 pub struct Receiving {
@@ -106,6 +108,7 @@ impl Receiving {
     /// # Errors
     /// The sender was not found, or has another code.
     pub async fn find(&self) -> Result<Offer, OfferError> {
+        let _call = self.end.begin_call()?;
         let found = self.end.wait(|receiver| Some(receiver.offer()?.1.clone()));
         race(async { Ok(found.await?) }, async { Err(self.failure().await) }).await
     }
@@ -117,6 +120,7 @@ impl Receiving {
     /// # Errors
     /// See [`find`](Self::find). Or the sender has left, or its list is invalid.
     pub async fn names(&self) -> Result<Vec<OsString>, OfferError> {
+        let _call = self.end.begin_call()?;
         Ok(match race(self.manifest(), async { Err(self.failure().await) }).await? {
             None => vec![self.find().await?.name.into()],
             Some(manifest) if !manifest.name().is_empty() => vec![native(manifest.name())],
@@ -133,6 +137,7 @@ impl Receiving {
     /// The sender was not found or has left, `path` exists, or the disk fails. The pieces that have arrived stay, and a
     /// later offer resumes, even with another code. If files have changed, it reuses the others.
     pub async fn save(&self, path: impl AsRef<Path>) -> Result<Info, OfferError> {
+        let _call = self.end.begin_call()?;
         let result = self.receive(Destination::As(path.as_ref())).await;
         self.finish(result.as_ref().map(drop).map_err(OfferError::reason)).await;
         result.map(|saved| saved.info)
@@ -143,6 +148,7 @@ impl Receiving {
     /// # Errors
     /// See [`save`](Self::save).
     pub async fn receive(&self, destination: Destination<'_>) -> Result<Saved, OfferError> {
+        let _call = self.end.begin_call()?;
         let failure = async {
             let error = self.failure().await;
             let Progress { done, total, .. } = self.progress();
@@ -154,6 +160,7 @@ impl Receiving {
 
     /// Tells the sender that everything has arrived, or why this end gives up.
     pub async fn finish(&self, outcome: Result<(), Reason>) {
+        let _call = self.end.begin_call();
         self.end.gate.with(|gate, _| match outcome {
             Ok(()) => gate.inner_mut().finish(),
             Err(reason) => gate.inner_mut().give_up(reason),

@@ -23,6 +23,9 @@ use crate::{
 };
 
 /// An offer of files and folders. Dropping it ends the offer.
+///
+/// The node's [shutdown](Node::shutdown_gracefully) waits for [`send`](Self::send), and connected receivers get their files
+/// meanwhile. No further receiver can connect, so drop that future if the offer should end at once.
 #[derive(Debug)]
 #[must_use = "dropping the handle ends the offer"]
 pub struct Sending {
@@ -92,6 +95,8 @@ impl Sending {
         paths: Vec<(OsString, PathBuf)>,
         includes: impl Fn(&Path, bool) -> bool + Send + Sync + 'static,
     ) -> Result<Info, OfferError> {
+        let _call = self.end.begin_call()?;
+        let _delivery = self.end.content.begin_delivery();
         let result = self.serve(Selection { roots: paths, filter: Some(Arc::new(includes)), is_offer: true }).await;
         match result {
             Ok(_) => {}
@@ -153,6 +158,7 @@ impl Sending {
     }
 
     async fn end_with(&self, stage: Stage) {
+        let _call = self.end.begin_call();
         self.end.gate.with(|gate, now| gate.inner_mut().end(now, stage));
         self.end.gate.until(|gate| gate.inner().has_ended()).await;
     }

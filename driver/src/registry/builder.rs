@@ -95,6 +95,8 @@ impl RegistryBuilder {
             return Err(ContentError::NoStore.into());
         }
 
+        // The registry's own protocol is known only once its follower is loaded from the store of content.
+        let _call = files.begin_call().map_err(|_| RegistryError::Closed)?;
         let (own, provider) = node.signer();
         let seed = node.runtime().seed();
         let identity = identity.unwrap_or(own);

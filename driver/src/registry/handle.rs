@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{PeerId, ProtocolId, machine::Protocol};
+use septa_core::{PeerId, ProtocolId};
 use septa_mesh::registry::{Catalogue, Conflict, Filter, Follower, Name, Need, Release, ResolveError, Spec};
 
 use super::{error::RegistryError, notice::Notice, shared::Shared};
@@ -19,6 +19,9 @@ use crate::content::Fetch;
 ///
 /// Searching and resolving use the local catalogue, so they work offline. Every method is cancel safe, and none has a
 /// timeout.
+///
+/// The node's [shutdown](crate::Node::shutdown_gracefully) waits for every call but [`next`](Self::next) and
+/// [`next_notice`](Self::next_notice), and fails if its deadline cuts one off. It does not wait for the fetches of a mirror.
 #[derive(Clone)]
 #[must_use = "dropping the handle stops following"]
 pub struct Registry(Arc<Owner>);
@@ -58,7 +61,7 @@ impl Registry {
 
     /// The protocol that the followers of this registry serve.
     pub fn protocol(&self) -> ProtocolId {
-        self.shared().machine.without_waking(|gate, _| gate.served()[0].clone())
+        self.shared().protocol()
     }
 
     /// The connected peers that follow this registry.
@@ -126,6 +129,7 @@ impl Registry {
     /// # Errors
     /// [`RegistryError::Closed`].
     pub async fn synced(&self) -> Result<(), RegistryError> {
+        let _call = self.shared().begin_call()?;
         self.shared().wait(|follower| follower.is_synced().then_some(())).await.ok_or(RegistryError::Closed)
     }
 

@@ -97,7 +97,7 @@ impl Mirror {
                 return Ok(false);
             }
         }
-        match self.shared.fetch(release).keep().await {
+        match self.shared.fetch(release).in_background().keep().await {
             Err(ContentError::NoRoom(_)) if release.size > files.keep() => Ok(false),
             result => result.map(|_| true),
         }

@@ -82,6 +82,7 @@ impl Registry {
         package: Package,
         details: &[u8],
     ) -> Result<Arc<Release>, RegistryError> {
+        let _call = self.shared().begin_call()?;
         let records = self.prepare(path.as_ref(), &package, details).await.inspect_err(|error| {
             self.shared().with(|follower, _| follower.count_failed_publication(error.code()));
         })?;
@@ -109,6 +110,7 @@ impl Registry {
     /// # Errors
     /// See [`PublishError`]; or the path cannot be read.
     pub async fn check(&self, path: impl AsRef<Path>, package: &Package) -> Result<(), RegistryError> {
+        let _call = self.shared().begin_call()?;
         let presumed = match self.published(package) {
             Some(known) => {
                 Artifact { id: self.shared().files.id_of(path).await?, size: known.size, sha256: known.sha256 }
@@ -134,6 +136,7 @@ impl Registry {
     /// # Errors
     /// [`RegistryError::Closed`].
     pub async fn announced(&self) -> Result<(), RegistryError> {
+        let _call = self.shared().begin_call()?;
         self.shared().wait(|follower| follower.is_announced().then_some(())).await.ok_or(RegistryError::Closed)
     }
 
@@ -144,6 +147,8 @@ impl Registry {
     /// This node does not have the content, or was shut down.
     pub async fn wait_for_copies(&self, release: &Release, count: usize) -> Result<(), RegistryError> {
         if count > 0 {
+            let _call = self.shared().begin_call()?;
+            let _delivery = self.shared().files.begin_delivery();
             self.announced().await?;
             self.shared().unless_stopped(self.shared().files.copies(release.id, count)).await??;
         }
@@ -164,6 +169,7 @@ impl Registry {
         sign: impl FnOnce(&mut Follower, Instant, Duration) -> Result<(), PublishError>,
     ) -> Result<(), RegistryError> {
         self.ensure_running()?;
+        let _call = self.shared().begin_call()?;
         let unix_time = self.shared().node.runtime().unix_time();
         self.shared().with(|follower, now| sign(follower, now, unix_time))?;
         self.shared().save().await

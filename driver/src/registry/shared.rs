@@ -11,11 +11,12 @@ use std::{
     task::Poll,
 };
 
-use septa_core::{Instant, PeerId, group::Gate};
+use septa_core::{Instant, PeerId, ProtocolId, group::Gate, machine::Protocol};
 use septa_mesh::registry::{Follower, Release};
 
 use super::{error::RegistryError, notice::Notice, store::Store};
 use crate::{
+    calls::Call,
     content::{Content, Fetch},
     machine::Running,
     mesh::inbox::Inbox,
@@ -63,6 +64,15 @@ impl Shared {
         };
         shared.store.push(store, 0);
         Arc::new(shared)
+    }
+
+    pub(super) fn protocol(&self) -> ProtocolId {
+        self.machine.without_waking(|gate, _| gate.served()[0].clone())
+    }
+
+    /// Makes the node's shutdown wait until the result is dropped.
+    pub(super) fn begin_call(&self) -> Result<Call, RegistryError> {
+        self.node.begin_call(self.protocol()).map_err(|_| RegistryError::Closed)
     }
 
     pub(super) fn with<T>(&self, command: impl FnOnce(&mut Follower, Instant) -> T) -> T {

@@ -10,7 +10,7 @@ use septa_mesh::registry::Event;
 
 use super::{notice::Notice, shared::Shared};
 use crate::{
-    dht::Key,
+    dht::{Dht, Key},
     mesh::Topic,
     time::{after, within},
 };
@@ -88,7 +88,7 @@ pub(super) async fn find_followers(shared: Arc<Shared>) {
     let key = dht_key(&shared);
     let mut is_announced = false;
     loop {
-        if let Some(dht) = shared.files.dht() {
+        if let Some(dht) = shared.files.dht().map(Dht::in_background) {
             is_announced = is_announced || dht.announce(key.clone()).is_ok();
             shared.lonely.next().await;
             _ = dht.wait_for_peers(1).await;
@@ -104,7 +104,7 @@ pub(super) async fn find_followers(shared: Arc<Shared>) {
 /// Connects to the publishers of the releases that are fetched. At first, no other node has them.
 pub(super) async fn find_publishers(shared: Arc<Shared>) {
     while let Some(key) = shared.sought.next().await {
-        if let Some(dht) = shared.files.dht()
+        if let Some(dht) = shared.files.dht().map(Dht::in_background)
             && shared.read(|follower| follower.followers().all(|peer| peer != key))
         {
             _ = dht.find_peer(key).await;

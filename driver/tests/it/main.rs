@@ -27,6 +27,7 @@ mod metrics;
 mod nat;
 mod node;
 mod overlap;
+mod part_shutdowns;
 mod perf;
 mod pings;
 mod registry;

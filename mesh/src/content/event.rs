@@ -47,7 +47,7 @@ pub enum FetchError {
     /// A peer that was named as a provider has never answered.
     #[error("cannot ask {0} for the content: {1}")]
     Unanswered(PeerId, Failure),
-    /// The connection to the last provider has ended, and no new one could be made.
+    /// The last provider is shutting down, or its connection has ended and no new one could be made.
     #[error("the only holder, {0}, has left; {advice}", advice = self.advice())]
     #[doc(alias = "ProviderLeft")]
     HolderLeft(PeerId),
@@ -77,6 +77,9 @@ pub enum FetchError {
     /// The content is already held or being fetched.
     #[error("the content is already held or being fetched")]
     Duplicate,
+    /// The node's shutdown no longer waits for the application's calls.
+    #[error("the node was shut down")]
+    Closed,
 }
 
 septa_core::error_hints!(FetchError {
@@ -100,4 +103,5 @@ septa_core::error_codes!(FetchError {
     Self::Disk => ("io", false),
     Self::TooManyFetches => ("limit_reached", true),
     Self::Duplicate => ("already_exists", false),
+    Self::Closed => ("closed", false),
 });

@@ -50,6 +50,10 @@ impl Transfers {
             Ok(response) => response,
             Err(failure) => {
                 fetch.handle_answer(now, open, Err(failure));
+                // Only after a probe, because the source's backoff paces those.
+                if failure == Failure::Reset && open.layout.is_none() {
+                    self.commands.push_back(Wish::DialSuccessor(peer));
+                }
                 return;
             }
         };
@@ -163,7 +167,7 @@ impl Transfers {
         }
     }
 
-    fn fail(&mut self, id: ContentId, error: FetchError) {
+    pub(super) fn fail(&mut self, id: ContentId, error: FetchError) {
         self.end_fetch(&id, Err("failed"));
         self.remove(&id);
         self.events.push_back(Event::Failed(id, error));

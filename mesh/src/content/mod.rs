@@ -66,6 +66,9 @@ pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/content/1.0.0")
 ///   its piece, check it with [`Piece::verify`], and pass the outcome to [`handle_disk`](Self::handle_disk). Jobs can
 ///   run on other threads, in any order.
 /// * On [`Event::HoldersWanted`], search the DHT and call [`add_holder`](Self::add_holder).
+///
+/// A shutdown of the node waits for the fetches, and for the pieces that peers have requested, so go on running jobs.
+/// Further requests are refused, and their senders turn to other providers or to this node's next process.
 #[derive(Debug)]
 pub struct Transfers {
     config: Config,
@@ -93,6 +96,12 @@ pub struct Transfers {
     /// Bytes of the pieces that were verified and written, and of those that were read for peers.
     fetched: u64,
     served: u64,
+    /// Whether the node is shutting down, so that peers get no further pieces.
+    is_draining: bool,
+    /// The number of the application's calls that need peers to get pieces even then.
+    deliveries: usize,
+    /// Whether the shutdown no longer waits for the application.
+    is_closed: bool,
 }
 
 #[derive(Default, Debug)]
@@ -144,6 +153,9 @@ impl Transfers {
             outcomes: Tally::default(),
             fetched: 0,
             served: 0,
+            is_draining: false,
+            deliveries: 0,
+            is_closed: false,
         }
     }
 
@@ -180,8 +192,11 @@ impl Transfers {
     /// Begins a fetch, which ends with [`Event::Fetched`] or [`Event::Failed`].
     ///
     /// # Errors
-    /// [`FetchError::Duplicate`] or [`FetchError::TooManyFetches`]. Nothing has changed.
+    /// [`FetchError::Duplicate`], [`FetchError::TooManyFetches`] or [`FetchError::Closed`]. Nothing has changed.
     pub fn fetch(&mut self, now: Instant, id: ContentId, mut request: Request) -> Result<(), FetchError> {
+        if self.is_closed {
+            return Err(FetchError::Closed);
+        }
         if self.contents.contains_key(&id) {
             return Err(FetchError::Duplicate);
         }
@@ -250,6 +265,18 @@ impl Transfers {
         self.copy_counter.providers(*id).any(|provider| provider == *peer)
     }
 
+    /// Keeps serving pieces during a shutdown of the node, for a call that waits until peers have some content.
+    ///
+    /// It lasts until [`end_delivery`](Self::end_delivery) was called as often, or the shutdown stops waiting for calls.
+    pub fn begin_delivery(&mut self) {
+        self.deliveries = self.deliveries.saturating_add(1);
+    }
+
+    /// Undoes one [`begin_delivery`](Self::begin_delivery).
+    pub fn end_delivery(&mut self) {
+        self.deliveries = self.deliveries.saturating_sub(1);
+    }
+
     /// Whether [`poll_disk`](Self::poll_disk) has a job.
     pub fn has_jobs(&self) -> bool {
         !self.jobs.is_empty()
@@ -281,6 +308,10 @@ impl Transfers {
         self.outcomes.count(outcome.unwrap_or_else(|code| code));
         fetch.span.end(outcome);
         true
+    }
+
+    fn refuses_requests(&self) -> bool {
+        self.is_closed || (self.is_draining && self.deliveries == 0)
     }
 
     fn next_serial(&mut self) -> u64 {

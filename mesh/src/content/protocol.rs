@@ -11,7 +11,7 @@ use septa_core::{
 };
 
 use super::{
-    Event, PROTOCOL, Requester, Transfers,
+    Event, FetchError, PROTOCOL, Requester, Transfers,
     fetch::{Fetch, MAX_PROBES},
     wire::{Header, MAX_ANSWER_LEN, MAX_QUESTION_LEN, Query},
 };
@@ -89,6 +89,25 @@ impl Protocol for Transfers {
         }
     }
 
+    fn handle_draining(&mut self, _: Instant) {
+        self.is_draining = true;
+    }
+
+    fn handle_shutdown(&mut self, _: Instant) {
+        self.is_closed = true;
+        while let Some(&id) = self.fetches.keys().next() {
+            self.fail(id, FetchError::Closed);
+        }
+    }
+
+    fn pending_calls(&self) -> usize {
+        self.fetches.len()
+    }
+
+    fn pending_work(&self) -> usize {
+        self.uploads.pending()
+    }
+
     fn poll_wish(&mut self) -> Option<Wish> {
         self.commands.pop_front()
     }
@@ -144,7 +163,13 @@ impl Exchange for Transfers {
         request_id: Inquiry,
         body: Bytes,
     ) -> Result<Reply, Violation> {
-        Ok(self.serve(now, *from, request_id, Query::decode(&body)?))
+        let query = Query::decode(&body)?;
+        Ok(if self.refuses_requests() { Reply::Never } else { self.serve(now, *from, request_id, query) })
+    }
+
+    /// Any response would be a statement about the content. After a reset, the peer asks others and tries again later.
+    fn is_refused(&self, _: Inquiry) -> bool {
+        self.refuses_requests()
     }
 
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {

@@ -26,6 +26,8 @@ const RECENT_PIECES: usize = 32;
 #[derive(Debug)]
 pub(super) struct Uploads {
     all: BTreeMap<Inquiry, Upload>,
+    /// The number of those that are abandoned.
+    abandoned: usize,
     /// Only peers with an entry in `all`.
     peers: BTreeMap<PeerId, Load>,
     /// The responses in memory. Its line has the peers that wait only for the limit on all of them.
@@ -55,7 +57,19 @@ impl Uploads {
         // Peers that do not read keep their places, so the last quarter is for peers that have none.
         let max = config.max_answers.max(1);
         let in_memory = Shares::new(max.saturating_sub(max / 4)).with_reserve(1, max);
-        Self { all: BTreeMap::new(), peers: BTreeMap::new(), in_memory, crowded_until: None, recent: VecDeque::new() }
+        Self {
+            all: BTreeMap::new(),
+            abandoned: 0,
+            peers: BTreeMap::new(),
+            in_memory,
+            crowded_until: None,
+            recent: VecDeque::new(),
+        }
+    }
+
+    /// Counts the requests whose peers still wait.
+    pub(super) fn pending(&self) -> usize {
+        self.all.len().saturating_sub(self.abandoned)
     }
 
     #[cfg(test)]
@@ -122,13 +136,18 @@ impl Uploads {
     /// A running read keeps its place. Otherwise a peer could queue reads without end, by asking and resetting.
     pub(super) fn abandon(&mut self, config: &Config, request_id: Inquiry) {
         match self.all.get_mut(&request_id) {
-            Some(upload) if upload.is_started => upload.is_abandoned = true,
+            Some(upload) if upload.is_abandoned => {}
+            Some(upload) if upload.is_started => {
+                upload.is_abandoned = true;
+                self.abandoned = self.abandoned.saturating_add(1);
+            }
             _ => self.end(config, request_id),
         }
     }
 
     pub(super) fn end(&mut self, config: &Config, request_id: Inquiry) {
         let Some(upload) = self.all.remove(&request_id) else { return };
+        self.abandoned = self.abandoned.saturating_sub(upload.is_abandoned.into());
         let Some(load) = self.peers.get_mut(&upload.peer) else { return };
         if upload.is_started {
             self.in_memory.refund(&mut load.in_memory, 1);

@@ -76,6 +76,7 @@ impl Kademlia {
 
     /// Ends the queries that are done, and starts those of the background that are due.
     pub(super) fn advance(&mut self, now: Instant) {
+        self.close_queries();
         while self.advance_calls(now) || self.end_query(now) || self.look_up_provider(now) {}
         if self.running(Origin::Refresh) == 0
             && let Some((key, enough)) = self.refresh.poll(now, self.local.id, &self.table, &mut self.rng)

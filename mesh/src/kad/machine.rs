@@ -42,6 +42,9 @@ const PEER_RATE: Rate = Rate { burst: 20_000, interval: Duration::from_millis(2)
 const TOTAL_RATE: Rate = Rate { burst: 100_000, interval: Duration::from_micros(100) };
 
 /// The state machine of Kademlia, as a client or a server.
+///
+/// A shutdown of the node waits for the queries that were not [cancelled](Self::cancel). Those that its deadline cuts off
+/// end with [`QueryError::Closed`]. A server finishes the requests that it has taken, and refuses further ones.
 #[derive(Debug)]
 #[doc(alias = "dht")]
 pub struct Kademlia {
@@ -74,6 +77,12 @@ pub struct Kademlia {
     pub(super) name_dials: Vec<(Multiaddr, u64)>,
     /// Whether the latest request of a peer was refused.
     pub(super) has_refused: bool,
+    /// Whether the node is shutting down, so that the server refuses requests.
+    pub(super) is_draining: bool,
+    /// The first id of the queries that began after the shutdown had stopped waiting. `None` before that.
+    first_refused: Option<QueryId>,
+    /// The queries that the deadline of the shutdown has ended. At most `max_queries`.
+    cut_off: BTreeSet<QueryId>,
     pub(super) commands: VecDeque<Wish>,
     pub(super) events: VecDeque<Event>,
     inbound_limits: InboundLimits,
@@ -111,6 +120,9 @@ impl Kademlia {
             pending: Pending::default(),
             name_dials: Vec::new(),
             has_refused: false,
+            is_draining: false,
+            first_refused: None,
+            cut_off: BTreeSet::new(),
             commands: VecDeque::new(),
             events: VecDeque::new(),
             inbound_limits: InboundLimits::default().per_peer(PEER_RATE).total(TOTAL_RATE).waits(true),
@@ -270,6 +282,34 @@ impl Kademlia {
         if self.table.len() == 0 { QueryError::NoServers } else { QueryError::Incomplete }
     }
 
+    /// Whether the node's shutdown has ended a query.
+    pub(super) fn is_closed(&self, query: QueryId) -> bool {
+        self.cut_off.contains(&query) || self.first_refused.is_some_and(|first| query >= first)
+    }
+
+    fn own_queries(&self) -> impl Iterator<Item = QueryId> {
+        self.queries.values().filter(|query| query.origin == Origin::Application).map(|query| query.id)
+    }
+
+    /// Ends the application's queries, if the node's shutdown no longer waits for them.
+    ///
+    /// The other queries go on, because a channel can still need the lookup of a peer to deliver its messages.
+    pub(super) fn close_queries(&mut self) {
+        if self.first_refused.is_none() {
+            return;
+        }
+        for id in Vec::from_iter(self.own_queries()) {
+            let Some(mut query) = self.remove_query(id) else { continue };
+            match query.goal {
+                Goal::Put => _ = self.finished_puts.insert(id, Err(QueryError::Closed)),
+                Goal::Get => _ = self.finished_gets.insert(id, Err(QueryError::Closed)),
+                Goal::Peer(_) | Goal::Providers | Goal::Closest | Goal::Provide => {}
+            }
+            query.span.end(Err("closed"));
+            self.events.push_back(Event::Finished { query: id, complete: false });
+        }
+    }
+
     fn update_neighbour(&mut self, now: Instant, peer: PeerId, info: Option<&RemoteInfo>) {
         let Some(neighbour) = self.neighbours.get_mut(&peer) else { return };
         if let Some(info) = info {
@@ -383,6 +423,24 @@ impl Protocol for Kademlia {
         self.advance(now);
     }
 
+    fn handle_draining(&mut self, _: Instant) {
+        self.is_draining = true;
+    }
+
+    fn handle_shutdown(&mut self, _: Instant) {
+        self.cut_off = self.own_queries().collect();
+        self.first_refused = Some(QueryId(self.last_query.wrapping_add(1)));
+        self.close_queries();
+    }
+
+    fn pending_calls(&self) -> usize {
+        self.running(Origin::Application)
+    }
+
+    fn pending_work(&self) -> usize {
+        self.storing.pending()
+    }
+
     fn poll_wish(&mut self) -> Option<Wish> {
         self.commands.pop_front()
     }
@@ -424,6 +482,7 @@ impl Exchange for Kademlia {
     }
 
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        self.close_queries();
         self.next_request(now)
     }
 

@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use super::{Contact, Error, Event, Kademlia, Key, NotStored};
+use super::{Contact, Error, Event, Kademlia, Key, NotStored, QueryId};
 
 /// Collects the events of one query. If it has found anything, its result is that instead of an error.
 #[derive(Clone, Default, Debug)]
 pub struct Outcome {
     found: Vec<Contact>,
-    /// `None` until the query has finished.
-    is_complete: Option<bool>,
+    /// The query and whether it is complete. `None` until it has finished.
+    end: Option<(QueryId, bool)>,
 }
 
 impl Outcome {
@@ -17,13 +17,13 @@ impl Outcome {
     pub fn handle(&mut self, event: Event) {
         match event {
             Event::Found { contact, .. } => self.found.push(contact),
-            Event::Finished { complete, .. } => self.is_complete = Some(complete),
+            Event::Finished { query, complete } => self.end = Some((query, complete)),
         }
     }
 
     /// Whether the last event has arrived.
     pub fn is_finished(&self) -> bool {
-        self.is_complete.is_some()
+        self.end.is_some()
     }
 
     /// Returns the result of [`Kademlia::find`].
@@ -31,11 +31,11 @@ impl Outcome {
     /// # Errors
     /// See [`QueryError`]. A query that has not finished counts as closed.
     pub fn found(self, machine: &Kademlia) -> Result<Vec<Contact>, QueryError> {
-        match self.is_complete {
+        match self.end {
             _ if !self.found.is_empty() => Ok(self.found),
-            Some(true) => Ok(self.found),
-            None => Err(QueryError::Closed),
-            Some(false) => Err(machine.lookup_failure()),
+            Some((_, true)) => Ok(self.found),
+            Some((query, false)) if !machine.is_closed(query) => Err(machine.lookup_failure()),
+            _ => Err(QueryError::Closed),
         }
     }
 
@@ -44,7 +44,7 @@ impl Outcome {
     /// # Errors
     /// No server can have stored it.
     pub fn provided(self, machine: &Kademlia, key: &Key) -> Result<Provided, QueryError> {
-        let complete = self.is_complete == Some(true);
+        let complete = matches!(self.end, Some((_, true)));
         match (self.found(machine), machine.not_stored(key)) {
             (Ok(servers), _) => Ok(Provided { servers: servers.len(), complete }),
             (Err(error @ QueryError::Closed), _) | (Err(error), None) => Err(error),
@@ -77,7 +77,7 @@ pub enum QueryError {
     /// [`max_own_keys`](super::Config::max_own_keys) is reached.
     #[error(transparent)]
     Limit(#[from] Error),
-    /// The DHT or its node was shut down.
+    /// The DHT or its node was shut down. A put or an announcement that had begun may have reached servers.
     #[error("the DHT or its node was shut down")]
     Closed,
     /// No server has stored an announcement, because the node has no address that they could pass on.

@@ -31,7 +31,7 @@ impl Kademlia {
             self.unprobed.insert(from);
         }
         self.has_refused = match kind {
-            _ if is_truncated || self.is_hidden_from(&from) => true,
+            _ if self.is_draining || is_truncated || self.is_hidden_from(&from) => true,
             Kind::Unknown => true,
             Kind::Ping => false,
             Kind::AddProvider if key.len() > Key::MAX_LEN => true,

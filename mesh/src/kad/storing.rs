@@ -84,6 +84,11 @@ impl Storing {
         self.jobs.values().take(1).map(|job| job.deadline).chain(self.memory.next_expiry()).min()
     }
 
+    /// Counts the requests that wait for the application's store, or whose replies were not taken yet.
+    pub(super) fn pending(&self) -> usize {
+        self.jobs.len().saturating_add(self.replies.len())
+    }
+
     /// Adds a job. `None` at a limit.
     fn add(&mut self, now: Instant, from: PeerId, key: &Key, task: Task) -> Option<StoreId> {
         let empty = Share::default();
