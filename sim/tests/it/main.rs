@@ -14,6 +14,7 @@ mod hosts;
 mod hub;
 mod lines;
 mod on_a_host;
+mod part_ledger;
 mod partitions;
 mod paths;
 mod quic;
