@@ -57,5 +57,5 @@ int main(int argc, char **argv) {
 
     while (pump(handle)) poll(&watched, 1, septa_timeout_ms(host, now()));
     septa_free(host);
-    return 0;
+    return has_lost_data;
 }

@@ -73,5 +73,5 @@ int main(int argc, char **argv) {
         if (watched[1].revents) read_input();
     }
     septa_free(host);
-    return 0;
+    return has_lost_data;
 }

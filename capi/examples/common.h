@@ -11,6 +11,8 @@
 #include <time.h>
 
 static septa_host *host;
+/* Whether data may not have arrived. Only events tell that; a shutdown ends with SEPTA_STOPPED in any case. */
+static bool has_lost_data;
 
 static uint64_t now() {
     struct timespec time;
@@ -30,6 +32,8 @@ static bool pump(void (*handle)(const septa_event *)) {
     septa_event event;
     while (check(septa_pump(host, now(), &event)) > 0) {
         if (event.kind == SEPTA_STOPPED) return false;
+        bool is_report = event.kind == SEPTA_DROPPED || event.kind == SEPTA_UNDELIVERED;
+        if (is_report && event.error == SEPTA_LOST) has_lost_data = true;
         handle(&event);
     }
     return true;

@@ -97,6 +97,7 @@ static void handle(const septa_event *event) {
         if (dialing) run_client();
         else run_server(event->stream, event->user);
         break;
+    case SEPTA_UNDELIVERED:
     case SEPTA_PEER_DENIED: warnx("%s", event->text); break;
     case SEPTA_CLOSED: printf("closed: %s\n", event->text); break;
     default: break;

@@ -145,20 +145,6 @@ pub unsafe extern "C" fn septa_start(host: *mut septa_host, now: u64) -> c_int {
     status(unsafe { enter(host, |host| host.start(now)) })
 }
 
-/// See [`Host::shutdown`].
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn septa_shutdown(host: *mut septa_host, now: u64) -> c_int {
-    // SAFETY: by the contract, unless null, `host` is live.
-    status(unsafe { enter(host, |host| host.shutdown(now)) })
-}
-
-/// See [`Host::shutdown_within`].
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn septa_shutdown_within(host: *mut septa_host, now: u64, ms: u64) -> c_int {
-    // SAFETY: by the contract, unless null, `host` is live.
-    status(unsafe { enter(host, |host| host.shutdown_within(now, Duration::from_millis(ms))) })
-}
-
 /// See [`Host::shutdown_gracefully`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_shutdown_gracefully(host: *mut septa_host, now: u64, ms: u64) -> c_int {

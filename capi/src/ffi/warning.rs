@@ -4,19 +4,19 @@ use std::io::{self, Write};
 
 use crate::Error;
 
+const ADVICE: &str = "call septa_shutdown_gracefully and wait for SEPTA_STOPPED";
+
 /// Prints the first of the losses of a freed host, if there are any.
 pub(super) fn warn_of_losses(losses: &[Error]) {
     let Some((first, others)) = losses.split_first() else { return };
     let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
     let loss = format!("{first}{more}").replace(char::is_control, "\u{fffd}");
-    print(&format!("septa: call septa_shutdown and wait for SEPTA_STOPPED before septa_free: {loss}\n"));
+    print(&format!("septa: {ADVICE} before septa_free: {loss}\n"));
 }
 
 /// Prints that the program has ended with unconfirmed data.
 pub(super) fn warn_of_exit() {
-    print(
-        "septa: call septa_shutdown and wait for SEPTA_STOPPED before the exit: accepted data may not have arrived\n",
-    );
+    print(&format!("septa: {ADVICE} before the exit: accepted data may not have arrived\n"));
 }
 
 fn print(line: &str) {

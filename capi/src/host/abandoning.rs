@@ -27,9 +27,15 @@ impl Host {
         running.own_sockets.close();
         let now = running.now.as_nanos();
 
-        // Without a deadline first, or each open stream of a peer would count as work that is cut off.
-        self.shutdown(now)?;
-        self.shutdown_within(now, Duration::ZERO)?;
+        // The program abandons its streams too. The shutdown would report even an idle stream as cut off.
+        if let Phase::Running = running.phase {
+            for held in running.streams.values_mut() {
+                if let Some(stream) = held.id.take().and_then(|id| running.core.stream(id)) {
+                    stream.release();
+                }
+            }
+        }
+        self.shutdown_gracefully(now, Duration::ZERO)?;
 
         let mut buffer = vec![0; BUFFER];
         for _ in 0..MAX_EMPTY_POLLS {

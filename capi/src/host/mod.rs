@@ -289,28 +289,6 @@ impl Host {
         self.publish_info()
     }
 
-    /// Delivers the accepted data while it makes progress, and closes all connections.
-    ///
-    /// [`Output::Dropped`] reports the rest, and [`Stopped`](crate::Event::Stopped) follows.
-    pub fn shutdown(&mut self, now: u64) -> Result<()> {
-        let (running, now) = self.at(now)?;
-        if let machines::Phase::Running = running.phase {
-            running.phase = machines::Phase::Closing;
-            running.core.shutdown(now);
-        }
-        Ok(())
-    }
-
-    /// Works like [`shutdown`](Self::shutdown), but waits for up to `timeout`, whether or not data makes progress.
-    pub fn shutdown_within(&mut self, now: u64, timeout: Duration) -> Result<()> {
-        let (running, now) = self.at(now)?;
-        if let machines::Phase::Running | machines::Phase::Closing = running.phase {
-            running.phase = machines::Phase::Closing;
-            running.core.shutdown_within(now, timeout);
-        }
-        Ok(())
-    }
-
     /// Waits for every taken request, own call and open stream, delivers the accepted data, and closes all connections.
     ///
     /// [`Output::Dropped`] reports what is left at `timeout`, and [`Stopped`](crate::Event::Stopped) follows.
@@ -328,14 +306,6 @@ impl Host {
     pub fn set_has_handlers(&mut self, has_handlers: bool) -> Result<()> {
         self.running()?.core.set_has_handlers(has_handlers);
         Ok(())
-    }
-
-    /// Calls [`drain`](septa_core::Host::drain), and returns whether requests or streams of peers are still running.
-    #[doc(hidden)]
-    pub fn drain(&mut self, now: u64) -> Result<bool> {
-        let (running, now) = self.at(now)?;
-        running.core.drain(now);
-        Ok(running.core.has_work())
     }
 
     /// Returns the current metrics in the text format of Prometheus.

@@ -126,14 +126,6 @@ impl Host {
         })
     }
 
-    /// Whether a shutdown should still wait for the running handler of this stream.
-    #[doc(hidden)]
-    pub fn is_handler_busy(&mut self, now: u64, stream: u64, awaits_input: bool) -> Result<bool> {
-        let (_, now) = self.at(now)?;
-        // A handler that has outlived its stream does not wait for the peer.
-        Ok(self.with_stream(stream, |mut stream| Ok(stream.busy_until(now, awaits_input) > now)).unwrap_or(true))
-    }
-
     fn held(&mut self, stream: u64) -> Result<&mut Held> {
         self.running()?.streams.get_mut(&stream).ok_or_else(unknown)
     }

@@ -41,7 +41,7 @@ fn answer_next_dial(pair: &mut Pair, mut now: u64) -> u64 {
 }
 
 fn losses_after_shutdown(pair: &mut Pair) -> Option<String> {
-    pair.a.host.shutdown_within(0, Duration::ZERO).unwrap();
+    pair.a.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
     pair.settle();
     take!(pair.a, Event::Stopped => ());
     pair.a.host.losses_to_absent_peers().unwrap()
@@ -132,7 +132,7 @@ fn a_reply_to_a_visitor_that_has_left_does_not_count() {
     let channel = pair.b.host.channel(0, "chat").unwrap();
     pair.b.host.send(0, channel, &pair.a.id, b"1").unwrap();
     pair.b.host.failed(0, pair.b.socket, &io::Error::other("no cable")).unwrap();
-    pair.b.host.shutdown_within(0, Duration::ZERO).unwrap();
+    pair.b.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
     pair.settle();
 
     assert_eq!(pair.b.host.losses_to_absent_peers(), Ok(None));

@@ -4,7 +4,7 @@ use std::{iter::from_fn, mem, time::Duration};
 
 use septa_capi::{ErrorKind, Event, InfoField, MAX_PROTOCOLS, Output};
 
-use crate::pair::{End, Pair, SECOND, assert_fails};
+use crate::pair::{End, MINUTE, Pair, SECOND, assert_fails};
 
 /// Returns a pair with the handles of a channel at both ends, after `a` has sent `count` numbered messages.
 fn sent(count: u8, len: usize) -> (Pair, u64, u64) {
@@ -31,7 +31,7 @@ fn dropped(end: &mut End) -> Vec<(u64, ErrorKind, u64)> {
 #[test]
 fn a_shutdown_waits_for_a_slow_reader() {
     let (mut pair, writer, reader) = sent(20, 50_000);
-    pair.a.host.shutdown(0).unwrap();
+    pair.a.host.shutdown_gracefully(0, MINUTE).unwrap();
     assert_fails(pair.a.host.send(0, writer, &pair.b.id, b""), ErrorKind::Ended, "closed");
 
     for number in 0..20 {
@@ -53,7 +53,7 @@ fn a_deadline_reports_the_rest_once_and_hands_it_back() {
         count += 1;
         pair.settle();
     }
-    pair.a.host.shutdown_within(0, Duration::from_secs(5)).unwrap();
+    pair.a.host.shutdown_gracefully(0, Duration::from_secs(5)).unwrap();
     pair.settle_at(4 * SECOND);
     assert_eq!(dropped(&mut pair.a), []);
 
@@ -72,7 +72,7 @@ fn a_deadline_reports_the_rest_of_a_stream() {
     }
     pair.a.host.finish(stream).unwrap();
     pair.a.host.close(stream).unwrap();
-    pair.a.host.shutdown_within(0, Duration::ZERO).unwrap();
+    pair.a.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
     pair.settle();
     assert_eq!(dropped(&mut pair.a), [(0, ErrorKind::Lost, 0)]);
 }
@@ -123,7 +123,7 @@ fn a_misspelt_channel_is_reported_at_once_as_queued() {
 #[test]
 fn a_stopped_host_returns_what_has_arrived() {
     let (mut pair, _, reader) = sent(3, 1);
-    pair.b.host.shutdown(0).unwrap();
+    pair.b.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     take!(pair.b, Event::Stopped => ());
     assert_eq!(from_fn(|| pair.b.host.receive(reader).ok()).count(), 3);

@@ -28,7 +28,7 @@ fn invalid_arguments_change_nothing() {
         let (mut key, mut other) = ([0; SEPTA_KEY_SIZE], host);
         assert_eq!(septa_new(key.as_ptr(), 0, null(), &mut other), SEPTA_INVALID);
         assert!(other.is_null());
-        assert_eq!(septa_shutdown(other, 0), SEPTA_INVALID);
+        assert_eq!(septa_shutdown_gracefully(other, 0, 0), SEPTA_INVALID);
         assert_eq!(septa_serve(host, null()), SEPTA_INVALID);
         assert_eq!(septa_serve(host, c"/\xff".as_ptr()), SEPTA_INVALID);
         assert_eq!(septa_accepted(host, 0, c"192.0.2.1".as_ptr(), 1, null_mut()), SEPTA_INVALID);

@@ -119,7 +119,7 @@ fn is_silent(work: impl Fn(&Hosts)) {
 
 #[test]
 fn a_queued_message_is_a_loss() {
-    warns(&["chat", "septa_shutdown"], |hosts| _ = hosts.send());
+    warns(&["chat", "septa_shutdown_gracefully"], |hosts| _ = hosts.send());
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_shutdown_that_has_not_ended_leaves_a_loss() {
     warns(&["chat"], |hosts| {
         hosts.send();
         // SAFETY: the host is live.
-        assert_eq!(unsafe { septa_shutdown(hosts.near, 0) }, SEPTA_OK);
+        assert_eq!(unsafe { septa_shutdown_gracefully(hosts.near, 0, 60_000) }, SEPTA_OK);
     });
 }
 
@@ -216,7 +216,7 @@ fn a_loss_that_an_event_has_reported_is_not_repeated() {
     is_silent(|hosts| {
         hosts.send();
         // SAFETY: the host is live.
-        assert_eq!(unsafe { septa_shutdown_within(hosts.near, 0, 0) }, SEPTA_OK);
+        assert_eq!(unsafe { septa_shutdown_gracefully(hosts.near, 0, 0) }, SEPTA_OK);
         hosts.pump_until(hosts.near, SEPTA_STOPPED);
     });
 }

@@ -5,7 +5,7 @@ use std::{iter::from_fn, time::Duration};
 use septa_capi::{ErrorKind, Event, MAX_PROTOCOLS, Output};
 use septa_core::requests::{Refusal, RequestError};
 
-use crate::pair::{Pair, SECOND, assert_fails};
+use crate::pair::{MINUTE, Pair, SECOND, assert_fails};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -107,7 +107,7 @@ fn a_shutdown_reports_the_loss_of_a_topic_that_was_not_read_again() {
         pair.settle();
     }
 
-    pair.b.host.shutdown(0).unwrap();
+    pair.b.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     take!(pair.b, Event::Stopped => ());
     assert!(matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2")));
@@ -131,7 +131,7 @@ fn a_shutdown_sends_the_first_message_of_a_channel() {
     let (writer, reader) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());
     pair.settle();
     pair.a.host.send(0, writer, &pair.b.id, b"bye").unwrap();
-    pair.a.host.shutdown(0).unwrap();
+    pair.a.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     assert_eq!(pair.b.host.receive(reader).unwrap().data, &b"bye"[..]);
     pair.settle();
@@ -148,7 +148,7 @@ fn a_shutdown_waits_for_a_request_only_until_the_program_ends_it() {
     pair.settle();
     let [job, long_poll] = [(); 2].map(|()| pair.b.host.receive(server).unwrap().request);
 
-    pair.b.host.shutdown(0).unwrap();
+    pair.b.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.b.host.close(long_poll).unwrap();
     pair.settle_at(5 * SECOND);
     // A program would stop its job at this event.

@@ -6,6 +6,7 @@ use septa_capi::{BUFFER, ErrorKind, Event, Host, Output, Result};
 
 pub(crate) const ECHO: &str = "/echo/1";
 pub(crate) const SECOND: u64 = 1_000_000_000;
+pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 
 pub(crate) fn host(seed: u8) -> Host {
     Host::new(None, Some([seed; 32])).unwrap()

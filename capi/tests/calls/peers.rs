@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use septa_capi::{ErrorKind::*, Event, InfoField, MAX_LOOKUPS, parse_ip};
 
-use crate::pair::{ECHO, Pair, SECOND, assert_fails, remote};
+use crate::pair::{ECHO, MINUTE, Pair, SECOND, assert_fails, remote};
 
 #[test]
 fn wrong_addresses_are_explained() {
@@ -117,7 +117,7 @@ fn a_connected_peer_is_pinged_and_stopped_comes_last() {
     pair.a.host.ping(0, &pair.address()).unwrap();
     pair.settle();
     take!(pair.a, Event::Pong { outcome: Ok(_), .. } => ());
-    pair.a.host.shutdown(0).unwrap();
+    pair.a.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     assert!(matches!(pair.a.events[..], [.., Event::Closed { was_open: true, .. }, Event::Stopped]));
     assert_fails(pair.a.host.connect(0, &pair.address()), Denied, "shutting down");

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, net::SocketAddr};
 
 use septa_capi::{BUFFER, ErrorKind, Event, Output};
 
-use crate::pair::{ECHO, Pair, assert_fails};
+use crate::pair::{ECHO, MINUTE, Pair, assert_fails};
 
 fn addresses() -> [SocketAddr; 2] {
     [1, 2].map(|host| ([192, 0, 2, host], 4001).into())
@@ -53,8 +53,9 @@ fn a_stream_runs_over_datagrams_and_needs_no_other_socket() {
     settle(&mut pair, sockets, now);
     let far = take!(pair.b, Event::Accepted { stream, .. } => stream);
     assert!(std::iter::from_fn(|| pair.b.read(far).ok().filter(|chunk| !chunk.is_empty())).flatten().eq(data));
+    pair.b.host.finish(far).unwrap();
 
-    pair.a.host.shutdown(*now).unwrap();
+    pair.a.host.shutdown_gracefully(*now, MINUTE).unwrap();
     settle(&mut pair, sockets, now);
     take!(pair.a, Event::Stopped => ());
     take!(pair.b, Event::Closed { was_open: true, .. } => ());
@@ -79,7 +80,7 @@ fn a_shutdown_delivers_a_burst_of_published_messages() {
     for number in 0..5 {
         assert_eq!(pair.a.host.publish(*now, writer, &vec![number; 50_000]), Ok(1));
     }
-    pair.a.host.shutdown(*now).unwrap();
+    pair.a.host.shutdown_gracefully(*now, MINUTE).unwrap();
     settle(&mut pair, sockets, now);
     take!(pair.a, Event::Stopped => ());
     assert_eq!(std::iter::from_fn(|| pair.b.host.receive(reader).ok()).count(), 5);

@@ -65,8 +65,6 @@ enum function {
     CLOSE_MAILBOX,
     METRICS,
     /* These accompany other calls, so that the inputs in fuzz/corpus keep their meaning. */
-    SHUTDOWN_WITHIN,
-    SHUTDOWN_GRACEFULLY,
     CONFIRMED,
     IS_CANCELLED,
     UNSENT_LIMIT,
@@ -91,9 +89,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [START] = {.name = "septa_start"},
     [POLL] = {.name = "septa_poll", .buffer = BYTES_OUT, .min_len = SEPTA_MIN_BUFFER, .out_size = sizeof(septa_event)},
     [TIMEOUT_MS] = {.name = "septa_timeout_ms"},
-    [SHUTDOWN] = {.name = "septa_shutdown"},
-    [SHUTDOWN_WITHIN] = {.name = "septa_shutdown_within"},
-    [SHUTDOWN_GRACEFULLY] = {.name = "septa_shutdown_gracefully"},
+    [SHUTDOWN] = {.name = "septa_shutdown_gracefully"},
     [ACCEPTED] = {.name = "septa_accepted", .texts = {IPS}, .out_size = sizeof(uint64_t)},
     [CONNECTED] = {.name = "septa_connected", .handle = SOCKET},
     [FAILED] = {.name = "septa_failed", .handle = SOCKET},
@@ -174,9 +170,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case START: return septa_start(a->host, a->now);
     case POLL: return septa_poll(a->host, a->now, a->buffer, a->len, a->out);
     case TIMEOUT_MS: return septa_timeout_ms(a->host, a->now);
-    case SHUTDOWN: return septa_shutdown(a->host, a->now);
-    case SHUTDOWN_WITHIN: return septa_shutdown_within(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
-    case SHUTDOWN_GRACEFULLY: return septa_shutdown_gracefully(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
+    case SHUTDOWN: return septa_shutdown_gracefully(a->host, a->now, a->value % MAX_SHUTDOWN_MS);
     case METRICS: return septa_metrics(a->host, a->now, a->buffer, a->len);
     case ACCEPTED: return septa_accepted(a->host, a->now, a->texts[0], (uint16_t)a->value, a->out);
     case CONNECTED: return septa_connected(a->host, a->now, a->number);
@@ -481,13 +475,12 @@ static void step(struct world *world) {
         call(world, side, function);
         if (function == FINISH) call_in_passing(world, side, CONFIRMED);
         if (function == RESET) call_in_passing(world, side->other, IS_CANCELLED);
-        if (function == SHUTDOWN && world->input_len % 3 == 0) call_in_passing(world, side, SHUTDOWN_GRACEFULLY);
         if (function == WRITABLE) call_in_passing(world, side, UNSENT_LIMIT);
         if (function == OPEN) call_in_passing(world, side, CONNECT_AND_OPEN);
         if (function == SET_USER) call_in_passing(world, side, SET_WAIT_FOR_READY);
         if (function == MDNS) call_in_passing(world, side, INTERFACES);
         if (function == RESOLVED) call_in_passing(world, side, WAKE);
-        if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN_WITHIN);
+        if (function == SHUTDOWN && world->input_len % 2) call_in_passing(world, side, SHUTDOWN);
     } else if (action < 106) {
         poll_and_answer(world, side);
     } else if (action < 118) {
@@ -513,7 +506,7 @@ void misuse_run(const uint8_t *input, size_t len, struct coverage *coverage) {
     if (choose(&world, 2) == 0) world_connect(&world);
     while (world.input_len > 0) step(&world);
     if (ending == 0) { /* the latest time that a host accepts */
-        CHECK(septa_shutdown(world.sides[0].host, UINT64_MAX) < 0);
+        CHECK(septa_shutdown_gracefully(world.sides[0].host, UINT64_MAX, 0) < 0);
         world.now = INT64_MAX;
         call_each_function(&world, &world.sides[0]);
     } else if (ending > 1) {

@@ -325,7 +325,7 @@ static void library_sockets_misused() {
         CHECK(septa_listen(host, "tcp://127.0.0.1:0", nullptr, 0) > 0);
     CHECK(septa_listen(host, "tcp://127.0.0.1:0", nullptr, 0) == SEPTA_LIMIT);
 
-    CHECK(septa_announce(host, "") == SEPTA_OK && septa_shutdown(host, INT64_MAX) == SEPTA_OK);
+    CHECK(septa_announce(host, "") == SEPTA_OK && septa_shutdown_gracefully(host, INT64_MAX, 0) == SEPTA_OK);
     CHECK(septa_listen(host, "127.0.0.1:0", nullptr, 0) == SEPTA_DENIED);
     CHECK(septa_timeout_ms(host, 0) == 0 && septa_pump(host, 0, &event) == SEPTA_STOPPED);
     CHECK(septa_pump(host, 0, &event) == 0);

@@ -230,7 +230,7 @@ void world_connect(struct world *world) {
 
 static void stop(struct world *world, struct side *side) {
     if (!side->started) return;
-    CHECK(septa_shutdown(side->host, world->now) == SEPTA_OK);
+    CHECK(septa_shutdown_gracefully(side->host, world->now, 10000) == SEPTA_OK);
     world_settle(world);
     for (int turn = 0; !side->stopped; turn++) {
         int timeout = septa_timeout_ms(side->host, world->now);

@@ -316,23 +316,10 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
  * without a result, or an open stream. A stream is open until you close it, or until both halves have ended and you
  * have read all its data. So end whatever would last for ever, such as a long poll or a subscription.
  * Then it delivers what was sent, and closes all connections. SEPTA_DROPPED and SEPTA_UNDELIVERED report what is left,
- * and name its protocol. Of several calls, the earliest deadline counts. */
-int septa_shutdown_gracefully(septa_host *host, uint64_t now, uint64_t ms);
-
-/* An older way to end. Unlike septa_shutdown_gracefully, it cuts off open streams and your own calls.
- * Delivers what channels, topics, responses and finished streams have accepted, and closes all connections. Run the
- * loop until SEPTA_STOPPED, which an idle host reports at once. The shutdown lasts while data makes progress, and
- * SEPTA_DROPPED and SEPTA_UNDELIVERED report the rest.
- * First it refuses new requests and streams, and waits for your answers to the requests that you have received.
- * Answer or close a long poll yourself: no SEPTA_CANCELLED comes while its peer still waits.
- * No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
+ * and name its protocol. Only those events tell of a loss, now or earlier: SEPTA_STOPPED comes in any case.
+ * Of several calls, the earliest deadline counts. No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
  * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
-int septa_shutdown(septa_host *host, uint64_t now);
-
-/* Works like septa_shutdown, but waits for up to `ms` milliseconds, whether or not data makes progress. It can follow
- * septa_shutdown. Of several calls, the earliest deadline counts. It also waits until you have finished or closed the
- * streams that peers have opened, except those on which you have awaited input for 2 seconds. */
-int septa_shutdown_within(septa_host *host, uint64_t now, uint64_t ms);
+int septa_shutdown_gracefully(septa_host *host, uint64_t now, uint64_t ms);
 
 /* ---- Sockets that the library keeps. Only on Unix. ---- */
 
@@ -467,7 +454,7 @@ int septa_connect(septa_host *host, uint64_t now, const char *address);
  */
 int septa_keep(septa_host *host, uint64_t now, const char *address);
 
-/* Closes the connections to a peer after delivering their data as septa_shutdown does, and stops dialing it. */
+/* Closes the connections to a peer once their data is delivered or stops making progress, and stops dialing it. */
 int septa_disconnect(septa_host *host, uint64_t now, const char *peer);
 
 /* Disconnects a peer and denies it for `ms` milliseconds, or until septa_unban if `ms` is 0. Its unread
@@ -544,7 +531,8 @@ int septa_open_retry_ms(uint32_t code, uint64_t waited_ms);
 
 /* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
  * After septa_finish, written data is delivered, or SEPTA_UNDELIVERED follows. Without it, the stream is reset with
- * code 0. It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */
+ * code 0, and SEPTA_UNDELIVERED follows if you have written to it and read nothing since; septa_reset avoids that.
+ * It also leaves a topic, gives up a flush or a request of yours, and refuses one of a peer. */
 int septa_close(septa_host *host, uint64_t stream);
 
 /* ---- Messages. Each arrives whole, with up to max_message_len bytes, or 56000 on a topic. Connect first. ---- */
