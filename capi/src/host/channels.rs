@@ -29,10 +29,7 @@ impl Host {
         let machine = running.channel(channel)?;
         let peer = parse_peer(peer)?;
 
-        running.forget_if_empty((peer, channel));
-        running.core[machine].try_send(peer, data)?;
-        running.handle_queued((peer, channel));
-        Ok(())
+        Ok(running.core[machine].try_send(peer, data)?)
     }
 }
 

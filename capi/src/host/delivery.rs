@@ -6,7 +6,7 @@ use bytes::Bytes;
 use septa_core::{channel::Returned, node::Undelivered};
 
 use super::{
-    HAS_MACHINES, Host, Running,
+    Host, Running,
     mailboxes::{Key, Kind, message},
 };
 use crate::{Error, ErrorKind, Message, Output, Result, parse_peer};
@@ -33,7 +33,6 @@ impl Host {
     /// Takes the oldest message that a channel has given up. If this is blocked, [`Output::Dropped`] announces more.
     pub fn take_returned(&mut self, channel: u64) -> Result<Returned> {
         let returned = self.next_returned(channel)?.take().ok_or(ErrorKind::Blocked)?;
-        self.running()?.absent.handle_returned((returned.peer, channel));
         Ok(*returned)
     }
 
@@ -62,11 +61,6 @@ impl Running {
     pub(super) fn poll_flush(&mut self, handle: u64) -> Option<Result<Message>> {
         let Kind::Flush(channel, flush, peer) = self.kind(handle)? else { return None };
         let Poll::Ready(outcome) = self.core[channel].poll_flush(flush) else { return None };
-        if outcome.as_ref().is_err_and(|report| !report.is_queued)
-            && let Some((handle, _)) = self.mailboxes.find(&Key::Machine(channel.id()))
-        {
-            self.handle_failed_flush((peer, handle));
-        }
         Some(outcome.map(|()| message(peer, Bytes::new())).map_err(|report| Error::undelivered(&report)))
     }
 
@@ -81,10 +75,6 @@ impl Running {
     pub(super) fn translate_report(&mut self, report: &Undelivered) -> Output {
         let named = self.named.iter().find(|(protocol, _)| Some(protocol) == report.protocol.as_ref());
         let handle = named.map_or(0, |(_, handle)| *handle);
-        if HAS_MACHINES {
-            self.handle_undelivered(handle, report);
-        }
-
         let user = self.mailboxes.find_handle(handle).map_or(0, |mailbox| mailbox.user);
         Output::Dropped { handle, user, peer: report.peer, error: Error::undelivered(report) }
     }

@@ -6,6 +6,7 @@ mod channels;
 mod delivery;
 #[cfg(not(target_os = "unknown"))]
 mod dht;
+mod losses;
 mod machines;
 mod mailboxes;
 mod messages;
@@ -128,6 +129,9 @@ struct Running {
     named: Vec<(ProtocolId, u64)>,
     mailboxes: mailboxes::Mailboxes,
     absent: absent::AbsentPeers,
+    losses: septa_core::node::Losses,
+    /// See [`Host::set_takes_reports`].
+    takes_reports: bool,
     #[cfg(not(target_os = "unknown"))]
     queries: dht::Queries,
     /// The machine whose events are being taken.
@@ -269,6 +273,8 @@ impl Host {
             named: Vec::new(),
             mailboxes: mailboxes::Mailboxes::default(),
             absent: absent::AbsentPeers::default(),
+            losses: septa_core::node::Losses::default(),
+            takes_reports: false,
             #[cfg(not(target_os = "unknown"))]
             queries: dht::Queries::default(),
             announcing: None,
@@ -296,6 +302,7 @@ impl Host {
         let (running, now) = self.at(now)?;
         if let machines::Phase::Running | machines::Phase::Closing = running.phase {
             running.phase = machines::Phase::Closing;
+            running.losses.begin_shutdown();
             running.core.shutdown_gracefully(now, timeout);
         }
         Ok(())

@@ -139,6 +139,7 @@ impl Host {
 impl Running {
     #[cold]
     fn translate_node(&mut self, event: node::Event) -> Option<Event> {
+        self.record_loss(&event);
         if HAS_MACHINES {
             self.watch_absent_peers(&event);
         }
