@@ -4,8 +4,10 @@ use pyo3::{
     exceptions::{PyOSError, PyRuntimeError, PyValueError},
     import_exception,
     prelude::*,
+    types::PyFrozenSet,
 };
 use septa_capi::{ErrorKind, Result};
+use septa_core::ProtocolId;
 
 import_exception!(septa.errors, ClosedError);
 import_exception!(septa.errors, ConnectionLostError);
@@ -13,6 +15,8 @@ import_exception!(septa.errors, DhtError);
 import_exception!(septa.errors, DialError);
 import_exception!(septa.errors, Error);
 import_exception!(septa.errors, RequestRefusedError);
+import_exception!(septa.errors, ShutdownDialError);
+import_exception!(septa.errors, ShutdownError);
 import_exception!(septa.errors, StreamRefusedError);
 import_exception!(septa.errors, StreamResetError);
 import_exception!(septa.errors, UndeliveredError);
@@ -75,6 +79,17 @@ pub(crate) fn dht_exception(error: septa_capi::Error) -> PyErr {
         ErrorKind::Denied => ClosedError::new_err(error.to_string()),
         _ => exception(error),
     }
+}
+
+/// Returns the exception of a shutdown that has lost data of these protocols.
+pub(crate) fn shutdown_exception(
+    py: Python<'_>,
+    error: &septa_capi::Error,
+    protocols: &[ProtocolId],
+) -> PyResult<PyErr> {
+    let protocols = PyFrozenSet::new(py, protocols.iter().map(ProtocolId::as_str))?.unbind();
+    let arguments = (error.to_string(), protocols);
+    Ok(if error.call().is_of_dial { ShutdownDialError::new_err(arguments) } else { ShutdownError::new_err(arguments) })
 }
 
 /// Returns `None` for a blocked call, which is too common for an exception.

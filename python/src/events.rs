@@ -9,6 +9,11 @@ use septa_capi::{Event, InfoField, Output};
 
 use crate::errors::exception;
 
+/// Converts the report of a loss.
+pub(crate) fn convert_report(py: Python<'_>, report: Output) -> PyResult<Bound<'_, PyAny>> {
+    convert(py, report, None, |_, _| Ok(Vec::new()))
+}
+
 /// Converts an event. `data` is that of an event that sends, and `info` lists a field of the peer on a socket.
 pub(crate) fn convert<'py>(
     py: Python<'py>,

@@ -13,7 +13,7 @@ use septa_capi::{BUFFER, DhtMode, Event, Guard, Output, Result, parse_ip};
 
 use crate::{
     clock::{Clock, duration},
-    errors::{dht_exception, exception, request_exception, unless_blocked},
+    errors::{dht_exception, exception, request_exception, shutdown_exception, unless_blocked},
     events,
     simulated::{self, Inputs},
 };
@@ -181,7 +181,7 @@ impl Host {
         self.timed(|host, now| host.shutdown_gracefully(now, timeout))
     }
 
-    /// Tell a graceful shutdown whether handlers of streams are running.
+    /// Tell a shutdown whether handlers, or calls that the host does not know, are running.
     fn _set_has_handlers(&self, has_handlers: bool) -> PyResult<()> {
         self.with(|host, _| host.set_has_handlers(has_handlers))
     }
@@ -191,36 +191,33 @@ impl Host {
         self.with(|host, _| host.excuse(stream))
     }
 
-    /// Work like `shutdown_gracefully`, but cut off open streams and this node's own calls.
-    ///
-    /// This lasts for up to `seconds`, or without them while data makes progress. `Dropped` reports the rest.
-    #[pyo3(signature = (seconds = None))]
-    fn shutdown(&self, seconds: Option<f64>) -> PyResult<()> {
-        match seconds.map(duration).transpose()? {
-            Some(timeout) => self.timed(|host, now| host.shutdown_within(now, timeout)),
-            None => self.timed(septa_capi::Host::shutdown),
-        }
-    }
-
-    /// Refuse new requests and streams, and return whether earlier ones are still running. `shutdown` must follow.
-    fn _drain(&self) -> PyResult<bool> {
-        self.timed(septa_capi::Host::drain)
-    }
-
     /// Stop at once and without any I/O. Return each `Dropped` that `poll` has not returned yet.
     fn _abandon<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
         let reports = self.with(|host, _| host.abandon())?;
-        reports.into_iter().map(|report| events::convert(py, report, None, |_, _| Ok(Vec::new()))).collect()
+        reports.into_iter().map(|report| events::convert_report(py, report)).collect()
     }
 
-    /// Describe the messages that were queued for an absent peer and given up, unless the program has handled that.
-    fn _losses_to_absent_peers(&self) -> PyResult<Option<String>> {
-        self.with(|host, _| host.losses_to_absent_peers())
+    /// State whether the program takes each `Dropped`. If so, only the losses of the shutdown count.
+    fn _set_takes_reports(&self, takes_reports: bool) -> PyResult<()> {
+        self.with(|host, _| host.set_takes_reports(takes_reports))
     }
 
-    /// Return whether a shutdown should still wait for the running handler of a stream.
-    fn _is_handler_busy(&self, stream: u64, awaits_input: bool) -> PyResult<bool> {
-        self.timed(|host, now| host.is_handler_busy(now, stream, awaits_input))
+    /// Count a handler that the shutdown has cut off as a loss, and return its `Dropped`.
+    fn _report_cut_handler<'py>(&self, py: Python<'py>, protocol: &str) -> PyResult<Bound<'py, PyAny>> {
+        events::convert_report(py, self.with(|host, _| host.report_cut_handler(protocol))?)
+    }
+
+    /// Work like `_report_cut_handler`, for calls that the host does not know.
+    fn _report_cut_calls<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        events::convert_report(py, self.with(|host, _| host.report_cut_calls())?)
+    }
+
+    /// Raise ShutdownError if the shutdown has cut off work, or if data was lost that the program does not know of.
+    fn _raise_losses(&self, py: Python<'_>) -> PyResult<()> {
+        match self.with(|host, _| host.losses())? {
+            Some((error, protocols)) => Err(shutdown_exception(py, &error, &protocols)?),
+            None => Ok(()),
+        }
     }
 
     /// Return the current metrics in the text format of Prometheus.

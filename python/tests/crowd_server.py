@@ -32,7 +32,7 @@ async def main(key_file: str, listen: str) -> None:
         node.requests("echo").serve(echo)
         print(node.addresses[0], flush=True)
         await stop.wait()
-        await node.aclose(grace=20)
+        await node.shutdown_gracefully(20)
     print(begun)
 
 

@@ -21,7 +21,7 @@ async def queue_for_absent_peer(node: septa.Node) -> str:
     return address.rpartition("/")[2]
 
 
-# In virtual time, because the close waits 10 seconds for the peers.
+# In virtual time, because the close waits for the peers.
 def test_the_end_of_the_block_raises_and_names_each_peer() -> None:
     async def program(_: Context) -> None:
         node = septa.Node(listen=None)
@@ -34,6 +34,7 @@ def test_the_end_of_the_block_raises_and_names_each_peer() -> None:
 
         with pytest.raises(septa.DialError, match="refused") as error:
             await job()
+        assert isinstance(error.value, septa.ShutdownError)
         assert all(f"cannot connect to {peer}" in str(error.value) for peer in peers)
         assert len(list(iter(channel.take_returned, None))) == 3
 
@@ -43,7 +44,7 @@ def test_the_end_of_the_block_raises_and_names_each_peer() -> None:
 async def test_a_task_gets_the_error_once() -> None:
     async with septa.Node(listen=None) as node:
         await queue_for_absent_peer(node)
-        with pytest.raises(septa.DialError, match="given up: 1"):
+        with pytest.raises(septa.DialError, match="1 message"):
             await node.aclose(0)
         await node.aclose()
 
@@ -112,7 +113,7 @@ async def test_a_peer_that_keeps_denying_raises_in_send_and_at_the_close() -> No
         node.keep(server.addresses[0])
         with pytest.raises(septa.DialError, match="denies this node"):
             await send_for_ever()
-        with pytest.raises(septa.DialError, match="given up"):
+        with pytest.raises(septa.DialError, match="denies this node"):
             await node.aclose(0)
 
 

@@ -8,8 +8,8 @@ import septa
 from septa import events
 from septa.testing import Context, Test
 
-# The worker takes 30 seconds for these.
-MESSAGES = 300
+# The worker takes 25 seconds for these.
+MESSAGES = 250
 
 
 class Job:
@@ -81,6 +81,12 @@ async def is_cancelled_while_another_task_closes(job: Job) -> None:
             await asyncio.shield(closing)
 
 
+async def is_cancelled_while_it_closes(job: Job) -> None:
+    async with asyncio.timeout(None) as timeout, job.node:
+        await job.send()
+        timeout.reschedule(job.sent_at + 0.1)
+
+
 async def returns(job: Job) -> None:
     async with job.node:
         await job.send()
@@ -114,13 +120,13 @@ async def has_a_handler_that_closes_too(job: Job) -> None:
     async def handle(_: septa.Stream) -> None:
         has_started.set()
         async with aclosing(job.node):
-            await asyncio.Event().wait()
+            await job.node.shutting_down()
 
     job.node.serve("/wait/1", handle)
     async with septa.Node() as caller, job.node:
         await job.node.ping(caller.addresses[0])
-        await caller.open(job.node.peer_id, "/wait/1")
-        await has_started.wait()
+        async with await caller.open(job.node.peer_id, "/wait/1"):
+            await has_started.wait()
         await job.send()
 
 
@@ -141,6 +147,7 @@ async def cancelled_jobs(cx: Context) -> None:
         times_out_inside,
         is_interrupted,
         is_cancelled_while_another_task_closes,
+        is_cancelled_while_it_closes,
     ):
         job = Job(cx)
         assert 2 < await seconds_to_end(program, job) < 3, program.__name__

@@ -131,15 +131,15 @@ async def test_a_closed_node_returns_the_messages_that_have_arrived() -> None:
         assert [message.data async for message in topic] == [b"all"]
 
 
-async def test_a_closed_node_returns_the_bytes_that_have_arrived() -> None:
+async def test_the_lines_that_were_read_ahead_outlast_a_shutdown() -> None:
     async with stream_pair() as (node, near, far):
+        near.finish()
         await far.write(b"one\ntwo\n")
-        await near.readline()
-        await far.write(b"three")
         far.finish()
         await settle(node, near.peer)
-        await node.aclose()
-        assert await near.read_all() == b"two\nthree"
+        await near.readline()
+        await node.shutdown_gracefully(60)
+        assert await near.read_all() == b"two\n"
 
 
 async def test_no_loop_of_calls_on_messages_starves_other_tasks() -> None:
@@ -211,7 +211,7 @@ async def test_giving_up_a_kept_peer_ends_a_wait_for_room(give_up: Callable[[sep
         give_up(sensor, address)
         with pytest.raises(septa.DialError):
             await flooding
-        with pytest.raises(septa.DialError, match="given up"):
+        with pytest.raises(septa.DialError, match=r"cannot connect|not connected"):
             await sensor.aclose(0)
 
 

@@ -58,3 +58,12 @@ async def test_closing_the_node_ends_its_queries() -> None:
         await asyncio.sleep(0)
     outcomes = await asyncio.gather(*tasks, return_exceptions=True)
     assert {type(outcome) for outcome in outcomes} == {septa.ClosedError}
+
+
+async def test_a_close_waits_for_a_put() -> None:
+    async with clients() as (writer, reader):
+        put = asyncio.create_task(writer.dht("office").put("door", b"open"))
+        await asyncio.sleep(0)
+        await writer.aclose()
+        await put
+        assert await reader.dht("office").get("door") == b"open"

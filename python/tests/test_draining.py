@@ -1,15 +1,14 @@
 """Handlers while their node closes, and the errors of calls that do not get through."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 
 import pytest
 import septa
-from nodes import PROTOCOL, QUOTA, WINDOW, settle, until
-from septa.testing import Context, Test
+from nodes import PROTOCOL, settle, until
 
 
-async def test_a_grace_lets_requests_and_streams_finish_with_the_whole_node() -> None:
+async def test_a_close_lets_requests_and_streams_finish_with_the_whole_node() -> None:
     began = asyncio.Barrier(3)
 
     async def echo(request: septa.Message) -> bytes:
@@ -35,7 +34,7 @@ async def test_a_grace_lets_requests_and_streams_finish_with_the_whole_node() ->
         stream.finish()
         await began.wait()
 
-        await server.aclose(grace=60)
+        await server.aclose()
         assert (await call, await stream.read()) == (b"job", b"file")
 
 
@@ -52,7 +51,8 @@ async def test_a_request_that_is_cut_off_is_reported_and_may_have_been_handled()
         server.requests("work").serve(endless)
         call = asyncio.create_task(node.requests("work").request(server.addresses[0], b""))
         await began.wait()
-        await server.aclose(grace=0.05)
+        with pytest.raises(septa.ShutdownError, match="cut off work on requests"):
+            await server.aclose(0.05)
 
         with pytest.raises(septa.Error) as cut_off:
             await call
@@ -75,7 +75,7 @@ async def test_a_request_to_a_kept_peer_names_a_wrong_key_at_once() -> None:
 async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None:
     async def leave(stream: septa.Stream) -> None:
         await stream.read()
-        await server.aclose(grace=3600)
+        await server.aclose(3600)
 
     async with septa.Node(serve={"/quit/1": leave}) as server, septa.Node() as node:
         stream = await node.open(server.addresses[0], "/quit/1")
@@ -83,12 +83,11 @@ async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None
         await asyncio.wait_for(server.serve_forever(), 20)
 
 
-@pytest.mark.parametrize("grace", [0, 3600])
 async def test_a_close_does_not_wait_for_the_request_of_the_handler_that_calls_it(
-    grace: float, caplog: pytest.LogCaptureFixture
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
     async def leave(_: septa.Message) -> bytes:
-        await server.aclose(timeout=3600, grace=grace)
+        await server.aclose(3600)
         return b"too late"
 
     async with septa.Node() as server, septa.Node() as node:
@@ -117,7 +116,7 @@ async def test_calls_go_to_the_next_process_while_the_old_one_drains() -> None:
         work = client.requests("work")
         first = asyncio.create_task(work.request(address, b"", timeout=60))
         await began.wait()
-        closing = asyncio.create_task(old.aclose(grace=60))
+        closing = asyncio.create_task(old.aclose())
         await old.shutting_down()
 
         async with septa.Node(key=old.key, listen=address.split("/p2p/")[0]) as new:
@@ -130,9 +129,7 @@ async def test_calls_go_to_the_next_process_while_the_old_one_drains() -> None:
 
 @pytest.mark.parametrize("ending", ["finish", "close", "peer leaves"])
 @pytest.mark.parametrize("is_in_time", [True, False])
-async def test_a_grace_covers_a_handler_that_has_outlived_its_stream(
-    ending: str, is_in_time: bool, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_a_close_covers_a_handler_that_has_outlived_its_stream(ending: str, is_in_time: bool) -> None:
     has_read = asyncio.Event()
     stored: list[bytes] = []
 
@@ -154,31 +151,10 @@ async def test_a_grace_covers_a_handler_that_has_outlived_its_stream(
         if ending == "peer leaves":
             await node.aclose()
             await until(lambda: not server.peers)
-        await server.aclose(grace=3600 if is_in_time else 0.01)
+        with nullcontext() if is_in_time else pytest.raises(septa.ShutdownError, match="cut off a handler"):
+            await server.aclose(3600 if is_in_time else 0.01)
 
     assert stored == ([b"upload"] if is_in_time else [])
-    assert ("longer `grace`" in caplog.text) != is_in_time
-
-
-def test_a_grace_waits_for_the_reader_of_a_finished_stream_until_its_peer_is_idle() -> None:
-    async def program(_: Context) -> None:
-        received = bytearray()
-
-        async def store(stream: septa.Stream) -> None:
-            stream.finish()
-            async for chunk in stream:
-                received.extend(chunk)
-
-        async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node() as node:
-            stream = await node.open(server.addresses[0], PROTOCOL)
-            closing = asyncio.create_task(server.aclose(grace=300))
-            for _second in range(5):
-                await stream.write(b"x")
-                await asyncio.sleep(1)
-            await asyncio.wait_for(closing, 10)
-        assert received == b"xxxxx"
-
-    Test().faults([]).client("program", program).check(range(1, 2))
 
 
 async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -> None:
@@ -187,7 +163,7 @@ async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -
     async def leave(stream: septa.Stream) -> None:
         await stream.read()
         await may_close.wait()
-        await server.aclose(grace=3600)
+        await server.aclose(3600)
 
     async with septa.Node(serve={PROTOCOL: leave}) as server, septa.Node() as node:
         streams = [await node.open(server.addresses[0], PROTOCOL) for _ in range(2)]
@@ -196,121 +172,3 @@ async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -
         await settle(node, server.peer_id)
         may_close.set()
         await asyncio.wait_for(server.serve_forever(), 20)
-
-
-async def _work(stream: septa.Stream, _: septa.Node) -> None:
-    await stream.readline()
-    await asyncio.sleep(3600)
-
-
-async def _work_after_the_close(stream: septa.Stream, _: septa.Node) -> None:
-    await stream.readline()
-    stream.close()
-    await asyncio.sleep(3600)
-
-
-async def _download(stream: septa.Stream, _: septa.Node) -> None:
-    await stream.readline()
-    await stream.write(bytes(2 * (QUOTA + WINDOW)))
-
-
-async def _write_and_read(stream: septa.Stream, _: septa.Node) -> None:
-    async def tick() -> None:
-        while True:
-            await stream.write(b".")
-            await asyncio.sleep(0.05)
-
-    await stream.readline()
-    async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(tick())
-        await stream.read()
-
-
-async def _upload(stream: septa.Stream, _: septa.Node) -> None:
-    await stream.read_all()
-
-
-async def _read_lines(stream: septa.Stream, _: septa.Node) -> None:
-    while await stream.readline():
-        pass
-
-
-async def _wait_for_the_end(stream: septa.Stream, node: septa.Node) -> None:
-    await stream.readline()
-    await node.shutting_down()
-
-
-@pytest.mark.parametrize(
-    ("handler", "is_idle"),
-    [
-        (_work, False),
-        (_work_after_the_close, False),
-        (_download, False),
-        (_write_and_read, False),
-        (_upload, False),
-        (_read_lines, True),
-        (_wait_for_the_end, True),
-    ],
-)
-async def test_a_close_without_a_grace_reports_a_stream_handler_unless_it_is_idle(
-    handler: Callable[[septa.Stream, septa.Node], Awaitable[None]], is_idle: bool, caplog: pytest.LogCaptureFixture
-) -> None:
-    events: list[septa.events.PeerEvent] = []
-    async with septa.Node(on_event=events.append) as server, septa.Node() as node:
-        server.serve(PROTOCOL, lambda stream: handler(stream, server))
-        stream = await node.open(server.addresses[0], PROTOCOL)
-        await stream.write(b"job\n")
-        await settle(node, server.peer_id)
-        await server.aclose(timeout=0.5)
-
-        reasons = [event.reason for event in events if isinstance(event, septa.events.Dropped)]
-        if is_idle:
-            assert (reasons, caplog.text) == ([], "")
-        else:
-            assert "cancelled running handlers" in reasons[0]
-            assert caplog.text.count("cancelled running handlers") == 1
-
-
-async def test_a_handler_that_closes_its_node_is_not_cut_off(caplog: pytest.LogCaptureFixture) -> None:
-    async def leave(stream: septa.Stream) -> None:
-        await stream.read()
-        await server.aclose()
-
-    async with septa.Node(serve={PROTOCOL: leave}) as server, septa.Node() as node:
-        stream = await node.open(server.addresses[0], PROTOCOL)
-        stream.finish()
-        await server.serve_forever()
-    assert "cancelled" not in caplog.text
-
-
-@pytest.mark.parametrize("is_own", [True, False])
-async def test_a_close_finishes_only_the_streams_of_its_own_task(is_own: bool) -> None:
-    outcomes: asyncio.Queue[bytes | septa.Error] = asyncio.Queue()
-    has_written = asyncio.Event()
-
-    async def store(stream: septa.Stream) -> None:
-        assert await stream.readexactly(4) == b"half"
-        try:
-            outcomes.put_nowait(await stream.read_all())
-        except septa.Error as error:
-            outcomes.put_nowait(error)
-
-    async def upload() -> None:
-        async with stream:
-            # This writes in a task that has ended before the close.
-            await asyncio.gather(stream.write(b"half"))
-            has_written.set()
-            await asyncio.sleep(60)
-
-    async with septa.Node(serve={PROTOCOL: store}) as server, septa.Node(listen=None) as node:
-        stream = await node.open(server.addresses[0], PROTOCOL)
-        task = asyncio.create_task(upload())
-        await has_written.wait()
-        if is_own:
-            await stream.write(b"rest")
-
-        # This runs the close in a new task.
-        await asyncio.gather(node.aclose())
-        outcome = await outcomes.get()
-        assert outcome == b"rest" if is_own else isinstance(outcome, septa.ConnectionLostError)
-        task.cancel()

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 import septa
-from nodes import PROTOCOL, router_to, served, settle, stream_pair, until, waiting
+from nodes import PROTOCOL, router_to, settle, stream_pair, until, waiting
 from septa.testing import Context, Test
 
 
@@ -115,29 +115,6 @@ def test_nothing_counts_as_idle() -> None:
             await shutdown
 
     Test().faults([]).client("program", program).check(range(1, 2))
-
-
-async def test_a_close_reports_the_upload_that_another_task_has_not_finished() -> None:
-    dropped: list[septa.events.PeerEvent] = []
-
-    async def ship(node: septa.Node, address: str) -> None:
-        stream = await node.open(address, PROTOCOL)
-        await stream.write(b"all lines")
-        await stream.confirmed()
-        has_arrived.set()
-        await asyncio.Event().wait()
-
-    async def store(stream: septa.Stream) -> None:
-        await stream.read_all()
-
-    has_arrived = asyncio.Event()
-    async with served(store) as (_, address):
-        async with septa.Node(listen=None, on_event=dropped.append) as node:
-            shipper = asyncio.create_task(ship(node, address))
-            await has_arrived.wait()
-        await asyncio.sleep(0)
-        shipper.cancel()
-    assert [event.protocol for event in dropped if isinstance(event, septa.events.Dropped)] == [PROTOCOL]
 
 
 @pytest.mark.parametrize("with_cancellation", [True, False])

@@ -37,17 +37,18 @@ class Channel(Receiver):
 
         Calls for one peer take effect in the order in which they began. One that is cancelled or raises has sent
         nothing. Messages stay queued until the peer opens the channel, and while a kept peer is away. If that
-        peer stays away, closing the node raises DialError. A cause that will not pass, such as a wrong key, is raised
+        peer stays away, the shutdown raises DialError. A cause that will not pass, such as a wrong key, is raised
         here.
         """
         data, peer_id = as_bytes(data), peer_id_of(peer)
-        async with self._turns.setdefault(peer_id, asyncio.Lock()):
-            await self._mailboxes.pace()
-            # Also after each wait, which ends if the connection does.
-            await self._connect_unless_away(peer)
-            while not self._mailboxes.command().send(self._handle, peer_id, data):
-                await self._mailboxes.wait((self._handle, peer_id))
+        with self._mailboxes.calls:
+            async with self._turns.setdefault(peer_id, asyncio.Lock()):
+                await self._mailboxes.pace()
+                # Also after each wait, which ends if the connection does.
                 await self._connect_unless_away(peer)
+                while not self._mailboxes.command().send(self._handle, peer_id, data):
+                    await self._mailboxes.wait((self._handle, peer_id))
+                    await self._connect_unless_away(peer)
 
     async def flush(self, peer: str) -> None:
         """Wait until the peer's program has taken every message for which `send` has returned.

@@ -2,12 +2,10 @@
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 
 from ._mailboxes import Mailboxes, as_bytes
 from ._native import Host
-from .errors import ClosedError
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,13 +68,13 @@ class Dht:
         return f"<septa.Dht {self._network!r}>"
 
     async def _query(self, start: Callable[[Host], int | None]) -> list[tuple[str, bytes]]:
-        async with self._starting:
-            query = await self._mailboxes.retry((self._handle, None), start)
+        with self._mailboxes.calls:
+            async with self._starting:
+                query = await self._mailboxes.retry((self._handle, None), start)
         try:
             return await self._mailboxes.retry(query, lambda host: host.dht_results(query))
         finally:
-            with suppress(ClosedError):
-                self._mailboxes.command().close(query)
+            self._mailboxes.command_even_if_closed().close(query)
 
 
 def encode(key: str | bytes) -> bytes:

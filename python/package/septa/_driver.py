@@ -62,7 +62,7 @@ class Driver:
 
     def poll_soon(self) -> None:
         """Poll before the loop next waits. Must follow every call of the host; many calls share one poll."""
-        if not self._will_poll:
+        if not self._will_poll and not self.sockets.aborted:
             self._will_poll = True
             self.loop.call_soon(self._poll)
 

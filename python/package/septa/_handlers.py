@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import logging
+import weakref
 from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
 from functools import partial
@@ -19,8 +20,8 @@ RESOURCE_LIMIT = 0x1002
 
 log = logging.getLogger("septa")
 
-# The stream of the handler that runs the current task, or that has created it.
-served_stream: ContextVar[Stream | None] = ContextVar("septa.served_stream", default=None)
+# The handler that runs the current task, or that has created it. A strong reference would make a cycle of each task.
+running_handler: ContextVar[weakref.ref[asyncio.Task[object]] | None] = ContextVar("septa.handler", default=None)
 
 
 class Handlers:
@@ -39,20 +40,21 @@ class Handlers:
         """Return whether the limit is reached."""
         return len(self.tasks) >= self._limit
 
-    def start(self, stream: Stream, context: Context) -> None:
-        """Serve a stream, or reset it at the limit."""
+    def start(self, stream: Stream, context: Context) -> asyncio.Task[None] | None:
+        """Serve a stream and return its task, or reset it at the limit."""
         if self.is_full():
             if not self._refused:
                 log.warning("%d handlers are running, so new streams are reset; raise max_handlers", self._limit)
             self._refused += 1
             stream.reset(RESOURCE_LIMIT)
-            return
+            return None
         # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
         task = asyncio.Task(self._run(stream), name=f"septa {stream.protocol}", context=context.copy())
         self.tasks[task] = stream
         task.add_done_callback(self._end)
         if stream.protocol in self.with_cancellation:
             _cancel_with_caller(task, stream)
+        return task
 
     def cancel_unstarted(self, peer: str) -> None:
         """Cancel the handlers for the streams of `peer` that have not had their first turn."""
@@ -61,7 +63,7 @@ class Handlers:
                 task.cancel()
 
     async def _run(self, stream: Stream) -> None:
-        served_stream.set(stream)
+        note_handler()
         try:
             async with stream:
                 await self._call_handler(stream)
@@ -92,6 +94,12 @@ def _cancel_with_caller(task: asyncio.Task[None], stream: Stream) -> None:
         task.cancel()
     else:
         stream._driver.watch(stream._handle, partial(_cancel_with_caller, task, stream))
+
+
+def note_handler() -> None:
+    """Make the current task the `running_handler`."""
+    if task := asyncio.current_task():
+        running_handler.set(weakref.ref(task))
 
 
 def is_unstarted(task: asyncio.Task[None]) -> bool:

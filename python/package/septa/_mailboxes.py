@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
 from typing import Self
 
+from ._calls import Calls
 from ._driver import Driver
 from ._native import Host
 from ._pacer import Pacer
@@ -30,6 +31,7 @@ class Mailboxes:
     def __init__(self, host: Host, command: Callable[[], Host], connect: Callable[[str], Awaitable[str]]) -> None:
         self.host = host
         self.command, self.connect = command, connect
+        self.calls = Calls()
         self._waiters: dict[Hashable, dict[asyncio.Future[None], None]] = {}
         self._driver: Driver | None = None
         self._pacer: Pacer | None = None

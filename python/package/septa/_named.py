@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from typing import Any
 
 from . import events
 from ._channel import Channel
@@ -49,11 +50,11 @@ class Named:
             self._dhts[handle] = Dht(self._mailboxes, handle, network)
         return self._dhts[handle]
 
-    def tasks(self) -> list[asyncio.Task[None]]:
-        """Return the running handlers of requests."""
-        return [task for requests in self._requests.values() for task in requests._tasks.values()]
+    def tasks(self) -> dict[asyncio.Task[None], str]:
+        """Return the running handlers of requests, each with the name of its requests."""
+        return {task: requests.name for requests in self._requests.values() for task in requests._tasks.values()}
 
-    def refuse_request_of(self, task: asyncio.Task[object] | None) -> None:
+    def refuse_request_of(self, task: asyncio.Future[Any]) -> None:
         """Refuse the request of a handler that is closing the node. The close would wait for its response."""
         for requests in self._requests.values():
             requests._refuse_request_of(task)

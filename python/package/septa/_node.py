@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import os
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
 from typing import Self
 from weakref import WeakSet
@@ -15,9 +15,7 @@ from ._channel import Channel
 from ._congestion import Congestion
 from ._dht import Dht
 from ._driver import Driver
-from ._graceful import GracefulShutdown
-from ._guesses import DRAIN_INTERVAL, Writers
-from ._handlers import MAX_HANDLERS, Handler, Handlers, log, served_stream
+from ._handlers import MAX_HANDLERS, Handler, Handlers, log, running_handler
 from ._interfaces import InterfaceWatch
 from ._listener import Listener
 from ._mailboxes import Mailboxes
@@ -25,15 +23,18 @@ from ._multicast import Multicast
 from ._named import Named
 from ._native import Host, peer_id_of
 from ._peers import News, Peers
-from ._requests import NO_TIMEOUT, Requests
+from ._requests import Requests
+from ._shutdown import Shutdown, is_cancellation_repeated, is_handling_cancellation
 from ._sockets import Socket, check_server, share_port
 from ._stream import Stream
 from ._topic import Topic
 from ._unclosed import UnclosedWarning
-from .errors import ClosedError, ConnectionLostError, DialError, Error
+from .errors import ClosedError, ConnectionLostError, DialError, Error, ShutdownError
 
 # Seconds. A peer need not answer identify at all.
 IDENTIFY_TIMEOUT = 30
+# Seconds for the shutdown at the end of `async with`.
+CLOSE_TIMEOUT = 30
 # After a cancellation, a node ends within this time plus `drain_timeout_ms`, which makes 3 seconds by default.
 CANCEL_TIMEOUT_MS, DEFAULT_DRAIN_TIMEOUT_MS = 2000, 1000
 # The part of that time that is left for reporting the losses and closing the sockets.
@@ -58,7 +59,8 @@ class Node:
         mdns: Whether to find peers on the local network. To be found, listen on "0.0.0.0". Default: False.
         allowed_origins: The sites whose web pages can open a WebSocket. Default: all.
         trusted_proxies: The IPs or networks whose X-Forwarded-For names the client of a WebSocket. Default: none.
-        on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
+        on_event: A plain function that is called with each `events.PeerEvent`. It takes over the losses that
+            come before the shutdown, which then does not raise for them. Default: events are only logged.
         max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
         congestion: "bbr", which fills a line that loses packets, or "cubic". Default: Cubic; over TCP, the system's.
         swarm_key: The content of the swarm.key of a private network. It turns QUIC off. Default: none.
@@ -104,6 +106,7 @@ class Node:
             protocol_version=protocol_version,
             **settings,
         )
+        self._host._set_takes_reports(on_event is not None)
         self._congestion = Congestion(congestion) if congestion else None
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None
@@ -127,13 +130,10 @@ class Node:
         self._cancel_timeout = (CANCEL_TIMEOUT_MS + drain_timeout_ms - CLEANUP_MS) / 1000
         self._exception_at_start: BaseException | None = None
         self._unclosed_warning: UnclosedWarning | None = None
-        # The tasks that are waiting in the grace of `aclose`.
-        self._draining_tasks: set[asyncio.Task[object] | None] = set()
-        # The tasks that are waiting in `shutting_down`.
-        self._tasks_awaiting_shutdown: set[asyncio.Task[object] | None] = set()
+        self._shutdown: Shutdown | None = None
         self._tasks_told_of_losses: WeakSet[asyncio.Task[object]] = WeakSet()
-        self._graceful: GracefulShutdown | None = None
-        self._graceful_end: asyncio.Task[None] | None = None
+        self._has_shutdown_raised = False
+        # Whether calls fail: once the host has stopped, or after a cancellation.
         self._closing = False
         self._shutting_down = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -219,8 +219,9 @@ class Node:
 
         Through a relay that limits its circuits, this returns once a hole is punched.
         """
-        await self._mailboxes.pace()
-        return await self._connect(peer)
+        with self._mailboxes.calls:
+            await self._mailboxes.pace()
+            return await self._connect(peer)
 
     async def open(self, peer: str, protocol: str, *, wait_for_ready: bool | None = None) -> Stream:
         """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
@@ -250,15 +251,17 @@ class Node:
         except BaseException:
             stream.reset()
             raise
-        stream._writers = Writers()
+        stream._is_outbound = True
+        stream._opener = running_handler.get()
         return stream
 
     async def ping(self, peer: str) -> float:
         """Connect to a peer and return the round-trip time in seconds. Raise Error if it does not answer."""
         peer = await self.connect(peer)
-        while not self._command().ping(peer):
-            await self._wait_connected(peer, events.OpenUnblocked)
-        event = await self._peers.wait(peer, events.Pong, events.PingFailed)
+        with self._mailboxes.calls:
+            while not self._command().ping(peer):
+                await self._wait_connected(peer, events.OpenUnblocked)
+            event = await self._peers.wait(peer, events.Pong, events.PingFailed)
         if isinstance(event, events.PingFailed):
             raise event.error
         assert isinstance(event, events.Pong)
@@ -268,9 +271,10 @@ class Node:
         """Connect to a peer and return its latest description of itself. Raise Error if none comes in 30 seconds."""
         peer = await self.connect(peer)
         try:
-            async with asyncio.timeout(IDENTIFY_TIMEOUT):
-                while (identity := self._peers.identity(peer)) is None:
-                    await self._wait_connected(peer, events.Identified)
+            with self._mailboxes.calls:
+                async with asyncio.timeout(IDENTIFY_TIMEOUT):
+                    while (identity := self._peers.identity(peer)) is None:
+                        await self._wait_connected(peer, events.Identified)
         except TimeoutError:
             raise Error(f"{peer} has not answered identify in {IDENTIFY_TIMEOUT} s") from None
         return identity
@@ -280,7 +284,7 @@ class Node:
         self._command().keep(peer)
 
     def disconnect(self, peer: str) -> None:
-        """Close the connections to a peer after delivering their data as `aclose` does, and stop dialing it."""
+        """Close the connections to a peer once their data is delivered or makes no progress, and stop dialing it."""
         self._command().disconnect(peer)
         if (peer_id := peer_id_of(peer)) in self._peers.connections:
             self._peers.leaving.add(peer_id)
@@ -318,12 +322,7 @@ class Node:
 
     async def shutting_down(self) -> None:
         """Wait until a shutdown has begun. A handler that would run for ever, such as a long poll, should end then."""
-        task = asyncio.current_task()
-        self._tasks_awaiting_shutdown.add(task)
-        try:
-            await self._shutting_down.wait()
-        finally:
-            self._tasks_awaiting_shutdown.discard(task)
+        await self._shutting_down.wait()
 
     async def start(self) -> None:
         """Start the node, as `async with` does. Raise OSError if it cannot listen.
@@ -376,243 +375,146 @@ class Node:
         A handler that still wants to respond calls `begin_shutdown`. One that awaits this call is not waited for: its
         request is refused, and its stream is closed. Of several calls, the earliest deadline counts.
 
-        Raise ShutdownError if work was cut off or data may not have arrived. The node is closed even then.
+        Raise ShutdownError if work was cut off or data may not have arrived. The node is closed even then. That
+        includes an earlier loss of a channel's messages or of a stream of `open`, unless a call has raised for it,
+        `take_returned` has returned the messages, or `on_event` has got its `events.Dropped`.
         """
         self.begin_shutdown(timeout)
-        await self._await_graceful_end()
-        if self._graceful:
-            self._graceful.raise_losses()
-        self._raise_losses()
+        if not self._shutdown:
+            return
+
+        self._shutdown.add_caller()
+        await self._stopped.wait()
+        try:
+            self._raise_losses()
+        except ShutdownError:
+            # The exception of a handler is only logged, so the end of `async with` must still raise.
+            self._has_shutdown_raised |= not self._shutdown.is_called_by_handler()
+            raise
 
     def begin_shutdown(self, timeout: float) -> None:
         """Begin `shutdown_gracefully` and return at once. Await that call elsewhere for the outcome."""
         if not timeout >= 0:
             raise ValueError("the timeout must be at least 0 seconds")
-        if not self._driver or self._driver.sockets.aborted:
-            return
-        if not self._graceful:
-            self._stop_listening()
-            self._graceful = GracefulShutdown(self._driver, self._handlers.tasks)
-            self._graceful_end = self._driver.loop.create_task(self._end_gracefully(self._graceful))
-        self._mailboxes.command_even_if_closed().shutdown_gracefully(min(timeout, NO_TIMEOUT))
+        if self._driver and not self._driver.sockets.aborted:
+            self._begin_shutdown(self._driver).limit(timeout)
 
-    async def aclose(
-        self,
-        timeout: float | None = None,  # noqa: ASYNC109 - it also prolongs the wait for a peer that pauses
-        *,
-        grace: float = 0,
-    ) -> None:
-        """Stop the node, as the end of `async with` does. Unlike `shutdown_gracefully`, this cuts off running work.
+    async def aclose(self, timeout: float | None = None) -> None:  # noqa: ASYNC109 - a cancellation does not stop it
+        """Give up the streams of `open` and call `shutdown_gracefully`, as the end of `async with` does.
 
-        New requests and streams are refused, and their callers try again after the restart. For up to `grace` seconds,
-        the running handlers go on and can use the whole node, also those whose stream has ended. This does not wait for
-        a handler that is reading a stream which has carried nothing for 2 seconds.
+        Unfinished streams are reset, which is a loss if the program has written to them and read nothing since. A
+        running handler keeps its streams, and so does a call that waits on a finished stream. `timeout` defaults to
+        that of a shutdown that has begun, or else to 30 seconds.
 
-        Then this cancels the handlers, closes all streams, and delivers what channels, topics, responses and streams
-        have accepted. It waits for up to `timeout` seconds, or without one while the data makes progress. If it is
-        cancelled, it drops the connections at once. The rest is logged, and reported as `events.Dropped`. So are
-        cancelled handlers, except those of streams that only wait for new input or for `shutting_down`.
+        After a cancellation or Ctrl-C, also during this call, handlers are cancelled and calls fail. Once the handlers
+        have ended, the data gets 3 seconds: 2 seconds and `drain_timeout_ms`. To allow more, pass a `timeout` when you
+        handle the cancellation. A further cancellation drops the connections at once, unless it is repeated at every
+        wait, as anyio's is.
 
-        A stream of `open` that another running task is writing is not finished. The peer gets an error after its data,
-        and this node reports `events.Dropped`, as it does for its own requests that have no response yet.
-
-        If a cancellation or Ctrl-C has led to this call, and there is no `timeout`, the data gets at most 3 seconds:
-        2 seconds and `drain_timeout_ms`.
-
-        Messages and bytes that have arrived can still be read afterwards.
-
-        Raise DialError if `Channel.send` has queued messages for an absent peer and they were given up, unless `flush`
-        has raised for them or `take_returned` has returned them. The node is closed even then. Each task gets this
-        error once, and it never replaces another exception or a cancellation.
+        Raise ShutdownError once in each task, unless `shutdown_gracefully` has raised it. It never replaces another
+        exception or a cancellation. Messages that have arrived can still be received afterwards.
         """
-        if timeout is not None:
-            if not timeout >= 0:
-                raise ValueError("the timeout must be at least 0 seconds")
-            timeout = min(timeout, NO_TIMEOUT)
-        if not grace >= 0:
-            raise ValueError("the grace must be at least 0 seconds")
-
         exception = sys.exception()
-        if self._graceful and timeout is None and not self._is_cancelled():
-            await self._await_graceful_end()
-        await self._close(timeout, grace)
+        await self._close(timeout)
         if exception is None or exception is self._exception_at_start:
-            self._raise_losses()
+            self._raise_new_losses()
 
     async def __aenter__(self) -> Self:
         await self.start()
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
-            # Peers must not mistake interrupted streams for complete ones. Handlers see to their own.
-            for stream in set(self._streams).difference(self._handlers.tasks.values()):
-                stream._release()
-            # `aclose` cannot see an exception that an exit stack passes in.
-            if task := asyncio.current_task():
-                self._tasks_told_of_losses.add(task)
-        await self.aclose()
-        # `aclose` holds the error back while an exception is being handled around the block.
-        self._raise_losses()
+        await self._close(None)
+        if kind is None:
+            self._raise_new_losses()
 
     def __repr__(self) -> str:
         return f"<septa.Node {self.peer_id}>"
 
-    async def _await_graceful_end(self) -> None:
-        if not (self._graceful and self._graceful_end):
-            return
-        if task := asyncio.current_task():
-            self._named.refuse_request_of(task)
-            self._graceful.add_caller(task)
-        await asyncio.shield(self._graceful_end)
-
-    async def _end_gracefully(self, graceful: GracefulShutdown) -> None:
-        await self._stopped.wait()
-        for report in graceful.cut_handlers():
-            self._handle(report)
-        await self._close(0, 0)
-
-    def _stop_listening(self) -> None:
+    def _begin_shutdown(self, driver: Driver) -> Shutdown:
         if os.getpid() != self._pid:
             # Closing would take the sockets out of a selector that the parent shares.
             raise RuntimeError("the node was created before fork(); create a new one in the child")
-        while self._servers:
-            self._servers.pop().close()
-        self._shutting_down.set()
+        if not self._shutdown:
+            if not self._closing:
+                # Raises in another event loop.
+                self._running()
+            while self._servers:
+                self._servers.pop().close()
+            self._shutting_down.set()
+            self._shutdown = Shutdown(driver, self._handlers, self._named, self._mailboxes.calls, self._handle)
+        return self._shutdown
 
-    async def _close(self, timeout: float | None, grace: float) -> None:  # noqa: ASYNC109 - that of `aclose`
-        if self._driver and not self._closing:
-            await self._drain(grace)
-
-        default_timeout = self._cancel_timeout if self._is_cancelled() else None
-        if self._closing or not self._driver:
-            is_handler = asyncio.current_task() in self._handler_tasks()
-            # It is the close in progress that has cancelled the handlers.
-            if timeout is None and not is_handler:
-                timeout = default_timeout
-            if self._closing and timeout is not None:
-                self._mailboxes.command_even_if_closed().shutdown(timeout)
-            if self._driver and not is_handler:
-                await self._stopped.wait()
+    async def _close(self, timeout: float | None) -> None:  # noqa: ASYNC109 - that of `aclose`
+        if timeout is not None or not self._shutdown:
+            self.begin_shutdown(CLOSE_TIMEOUT if timeout is None else timeout)
+        if not (self._driver and self._shutdown) or self._stopped.is_set():
             return
-        driver = self._running()
+
+        shutdown = self._begin_shutdown(self._driver)
+        shutdown.add_caller()
+        shutdown.abandon(self._streams)
+        loop = self._driver.loop
+        is_cancelled = is_handling_cancellation(since=self._exception_at_start)
+        if is_cancelled:
+            # With one turn, the handlers that wait in `shutting_down` end by themselves.
+            loop.call_soon(self._cut, shutdown, self._cancel_timeout if timeout is None else None)
+
+        cancellation = None
+        is_repeated = False
+        while not self._stopped.is_set():
+            try:
+                await self._stopped.wait()
+            except asyncio.CancelledError as error:
+                cancellation = error
+                if not is_cancelled:
+                    is_cancelled = True
+                    loop.call_soon(self._cut, shutdown, self._cancel_timeout)
+                elif not is_repeated and not (is_repeated := await is_cancellation_repeated()):
+                    self._end()
+        if cancellation:
+            raise cancellation
+
+    def _cut(self, shutdown: Shutdown, timeout_after_handlers: float | None) -> None:
+        """Cancel the handlers and fail all calls, so that only the delivery is left."""
         self._closing = True
-        began = driver.loop.time()
-        callers = {asyncio.current_task(), *(self._graceful.callers if self._graceful else ())}
-        handlers = [task for task in self._handler_tasks() if task not in callers]
-        try:
-            if asyncio.current_task() is not self._graceful_end:
-                self._report_cut_off(had_grace=grace > 0)
-            for task in handlers:
-                task.cancel()
-            self._named.refuse_request_of(asyncio.current_task())
-            self._peers.close()
-            self._mailboxes.wake_all()
-            if handlers:
-                # A cancelled `gather` would continue to wait, even for a handler that waits for this task.
-                await asyncio.wait(handlers, timeout=timeout)
-            # Streams that were just garbage collected close in this turn.
-            await asyncio.sleep(0)
-            for stream in list(self._streams):
-                stream._close_with_node()
-            self._host.shutdown(default_timeout if timeout is None else max(0, began + timeout - driver.loop.time()))
-            driver.poll_soon()
-            await self._stopped.wait()
-        finally:
-            for task in handlers:
-                task.cancel()
-            driver.abort()
-            if self._unclosed_warning:
-                self._unclosed_warning.cancel()
-            self._mailboxes.wake_all()
-            if self._interfaces:
-                self._interfaces.close()
-            if self._multicast:
-                self._multicast.close()
-            self._stopped.set()
-            for stream in list(self._streams):
-                stream.reset()
-        await asyncio.gather(*driver.sockets.tasks, return_exceptions=True)
+        shutdown.cut(timeout_after_handlers=timeout_after_handlers)
+        shutdown.abandon(self._streams)
+        self._peers.close()
+        self._mailboxes.wake_all()
+
+    def _end(self) -> None:
+        """Drop the sockets, and end every wait."""
+        driver = self._driver
+        if not driver or driver.sockets.aborted:
+            return
+
+        self._closing = True
+        shutdown = self._begin_shutdown(driver)
+        driver.abort()
+        shutdown.cut()
+        self._peers.close()
+        self._mailboxes.wake_all()
+        for stream in self._streams:
+            driver.wake_stream(stream._handle)
+        if self._unclosed_warning:
+            self._unclosed_warning.cancel()
+        if self._interfaces:
+            self._interfaces.close()
+        if self._multicast:
+            self._multicast.close()
+        asyncio.gather(*driver.sockets.tasks, return_exceptions=True).add_done_callback(lambda _: self._stopped.set())
 
     def _raise_losses(self) -> None:
-        """Raise the DialError that `send` has held back, once in each task."""
-        # The task that has begun the close may be one that the program never awaits, so it is not the only one.
-        task = asyncio.current_task()
-        if not self._stopped.is_set() or task is None or task in self._tasks_told_of_losses:
-            return
-        try:
-            losses = self._host._losses_to_absent_peers()
-        except RuntimeError:
-            # The host is disabled.
-            return
-        if losses:
+        if task := asyncio.current_task():
             self._tasks_told_of_losses.add(task)
-            raise DialError(losses)
+        self._host._raise_losses()
 
-    async def _drain(self, grace: float) -> None:
-        """Refuse new work, and wait for up to `grace` seconds while peers' requests and streams are running."""
-        loop = self._running().loop
-        self._stop_listening()
-
-        deadline = loop.time() + grace
-        caller = asyncio.current_task()
-        self._draining_tasks.add(caller)
-        try:
-            # A stream becomes idle by time alone, without an event.
-            while not self._closing and self._has_work() and loop.time() < deadline:  # noqa: ASYNC110
-                await asyncio.sleep(DRAIN_INTERVAL)
-        except asyncio.CancelledError:
-            await self._close(0, 0)
-            raise
-        finally:
-            self._draining_tasks.discard(caller)
-
-    def _has_work(self) -> bool:
-        self._mailboxes.command_even_if_closed()
-        # Handlers that close the node must not wait for themselves or for each other.
-        closers = {asyncio.current_task(), *self._draining_tasks}
-        try:
-            # The host also knows the requests that have no task yet, but it cannot leave out those of the closers.
-            if self._host._drain() and closers.isdisjoint(self._handler_tasks()):
-                return True
-            return any(task not in closers and not task.done() for task in self._busy_handlers())
-        except RuntimeError:
-            # The host is disabled, and its sockets must be closed all the same.
-            return False
-
-    def _busy_handlers(self) -> Iterator[asyncio.Task[None]]:
-        """Yield the handlers that a grace waits for. They can outlive their streams and connections."""
-        yield from self._named.tasks()
-        yield from (task for task, stream in self._handlers.tasks.items() if stream._is_handler_busy())
-
-    def _report_cut_off(self, *, had_grace: bool) -> None:
-        """Report the handlers that a close cancels, except the idle ones of streams."""
-        others = (task for task in self._named.tasks() if task is not asyncio.current_task())
-        requests = sum(not task.done() and not task.cancelling() for task in others)
-        if requests or self._has_working_stream_handler() or (had_grace and self._has_work()):
-            reason = "closing the node has cancelled running handlers; give `aclose` a longer `grace`"
-            self._handle(events.Dropped(0, None, reason, requests))
-
-    def _has_working_stream_handler(self) -> bool:
-        """Return whether a stream's handler waits for something other than new input or the end of the node."""
-        awaiting_end = self._draining_tasks | self._tasks_awaiting_shutdown
-        for task, stream in self._handlers.tasks.items():
-            # A handler can also close the node from a task of its own, as in a TaskGroup.
-            is_ending = task in awaiting_end or stream is served_stream.get() or task.done() or task.cancelling()
-            if not is_ending and not stream._is_idle():
-                return True
-        return False
-
-    def _is_cancelled(self) -> bool:
-        """Return whether the caller is handling a cancellation or Ctrl-C that came after the start of the node."""
-        # `Task.cancelling` would also count old cancellations, such as those that a TaskGroup leaves behind.
-        error = sys.exception()
-        while error is not None and error is not self._exception_at_start:
-            if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
-                return True
-            # `asyncio.timeout` and TaskGroup turn a cancellation into another exception.
-            error = error.__context__
-        return False
+    def _raise_new_losses(self) -> None:
+        # The task that has begun the close may be one that the program never awaits, so it is not the only one.
+        is_known = self._has_shutdown_raised or asyncio.current_task() in self._tasks_told_of_losses
+        if self._stopped.is_set() and not is_known:
+            self._raise_losses()
 
     def _running(self) -> Driver:
         if self._closing:
@@ -656,9 +558,6 @@ class Node:
         is_connected = peer in self._peers.connections and peer not in self._peers.leaving
         return peer if is_connected else await self._connect(peer)
 
-    def _handler_tasks(self) -> list[asyncio.Task[None]]:
-        return [*self._handlers.tasks, *self._named.tasks()]
-
     def _new_stream(self, handle: int, peer: str, protocol: str) -> Stream:
         stream = Stream(self._running(), handle, peer, protocol)
         self._streams.add(stream)
@@ -683,17 +582,18 @@ class Node:
             if self._closing:
                 self._host.close(event.stream)
             elif not (self._handlers.is_full() and self._host.defer(event.stream)):
-                self._handlers.start(self._new_stream(event.stream, event.peer, event.protocol), self._context)
+                task = self._handlers.start(self._new_stream(event.stream, event.peer, event.protocol), self._context)
+                if task and self._shutdown:
+                    self._shutdown.wait_for([task])
         elif isinstance(event, events.Stopped):
-            self._peers.close()
-            self._stopped.set()
+            self._closing = True
+            # Not in the middle of the poll.
+            asyncio.get_running_loop().call_soon(self._end)
         elif isinstance(event, News):
             self._peers.handle(event)
         elif isinstance(event, events.Multicast) and self._multicast:
             self._multicast.send(event.interface, event.data)
         self._named.handle(event)
-        if self._graceful:
-            self._graceful.handle(event)
         if isinstance(event, events.PeerEvent):
             _log_event(event)
             if self._on_event:

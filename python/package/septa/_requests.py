@@ -5,8 +5,9 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
+from typing import Any
 
-from ._handlers import is_unstarted, report
+from ._handlers import is_unstarted, note_handler, report
 from ._mailboxes import Mailboxes, Message, as_bytes
 from ._native import Host
 from .errors import ClosedError, ConnectionLostError, DialError, Error, RequestRefusedError, RequestTimeoutError
@@ -102,8 +103,7 @@ class Requests:
         try:
             return (await self._mailboxes.retry(request, lambda host: host.receive(request)))[1]
         finally:
-            with suppress(ClosedError):
-                self._mailboxes.command().close(request)
+            self._mailboxes.command_even_if_closed().close(request)
 
     def _start_handlers(self) -> None:
         while self._handler and (received := self._host.receive(self._handle)):
@@ -120,6 +120,7 @@ class Requests:
                 task.cancel()
 
     async def _answer(self, handler: RequestHandler, request: int, message: Message) -> None:
+        note_handler()
         try:
             try:
                 answer = partial(self._host.respond, request, as_bytes(await handler(message)))
@@ -132,7 +133,7 @@ class Requests:
         except Exception as error:
             report(self, error)
 
-    def _refuse_request_of(self, task: asyncio.Task[object] | None) -> None:
+    def _refuse_request_of(self, task: asyncio.Future[Any]) -> None:
         for request, handler in self._tasks.items():
             if handler is task and request not in self._refused_early:
                 self._refused_early.add(request)

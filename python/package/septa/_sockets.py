@@ -56,9 +56,9 @@ class Sockets:
         match event:
             case events.Connect(handle, ip, port):
                 new = self.by_handle[handle] = Socket(self, handle)
-                new.dial = self._spawn(self._dial(new, ip, port, self.host.local_ports(handle)))
+                self._start_dial(new, ip, port, self.host.local_ports(handle))
             case events.Resolve(lookup, name):
-                self._spawn(self._resolve(lookup, name))
+                self._start_lookup(lookup, name)
             case events.Shutdown(handle):
                 self.by_handle[handle].shutdown()
             case events.Close(handle):
@@ -92,6 +92,25 @@ class Sockets:
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
         return task
+
+    def _start_dial(self, new: Socket, ip: str, port: int, local_ports: list[int]) -> None:
+        """Dial, and again if the program cancels all tasks. The shutdown that follows may need the connection."""
+
+        def repeat_if_cancelled(task: asyncio.Task[None]) -> None:
+            if task.cancelled() and new.is_dialing():
+                self._start_dial(new, ip, port, local_ports)
+
+        new.dial = self._spawn(self._dial(new, ip, port, local_ports))
+        new.dial.add_done_callback(repeat_if_cancelled)
+
+    def _start_lookup(self, lookup: int, name: str) -> None:
+        """Work like `_start_dial`, for a name."""
+
+        def repeat_if_cancelled(task: asyncio.Task[None]) -> None:
+            if task.cancelled() and not self.aborted:
+                self._start_lookup(lookup, name)
+
+        self._spawn(self._resolve(lookup, name)).add_done_callback(repeat_if_cancelled)
 
     async def _dial(self, new: Socket, ip: str, port: int, local_ports: list[int]) -> None:
         for left, local_port in enumerate(local_ports, 1 - len(local_ports)):
@@ -139,6 +158,10 @@ class Socket(asyncio.BufferedProtocol):
         self._transport: asyncio.Transport | None = None
         self._full = self._closed = False
         self._unsent_limit: UnsentLimit | None = None
+
+    def is_dialing(self) -> bool:
+        """Return whether the host still waits for the outcome of the dial."""
+        return not self._transport and not self._closed
 
     def send(self, data: bytes) -> None:
         """Write `data`, and tell the host once the kernel has all of it."""

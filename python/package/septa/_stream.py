@@ -1,13 +1,12 @@
 """One stream of a node, for asyncio."""
 
 import asyncio
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from io import BytesIO
 from typing import Self
 
 from ._driver import Driver
-from ._guesses import Writers
 from ._pacer import Pacer
 from .errors import ClosedError, Error
 
@@ -25,7 +24,8 @@ class Stream:
     """Ordered bytes to and from one peer, from `Node.open` or passed to a handler.
 
     `async for chunk in stream` reads until the peer finishes. `async with stream` closes it at the end of the block;
-    an exception resets it unless it was finished. A stream that is garbage collected is closed.
+    an exception resets it unless it was finished. So does the garbage collector, which is a loss if the program has
+    written to the stream and read nothing since.
 
     One task can read while others write. Every read can be cancelled without losing data. Reads and writes raise
     StreamResetError, ConnectionLostError or ClosedError, after all earlier data was read.
@@ -36,17 +36,15 @@ class Stream:
         self._peer, self._protocol = peer, protocol
         # Data that a read took from the host but did not return.
         self._buffer = bytearray()
-        # Data that was still in the host when the node closed, and whether the peer's end followed it.
-        self._rest: BytesIO | None = None
-        self._is_rest_complete = False
         self._pacer = Pacer(driver, CALLS_PER_TURN)
         self._write_lock = asyncio.Lock()
         self._waiting_writes = 0
         self._closed = self._finished = self._eof = False
         self._has_read_failed = False
-        # Only on a stream of `Node.open`.
-        self._writers: Writers | None = None
-        self._has_written_during_read = False
+        self._confirming = 0
+        # Whether the stream comes from `Node.open`, and the handler that has called that.
+        self._is_outbound = False
+        self._opener: weakref.ref[asyncio.Task[object]] | None = None
 
     @property
     def peer(self) -> str:
@@ -167,10 +165,6 @@ class Stream:
         If a part was queued, the stream is reset, so that the peer cannot mistake that part for the whole.
         """
         self._check_open()
-        if self._writers:
-            self._writers.note_current()
-        elif self._handle in self._driver.readers:
-            self._has_written_during_read = True
         if not isinstance(data, bytes):
             data = memoryview(data).tobytes()
         if self._pacer.is_due():
@@ -205,7 +199,11 @@ class Stream:
             self._driver.poll_soon()
             return self._host.confirmed(self._handle)
 
-        await self._wait_until(is_confirmed)
+        self._confirming += 1
+        try:
+            await self._wait_until(is_confirmed)
+        finally:
+            self._confirming -= 1
 
     async def cancelled(self) -> None:
         """Wait until the peer has reset or closed the stream, its connection has ended, or this program has closed it.
@@ -218,9 +216,10 @@ class Stream:
     def close(self) -> None:
         """Finish the stream and stop reading. A waiting write causes a reset.
 
-        Queued data is still delivered, or the node reports `events.Dropped`.
+        Queued data is still delivered, or the node reports `events.Dropped` and its shutdown fails.
         """
-        if not self._closed and not self._waiting_writes:
+        # The host takes the error of a finish as known to the program, so it would not report that loss.
+        if not self._closed and not self._waiting_writes and not (self._is_outbound and self._is_cancelled()):
             with suppress(Error):
                 self.finish()
         self._release()
@@ -233,8 +232,6 @@ class Stream:
             self._release()
 
     async def __aenter__(self) -> Self:
-        if self._writers:
-            self._writers.note_current()
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -262,14 +259,15 @@ class Stream:
         # The collector can run in any thread and inside a call of the host, so the loop does the work.
         if not self._closed:
             with suppress(RuntimeError):
-                self._driver.loop.call_soon_threadsafe(self.close)
+                self._driver.loop.call_soon_threadsafe(self._release)
 
     def _check_open(self) -> None:
-        if self._closed:
+        if self._closed or self._driver.sockets.aborted:
             raise ClosedError("this program has closed the stream or its node")
 
     def _check_readable(self) -> None:
-        if self._rest is None:
+        # The input of a stream that has ended can outlast the node.
+        if self._closed:
             self._check_open()
         if self._handle in self._driver.readers:
             raise RuntimeError("another task is already reading this stream")
@@ -281,28 +279,26 @@ class Stream:
 
     async def _receive(self, n: int) -> bytes:
         driver, handle = self._driver, self._handle
-        while not self._closed:
+        while True:
+            if self._closed:
+                self._check_open()
             try:
                 data = self._host.read(handle, n)
             except Error:
                 self._has_read_failed = True
+                self._check_open()
                 raise
             # A read can grant the peer credit, or release the answer to its proposal of a protocol.
             driver.poll_soon()
             if data is not None:
                 self._eof = not data
                 return data
+            self._check_open()
             driver.readers[handle] = wakeup = driver.new_wakeup()
             try:
                 await wakeup
             finally:
                 del driver.readers[handle]
-
-        data = self._rest.read(n) if self._rest else b""
-        if not data and not self._is_rest_complete:
-            self._check_open()
-        self._eof = not data
-        return data
 
     async def _write_rest(self, data: bytes, done: int, *, must_pause: bool = False) -> None:
         driver, handle = self._driver, self._handle
@@ -329,24 +325,6 @@ class Stream:
         finally:
             self._waiting_writes -= 1
 
-    def _close_with_node(self) -> None:
-        """Work like `close`, but keep the data that has arrived for later reads."""
-        if self._closed:
-            return
-        chunks = []
-        with suppress(Error):
-            while chunk := self._host.read(self._handle):
-                chunks.append(chunk)
-            self._is_rest_complete = chunk is not None
-        self._rest = BytesIO(b"".join(chunks))
-        if self._finished or not self._writers or not self._writers.is_latest_another():
-            self.close()
-            return
-
-        # A finish would pass half an upload for the whole. This way the data arrives, and then the connection ends.
-        self._closed = True
-        self._driver.wake_stream(self._handle)
-
     def _is_cancelled(self) -> bool:
         return self._closed or self._host.is_cancelled(self._handle)
 
@@ -359,17 +337,9 @@ class Stream:
             finally:
                 self._driver.unwatch(self._handle, changed.set)
 
-    def _is_handler_busy(self) -> bool:
-        """Return whether the grace of a close should wait for the running handler of this stream."""
-        return self._host._is_handler_busy(self._handle, self._awaits_input())
-
-    def _is_idle(self) -> bool:
-        """Return whether a read is waiting for its first byte, and the handler is not writing beside it."""
-        is_writing = self._has_written_during_read and self._is_handler_busy()
-        return self._awaits_input() and not self._buffer and not is_writing
-
-    def _awaits_input(self) -> bool:
-        return self._handle in self._driver.readers and not self._waiting_writes
+    def _is_awaited(self) -> bool:
+        """Return whether the stream is finished, and a call waits for its response or its confirmation."""
+        return self._finished and (self._handle in self._driver.readers or self._confirming > 0)
 
     def _drop_input(self) -> None:
         """Drop the data that was read ahead, because the peer is banned. The host fails the next read."""
@@ -387,8 +357,7 @@ class Stream:
         """Give the stream up. The host resets it unless it is finished."""
         if not self._closed:
             self._closed = True
-            if self._rest is None:
-                self._drop_buffer()
+            self._drop_buffer()
             with suppress(Error):
                 self._host.close(self._handle)
             self._driver.wake_stream(self._handle)

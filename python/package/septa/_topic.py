@@ -46,9 +46,10 @@ class Topic(Receiver):
         A node that closes first sends it to the connected subscribers, or reports `events.Dropped`.
         """
         message = as_bytes(data)
-        async with self._turn:
-            key = self._handle, None
-            return await self._mailboxes.retry(key, lambda host: host.publish(self._open_handle(), message))
+        with self._mailboxes.calls:
+            async with self._turn:
+                key = self._handle, None
+                return await self._mailboxes.retry(key, lambda host: host.publish(self._open_handle(), message))
 
     def close(self) -> None:
         """Leave the topic and drop its unread messages. Waiting calls raise ClosedError, and `async for` ends."""

@@ -8,6 +8,7 @@ __all__ = [
     "Error",
     "RequestRefusedError",
     "RequestTimeoutError",
+    "ShutdownDialError",
     "ShutdownError",
     "StreamRefusedError",
     "StreamResetError",
@@ -78,3 +79,9 @@ class ShutdownError(Error):
     def __init__(self, message: str, protocols: frozenset[str] = frozenset()) -> None:
         super().__init__(message)
         self.protocols = protocols
+
+
+class ShutdownDialError(ShutdownError, DialError):
+    """Among the losses of a shutdown are messages for a peer that could not be reached."""
+
+    is_unhandled = False

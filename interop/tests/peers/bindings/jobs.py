@@ -21,7 +21,6 @@ async def serve(listen: str, key_file: str) -> None:
         print("listening on", node.addresses[0], flush=True)
         node.requests("jobs").serve(work)
         await asyncio.to_thread(sys.stdin.read)
-        await node.aclose(grace=30)
 
 
 async def call(address: str) -> None:
