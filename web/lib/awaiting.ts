@@ -1,4 +1,4 @@
-// Finds the handlers that await a call. A handler that awaits the close of its node must not be waited for.
+// Finds the handlers that await a call. A handler that awaits the shutdown of its node must not be waited for.
 //
 // A page has no context that follows `await`. But an async stack trace lists exactly the functions that wait for the
 // running one. An engine without such traces finds no handler.

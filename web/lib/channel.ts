@@ -39,15 +39,16 @@ export class Channel {
   /**
    * Connects to a peer and queues a message of at most `max_message_len` for it. Waits while its queue is full.
    *
-   * For a kept peer that is away, the message is queued at once, and the node's `close` fails if the peer stays away.
+   * For a kept peer that is away, the message is queued at once, and the node's shutdown fails if the peer stays away.
    * A cause that will not pass, such as a wrong key, fails this call. A call that fails has sent nothing.
    */
   async send(peer: string, data: Data): Promise<void> {
     const bytes = bytesOf(data).slice()
-    return this.#turns.take(peer, async () => {
+    const queue = async (): Promise<void> => {
       const id = await this.#peers.dialUnlessAway(peer)
       while (this.#driver.call('send', this.#handle, id, bytes) === BLOCKED) await this.#peers.waitForRoom(id)
-    })
+    }
+    return this.#driver.whileCalling(() => this.#turns.take(peer, queue))
   }
 
   /**

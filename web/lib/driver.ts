@@ -22,6 +22,9 @@ interface Waiting {
 export class Driver {
   readonly wasm: Wasm
   readonly sockets = new Sockets((name, ...args) => this.tell(name, ...args))
+  /** The number of running calls of `whileCalling`. */
+  calls = 0
+  onCallsChanged: (() => void) | undefined
   /** By the kinds of src/events.rs. They run inside a poll, so they must not run the application's code. */
   readonly #listeners = new Map<string, Set<Listener>>()
   /** By kind and subject. The calls that wait for one event share a promise. */
@@ -52,6 +55,18 @@ export class Driver {
   /** Works like `call`, and also once the node is closed, to take what is left in it. */
   callEvenIfClosed(name: string, ...args: Argument[]): number {
     return this.#end?.code === 'Ended' ? this.wasm.call(name, args) : this.call(name, ...args)
+  }
+
+  /** Runs a call of the application, so that a shutdown waits for it even while the host does not know it. */
+  async whileCalling<T>(call: () => Promise<T>): Promise<T> {
+    this.calls += 1
+    this.onCallsChanged?.()
+    try {
+      return await call()
+    } finally {
+      this.calls -= 1
+      this.onCallsChanged?.()
+    }
   }
 
   /** The error of all calls once the node has ended. */

@@ -25,7 +25,7 @@ function forget(reference: WeakRef<Wasm>): void {
 function warnOfLosses(): void {
   const [first, ...others] = [...running].flatMap((reference) => abandon(reference.deref()))
   const more = others.length > 0 ? ` (and ${others.length} more)` : ''
-  if (first) console.warn(`septa: await node.close() before the program ends: ${first}${more}`)
+  if (first) console.warn(`septa: await node.shutdownGracefully(timeout) before the program ends: ${first}${more}`)
 }
 
 /** Stops a host at once and without any I/O. Returns the losses that no event has reported yet. */

@@ -16,11 +16,8 @@ import { sleep } from './timers.js'
 import { Topic } from './topic.js'
 import { BLOCKED, type Wasm } from './wasm.js'
 
-/** Milliseconds between two checks whether a handler awaits the close. It can begin to do so at any time. */
+/** Milliseconds between two checks whether a handler awaits the shutdown. It can begin to do so at any time. */
 const AWAIT_CHECK_MS = 20
-
-/** The most protocols that the error of a shutdown names. */
-const MAX_LOSSES = 256
 
 /** Takes over a stream that a peer has opened. An exception resets the stream. */
 export type StreamHandler = (stream: Stream) => unknown
@@ -52,11 +49,6 @@ export interface OpenOptions {
   signal?: AbortSignal
 }
 
-export interface CloseOptions {
-  /** Milliseconds to wait for the delivery. Default: as long as the data makes progress. */
-  timeout?: number
-}
-
 /**
  * A libp2p node.
  *
@@ -77,11 +69,8 @@ export class Node {
   readonly #requests = new Map<string, Requests>()
   readonly #topics = new Map<string, Topic>()
   #closed: Promise<void> | undefined
-  #closeDeadline: number | undefined
-  #isGraceful = false
+  #deadline = Infinity
   readonly #shuttingDown = new AbortController()
-  /** The reason of each protocol's first loss during the close. */
-  readonly #losses = new Map<string, string>()
 
   /** @internal */
   constructor(instance: WebAssembly.Instance, options: NodeOptions) {
@@ -93,8 +82,8 @@ export class Node {
     this.#driver = new Driver(instance)
     this.#peers = new Peers(this.#driver)
     this.#driver.on('accepted', (handle, peer, protocol) => this.#runHandler(BigInt(handle), peer, protocol))
-    this.#driver.on('dropped', (_peer, reason, _count, isQueued, protocol) => {
-      this.#handleDropped(reason, isQueued === 'true', protocol)
+    this.#driver.on('dropped', (_peer, reason) => {
+      if (!this.#hasDroppedListener()) console.warn(`septa: ${reason}`)
     })
 
     // Not through the driver, which would poll a host that has failed to start.
@@ -128,19 +117,25 @@ export class Node {
     return [...this.#peers.connections.keys()]
   }
 
-  /** Aborts when a shutdown or a close has begun. A handler that would wait for ever should end then. */
+  /** Aborts when a shutdown has begun. A handler that would wait for ever should end then. */
   get shuttingDown(): AbortSignal {
     return this.#shuttingDown.signal
   }
 
   /** Calls `listener` for each event of this type. Returns a function that ends this. */
   on<K extends keyof NodeEvents>(type: K, listener: (event: NodeEvents[K]) => unknown): () => void {
-    return listen(this.#driver, type, listener)
+    const remove = listen(this.#driver, type, listener)
+    const tellHost = () => this.#driver.tell('set_takes_reports', BigInt(this.#hasDroppedListener()))
+    tellHost()
+    return () => {
+      remove()
+      tellHost()
+    }
   }
 
   /** Dials a peer unless it is connected, and returns its id. An address without `/p2p/ID` accepts any peer. */
   dial(peer: string): Promise<string> {
-    return this.#peers.dial(peer)
+    return this.#driver.whileCalling(() => this.#peers.dial(peer))
   }
 
   /** Dials a peer now, and again after each failure or loss, until `disconnect`. Its id must be named. */
@@ -148,24 +143,30 @@ export class Node {
     this.#driver.call('keep', normalize(peer))
   }
 
-  /** Closes the connections to a peer after delivering their data as `close` does, and stops dialing it. */
+  /** Closes the connections to a peer once their data is delivered or makes no progress, and stops dialing it. */
   disconnect(peer: string): void {
     this.#peers.disconnect(peer)
   }
 
   /** Connects to a peer, and returns the round-trip time in milliseconds. */
-  async ping(peer: string): Promise<number> {
-    const id = await this.dial(peer)
-    while (this.#driver.call('ping', id) === BLOCKED) await this.#driver.wait('room', id)
-    const [micros] = await this.#driver.wait('pong', id)
-    return Number(micros) / 1000
+  ping(peer: string): Promise<number> {
+    return this.#driver.whileCalling(async () => {
+      const id = await this.#peers.dial(peer)
+      while (this.#driver.call('ping', id) === BLOCKED) await this.#driver.wait('room', id)
+      const [micros] = await this.#driver.wait('pong', id)
+      return Number(micros) / 1000
+    })
   }
 
   /**
    * Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn.
    * A peer that is at its own limit or restarts is asked again for 10 seconds.
    */
-  async openStream(peer: string, protocol: string, { waitForReady, signal }: OpenOptions = {}): Promise<Stream> {
+  openStream(peer: string, protocol: string, options: OpenOptions = {}): Promise<Stream> {
+    return this.#driver.whileCalling(() => this.#open(peer, protocol, options))
+  }
+
+  async #open(peer: string, protocol: string, { waitForReady, signal }: OpenOptions): Promise<Stream> {
     signal?.throwIfAborted()
     const { id, address } = await unlessAborted(this.#peers.name(peer), signal)
     const handle = BigInt(this.#driver.call('connect_and_open', address, protocol))
@@ -214,82 +215,52 @@ export class Node {
    * an open stream is left. A stream is open until both halves have ended and its data is read or cancelled. Nothing
    * counts as idle, so end whatever would wait for ever at `shuttingDown`.
    *
-   * A handler that still wants to respond calls `beginShutdown`. One that awaits this call is not waited for, as with
-   * `close`. Of several calls, the earliest deadline counts.
+   * A handler that still wants to respond calls `beginShutdown`. One that awaits this call is not waited for: its request
+   * is refused, and its stream is cut. Of several calls, the earliest deadline counts.
    *
    * Fails with the code `Lost` if work was cut off or data may not have arrived, and names each protocol. The node is
-   * closed even then.
+   * closed even then. That includes an earlier loss of a channel's messages or of a stream of `openStream`, unless a
+   * call has failed for it, `takeReturned` has returned the messages, or a listener has got its `dropped`.
    */
   shutdownGracefully(timeout: number): Promise<void> {
     if (!(timeout >= 0)) return Promise.reject(new SeptaError('Invalid', 'the timeout must be at least 0 ms'))
-    const closed = this.#beginGraceful(timeout)
-    return this.#hasRunningHandlers() ? this.#awaitClose(closed) : closed
+    const closed = this.#begin(timeout)
+    return this.#hasRunningHandlers() ? this.#awaitShutdown(closed) : closed
   }
 
   /** Begins `shutdownGracefully` and returns at once. Await that call elsewhere for the outcome. */
   beginShutdown(timeout: number): void {
     if (!(timeout >= 0)) throw new SeptaError('Invalid', 'the timeout must be at least 0 ms')
-    this.#beginGraceful(timeout).catch(() => {})
+    this.#begin(timeout).catch(() => {})
   }
 
-  /**
-   * Delivers what channels, topics, responses and streams have accepted, and closes all connections.
-   *
-   * Unlike `shutdownGracefully`, it cuts off this node's own calls and open streams.
-   *
-   * First it refuses new requests and streams, aborts the signals of the running handlers of requests, and waits for
-   * their responses. If such a handler awaits this call, its own request is refused instead.
-   *
-   * With a `timeout`, it also waits for the streams that peers have opened. If a stream's handler awaits this call, its
-   * own stream is cut after the written data.
-   *
-   * Await each `send`, and the `close` of each stream's `writable`, first. Data that has arrived can still be read.
-   * Fails with the code `Lost` if some data may not have arrived. The node is closed even then.
-   */
-  close(options?: CloseOptions): Promise<void> {
-    const timeout = options?.timeout
-    if (timeout !== undefined) {
-      if (!(timeout >= 0)) return Promise.reject(new SeptaError('Invalid', 'the timeout must be at least 0 ms'))
-      this.#setDeadline('shutdown_within', timeout)
-    }
+  #begin(timeout: number): Promise<void> {
     this.#closed ??= this.#shutDown()
-    return this.#hasRunningHandlers() ? this.#awaitClose(this.#closed) : this.#closed
-  }
-
-  #beginGraceful(timeout: number): Promise<void> {
-    this.#isGraceful = true
-    this.#tellHandlers()
-    this.#setDeadline('shutdown_gracefully', timeout)
-    this.#closed ??= this.#shutDown()
+    this.#driver.onCallsChanged = () => this.#tellWork()
+    this.#tellWork()
+    this.#deadline = Math.min(this.#deadline, performance.now() + timeout)
+    this.#driver.tell('shutdown_gracefully', BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
     return this.#closed
   }
 
-  #setDeadline(call: string, timeout: number): void {
-    this.#closeDeadline = Math.min(this.#closeDeadline ?? Infinity, performance.now() + timeout)
-    this.#driver.tell(call, BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS))))
-  }
-
-  /** Tells a graceful shutdown whether handlers are running. They can outlive their streams. */
-  #tellHandlers(): void {
-    if (this.#isGraceful) this.#driver.tell('set_has_handlers', this.#handled.size > 0 ? 1n : 0n)
+  /** Tells a shutdown of the work that the host cannot see. Handlers can outlive their streams. */
+  #tellWork(): void {
+    if (this.#closed) this.#driver.tell('set_has_handlers', BigInt(this.#handled.size > 0 || this.#driver.calls > 0))
   }
 
   #forgetHandler(id: number): void {
-    if (this.#handled.delete(id)) this.#tellHandlers()
+    if (this.#handled.delete(id)) this.#tellWork()
   }
 
   /** Returns the outcome of `closed`. Each caller needs a promise of its own, or a stack trace would show none. */
-  async #awaitClose(closed: Promise<void>): Promise<void> {
+  async #awaitShutdown(closed: Promise<void>): Promise<void> {
     // The error is thrown below.
     closed.catch(() => {})
     await sleep(0)
     while (this.#hasRunningHandlers() && !this.#driver.end) {
       for (const id of awaitingHandlers()) {
         for (const requests of this.#requests.values()) requests.refuseRequestOf(id)
-        if (this.#closeDeadline === undefined) continue
-        const stream = this.#handled.get(id)?.stream.deref()
-        if (this.#isGraceful) stream?.excuse()
-        else void stream?.cut()
+        this.#handled.get(id)?.stream.deref()?.excuse()
         this.#forgetHandler(id)
       }
       await sleep(AWAIT_CHECK_MS)
@@ -298,48 +269,28 @@ export class Node {
   }
 
   #hasRunningHandlers(): boolean {
-    const awaitsStreams = this.#closeDeadline !== undefined && this.#handled.size > 0
-    return awaitsStreams || [...this.#requests.values()].some((requests) => requests.hasRunningHandlers)
+    return this.#handled.size > 0 || [...this.#requests.values()].some((requests) => requests.hasRunningHandlers)
   }
 
   async #shutDown(): Promise<void> {
-    this.#driver.call('shutdown')
-    // Not at once, because a listener of a signal can call `close` again.
-    queueMicrotask(() => {
-      this.#shuttingDown.abort(new SeptaError('Ended', 'the node is shutting down'))
-      if (this.#isGraceful) return
-      for (const requests of this.#requests.values()) requests.signalClose()
-    })
-    await this.#driver.wait('stopped')
-    if (this.#isGraceful) this.#reportCutHandlers()
-    const unsent = await this.#driver.sockets.drain(this.#closeDeadline)
-    const reasons = [...this.#losses.values()]
-    const loss = (this.#isGraceful ? reasons.join('; ') : reasons[0]) || this.#lossesToAbsentPeers()
-    if (loss || unsent > 0) throw new SeptaError('Lost', loss ?? `the node has closed with ${unsent} bytes unsent`)
+    const driver = this.#driver
+    // Not at once, because a listener of the signal can call the shutdown again.
+    queueMicrotask(() => this.#shuttingDown.abort(new SeptaError('Ended', 'the node is shutting down')))
+    await driver.wait('stopped')
+
+    const protocols = new Set(Array.from(this.#handled.values(), ({ protocol }) => protocol))
+    for (const protocol of protocols) driver.callEvenIfClosed('report_cut_handler', protocol)
+    if (driver.calls > 0) driver.callEvenIfClosed('report_cut_calls')
+
+    const unsent = await driver.sockets.drain(this.#deadline)
+    driver.callEvenIfClosed('losses')
+    const [losses] = driver.wasm.fields()
+    if (losses || unsent > 0) throw new SeptaError('Lost', losses ?? `the node has closed with ${unsent} bytes unsent`)
   }
 
-  #reportCutHandlers(): void {
-    for (const { protocol } of this.#handled.values()) {
-      this.#noteLoss(protocol, `a handler of ${protocol} is still running; end it at shuttingDown, or allow more time`)
-    }
-  }
-
-  #noteLoss(protocol: string, reason: string): void {
-    if (!this.#losses.has(protocol) && this.#losses.size < MAX_LOSSES) this.#losses.set(protocol, reason)
-  }
-
-  /** Describes the messages that `send` has queued for an absent peer, and that were given up before the close. */
-  #lossesToAbsentPeers(): string | undefined {
-    // The small build has no channels, and lacks this call.
-    if (this.#channels.size === 0) return undefined
-    this.#driver.callEvenIfClosed('losses_to_absent_peers')
-    return this.#driver.wasm.fields()[0]
-  }
-
-  #handleDropped(reason: string, isQueued: boolean, protocol: string): void {
-    if (this.#closed && !isQueued) this.#noteLoss(protocol, reason)
-    // The only listener is the one that has called this.
-    if (this.#driver.listenerCount('dropped') === 1) console.warn(`septa: ${reason}`)
+  /** Whether the application listens, beside the node's own listener that writes to the console. */
+  #hasDroppedListener(): boolean {
+    return this.#driver.listenerCount('dropped') > 1
   }
 
   #setHandler(protocol: string, handler: StreamHandler): void {
@@ -352,6 +303,7 @@ export class Node {
     const handler = this.#handlers.get(protocol)
     const id = newHandlerId()
     this.#handled.set(id, { stream: new WeakRef(stream), protocol })
+    this.#tellWork()
     this.#forgotten.register(stream, id)
     void Promise.resolve()
       .then(() => runHandler(id, () => handler?.(stream)))

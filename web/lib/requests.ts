@@ -10,8 +10,7 @@ import type { Peers } from './peers.js'
 /**
  * Returns the response.
  *
- * `signal` aborts when the peer stops waiting, or when the node begins to close. In the second case, its `reason` has
- * the code `Ended`, and a response is still delivered.
+ * `signal` aborts when the peer stops waiting, or the node has closed. A long poll should also end at `shuttingDown`.
  */
 export type RequestHandler = (request: Message, signal: AbortSignal) => Data | Promise<Data>
 
@@ -49,8 +48,6 @@ export class Requests {
   /** The requests whose handlers are running, by the id of the run. */
   readonly #running = new Map<number, { request: bigint; controller: AbortController }>()
   #isServed = false
-  /** The reason of each signal, once the node has begun to close. */
-  #closing: SeptaError | undefined
 
   /** @internal */
   constructor(driver: Driver, peers: Peers, name: string) {
@@ -66,7 +63,11 @@ export class Requests {
    * If the peer is kept or has been connected, the request follows it through a restart, and is never handled twice.
    * After the codes `NotConnected` and `Limit` it was not handled. After `Lost`, the peer may have acted.
    */
-  async request(peer: string, data: Data, options: RequestOptions = {}): Promise<Bytes> {
+  request(peer: string, data: Data, options: RequestOptions = {}): Promise<Bytes> {
+    return this.#driver.whileCalling(() => this.#request(peer, data, options))
+  }
+
+  async #request(peer: string, data: Data, options: RequestOptions): Promise<Bytes> {
     const { timeout = 30_000, signal, waitForReady } = options
     if (!(timeout > 0)) throw new SeptaError('Invalid', 'the timeout must be a positive number of milliseconds')
     signal?.throwIfAborted()
@@ -112,16 +113,7 @@ export class Requests {
   }
 
   /**
-   * Tells the handlers that the node has begun to close. Their requests stay open.
-   * @internal
-   */
-  signalClose(): void {
-    this.#closing = new SeptaError('Ended', 'the node is closing')
-    for (const { controller } of this.#running.values()) controller.abort(this.#closing)
-  }
-
-  /**
-   * Refuses the request of a handler that awaits the close, which would otherwise wait for its response.
+   * Refuses the request of a handler that awaits the shutdown, which would otherwise wait for its response.
    * @internal
    */
   refuseRequestOf(handlerId: number): void {
@@ -141,8 +133,6 @@ export class Requests {
     )
     try {
       const response = runHandler(id, () => handler(message, controller.signal))
-      // The request was taken just before the close. The handler has now had its turn to listen to the signal.
-      if (this.#closing) controller.abort(this.#closing)
       this.#driver.call('respond', request, bytesOf(await response))
     } catch (error) {
       if (hasCode(error, 'Refused')) this.#driver.tell('refuse', request, error.message)

@@ -8,8 +8,6 @@ import type { Argument } from './wasm.js'
 const MAX_BUFFERED = 1024 * 1024
 /** A WebSocket has no event for "drained". */
 const RECHECK_MS = 4
-/** Time for which a closed node without a deadline waits for sockets that send nothing. */
-const DRAIN_TIMEOUT_MS = 10_000
 /** Close codes of RFC 6455, section 7.4.1. A page can send only the first. */
 const [NORMAL, NO_STATUS] = [1000, 1005]
 
@@ -92,17 +90,11 @@ export class Sockets {
   }
 
   /** Waits until the dropped sockets have sent their rest. Returns the number of bytes that they have not. */
-  async drain(deadline?: number): Promise<number> {
+  async drain(deadline: number): Promise<number> {
     const sockets = [...this.#closing]
-    let least = Infinity
-    let stallsAt = 0
     for (;;) {
       const unsent = sockets.reduce((sum, socket) => sum + socket.bufferedAmount, 0)
-      if (unsent < least) {
-        least = unsent
-        stallsAt = performance.now() + DRAIN_TIMEOUT_MS
-      }
-      if (unsent === 0 || this.#closing.size === 0 || performance.now() > (deadline ?? stallsAt)) return unsent
+      if (unsent === 0 || this.#closing.size === 0 || performance.now() > deadline) return unsent
       await sleep(RECHECK_MS)
     }
   }

@@ -9,7 +9,7 @@ import { BLOCKED } from './wasm.js'
 /** Bytes that one call copies into the module, whose memory never shrinks. */
 const MAX_WRITE = 64 * 1024
 
-/** Frees streams that the program has dropped half open. The peer sees a reset. */
+/** Frees streams that the program has dropped half open. The peer sees a reset, never the end. */
 const forgotten = new FinalizationRegistry<[Driver, bigint]>(([driver, handle]) => driver.release(handle))
 
 /** Bytes to and from a peer. The stream is freed once both halves have ended. */
@@ -87,19 +87,6 @@ export class Stream {
   }
 
   /**
-   * Resets an unfinished stream once its written data has left.
-   * @internal
-   */
-  async cut(): Promise<void> {
-    try {
-      while (this.#isWriting && this.#call('flushed') === BLOCKED) await this.#driver.wait('writable', this.#handle)
-      if (this.#isWriting) this.#abort(0, new SeptaError('Ended', 'the handler has closed its node'))
-    } catch {
-      // The stream has ended anyway.
-    }
-  }
-
-  /**
    * Keeps a graceful shutdown from waiting for the stream.
    * @internal
    */
@@ -168,6 +155,8 @@ export class Stream {
   #read(): number {
     if (this.#end) throw this.#end.error
     try {
+      // The host takes the error of a read as known to the program, which no longer gets it.
+      if (!this.#isReading && this.#call('is_cancelled') === 1) return 0
       return this.#driver.callEvenIfClosed('read', this.#handle)
     } catch (error) {
       throw this.#driver.end ?? error

@@ -47,7 +47,7 @@ export class Topic {
    */
   async publish(data: Data): Promise<number> {
     const bytes = bytesOf(data).slice()
-    return this.#turns.take('', () => this.#retry('publish', bytes)).finally(pace)
+    return this.#driver.whileCalling(() => this.#turns.take('', () => this.#retry('publish', bytes)).finally(pace))
   }
 
   /** Returns the next message of another node. */

@@ -40,10 +40,12 @@ extern "C" fn create(_millis: f64, unix_millis: u64) -> f64 {
 exports! { |host, now, io|
     set(value) => host.set(io.text(0), value)?,
     start() => host.start(now)?,
-    shutdown() => host.shutdown(now)?,
-    shutdown_within(millis) => host.shutdown_within(now, Duration::from_millis(millis))?,
     shutdown_gracefully(millis) => host.shutdown_gracefully(now, Duration::from_millis(millis))?,
     set_has_handlers(has_handlers) => host.set_has_handlers(has_handlers != 0)?,
+    set_takes_reports(takes_reports) => host.set_takes_reports(takes_reports != 0)?,
+    report_cut_handler() => drop(host.report_cut_handler(io.text(0))?),
+    report_cut_calls() => drop(host.report_cut_calls()?),
+    losses() => host.losses()?.iter().for_each(|(error, _)| fields(&[error])),
     abandon_with_losses() => host.abandon_with_losses()?.iter().for_each(|loss| fields(&[loss])),
     poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
     timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
@@ -89,7 +91,6 @@ exports! { |host, now, io|
 
     channel() => host.channel(now, io.text(0))?,
     is_redialing() => usize::from(host.is_redialing(now, io.text(0))?),
-    losses_to_absent_peers() => host.losses_to_absent_peers()?.iter().for_each(|losses| fields(&[losses])),
     send(channel) => host.send(now, channel, io.text(0), &io.arguments[1])?,
     flush(channel) => host.flush(channel, io.text(0))?,
     set_at_least_once(channel, enabled) => host.set_at_least_once(channel, enabled != 0)?,

@@ -18,7 +18,6 @@ pub(crate) fn describe(output: Output) {
         Output::Sendable { peer: Some(peer), .. } => fields(&[&"room", &peer]),
         Output::Dropped { peer, error, .. } => {
             fields(&[&"dropped", optional(&peer), &error, &error.messages().unwrap_or(0), &error.is_queued()]);
-            fields(&[&error.protocol().unwrap_or_default()]);
         }
         Output::Cancelled { request, .. } => fields(&[&"cancelled", &request]),
         Output::Reserved => fields(&[&"reserved", &""]),

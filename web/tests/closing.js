@@ -1,4 +1,4 @@
-// A close that waits for a handler in vain fails with `Lost`, so none of these tests needs a clock.
+// A shutdown that waits for a handler in vain fails with `Lost`, so none of these tests needs a clock.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,19 +22,20 @@ function ask(client, peer, texts) {
   )
 }
 
-test('a close ends a long poll at its signal, and waits for the response of other work', async () => {
+test('a long poll ends at shuttingDown, and the shutdown waits for the response of other work', async () => {
   const { near, far, peerId } = await relayed(page, other)
   const state = await far.evaluateHandle((node) => {
     const allRunning = Promise.withResolvers()
     let count = 0
-    node.requests('work').serve(async ({ data }, signal) => {
+    node.requests('work').serve(async ({ data }) => {
+      const signal = node.shuttingDown
       if (++count === 3) allRunning.resolve(undefined)
       await new Promise((resolve) => signal.addEventListener('abort', resolve))
       if (tools.text(data) === 'throw') throw signal.reason
       if (tools.text(data) === 'job') await tools.sleep(200)
       return `${tools.text(data)} ${signal.reason.code}`
     })
-    return { closed: allRunning.promise.then(() => tools.failure(() => node.close())) }
+    return { closed: allRunning.promise.then(() => tools.failure(() => node.shutdownGracefully(60_000))) }
   })
 
   assert.deepEqual(await ask(near, peerId, ['poll', 'job', 'throw']), [
@@ -51,7 +52,7 @@ for (const how of ['at once', 'after a pause', 'some time after the call', 'not 
     const state = await far.evaluateHandle((node, how) => {
       const closed = Promise.withResolvers()
       const quitting = Promise.withResolvers()
-      const close = async () => closed.resolve(await tools.failure(() => node.close()))
+      const close = async () => closed.resolve(await tools.failure(() => node.shutdownGracefully(60_000)))
       node.requests('work').serve(async ({ data }) => {
         if (tools.text(data) === 'job') {
           await quitting.promise
@@ -77,42 +78,50 @@ for (const how of ['at once', 'after a pause', 'some time after the call', 'not 
   })
 }
 
-test('a close with a timeout does not wait for the stream of the handler that awaits it', async () => {
+for (const told of ['by the console', 'by a listener', 'by a listener that came late', 'by flush', 'by takeReturned']) {
+  test(`messages that were given up long before the shutdown are told ${told}`, async () => {
+    const outcome = await page.evaluate(async (told) => {
+      const [node, absent] = [await septa.createNode(), await septa.createNode()]
+      const address = `ws://127.0.0.1:4009/p2p/${absent.peerId}`
+      const chat = node.channel('chat')
+      const dropped = new Promise((resolve) => {
+        console.warn = resolve
+        const remove = node.on('dropped', resolve)
+        if (told !== 'by a listener') remove()
+      })
+      node.keep(address)
+      await chat.send(address, 'hi')
+      await tools.sleep(0)
+
+      // A channel waits ten minutes for its peer.
+      const now = performance.now.bind(performance)
+      performance.now = () => now() + 3_600_000
+      await dropped
+      if (told === 'by a listener that came late') node.on('dropped', () => {})
+      if (told === 'by flush') await tools.failure(() => chat.flush(address))
+      if (told === 'by takeReturned') chat.takeReturned()
+      return tools.failure(() => node.shutdownGracefully(60_000))
+    }, told)
+    assert.match(outcome, /console|late/.test(told) ? /^Lost: 1 message .*cannot connect to/ : /^no error/)
+  })
+}
+
+test('a shutdown waits for calls that have only just begun', async () => {
   const { near, far, peerId } = await relayed(page, other)
-  const state = await far.evaluateHandle((node) => {
-    const closed = Promise.withResolvers()
-    node.accept('/quit', async (stream) => {
-      await stream.writable.getWriter().write('bye')
-      closed.resolve(await tools.failure(() => node.close({ timeout: 20_000 })))
-    })
-    return { closed: closed.promise }
+  const inbox = await far.evaluateHandle((node) => {
+    node.requests('work').serve(({ data }) => data)
+    return { message: node.channel('chat').receive() }
   })
-
-  const heard = await near.evaluate(async (node, peer) => {
-    const reader = (await node.openStream(peer, '/quit')).readable.getReader()
-    const { value = new Uint8Array() } = await reader.read()
-    return [tools.text(value), (await tools.failure(() => reader.read())).split(':')[0]]
+  const response = await near.evaluate(async (node, peer) => {
+    const calls = /** @type {const} */ ([
+      node.requests('work').request(peer, 'job'),
+      node.channel('chat').send(peer, 'hi'),
+    ])
+    const [response] = await Promise.all([...calls, node.shutdownGracefully(60_000)])
+    return tools.text(response)
   }, peerId)
-  assert.deepEqual(heard, ['bye', 'Reset'])
-  assert.match(await state.evaluate(({ closed }) => closed), /^no error/)
-})
-
-test('a close fails for the messages of a kept peer that were given up long before', async () => {
-  const outcome = await page.evaluate(async () => {
-    const [node, absent] = [await septa.createNode(), await septa.createNode()]
-    const address = `ws://127.0.0.1:4009/p2p/${absent.peerId}`
-    const dropped = tools.event(node, 'dropped')
-    node.keep(address)
-    await node.channel('chat').send(address, 'hi')
-    await tools.sleep(0)
-
-    // A channel waits ten minutes for its peer.
-    const now = performance.now.bind(performance)
-    performance.now = () => now() + 3_600_000
-    await dropped
-    return tools.failure(() => node.close())
-  })
-  assert.match(outcome, /^Lost: cannot connect to .*given up: 1$/)
+  assert.equal(response, 'job')
+  assert.equal(await inbox.evaluate(async ({ message }) => tools.text((await message).data)), 'hi')
 })
 
 test('a send to a kept peer fails if another peer has its address', async () => {

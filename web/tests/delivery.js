@@ -22,7 +22,7 @@ test('a deadline hands the untaken messages back, and a closed receiver still ha
     node.channel('chat').setAtLeastOnce()
     await node.channel('chat').send(peer, new Uint8Array([7]))
     await tools.echo(node, peer, tools.MIB)
-    const close = await tools.failure(() => node.close({ timeout: 20 }))
+    const close = await tools.failure(() => node.shutdownGracefully(20))
     return { close, dropped: await dropped, returned: node.channel('chat').takeReturned() }
   }, peerId)
   assert.match(close, /^Lost: .*more time/)
@@ -30,8 +30,8 @@ test('a deadline hands the untaken messages back, and a closed receiver still ha
   assert.deepEqual(returned, { peer: peerId, data: new Uint8Array([7]), isInDoubt: true })
 
   const left = await far.evaluate(async (node) => {
-    // The sender's deadline can cut the connection before the echo is confirmed, which this close would report.
-    await tools.failure(() => node.close())
+    // The sender's deadline can cut the connection before the echo is confirmed, which this shutdown would report.
+    await tools.failure(() => node.shutdownGracefully(60_000))
     const numbers = []
     for await (const { data } of node.channel('chat')) numbers.push(data[0])
     return numbers
@@ -62,7 +62,7 @@ test('a channel continues each time that an open relay cuts its circuit', async 
   await near.evaluate(async (node, peer) => {
     for (let number = 0; number < 1500; number++)
       await node.channel('chat').send(peer, new Uint8Array(200).fill(number))
-    await node.close()
+    await node.shutdownGracefully(60_000)
   }, peerId)
   assert.deepEqual(await received, [...Uint8Array.from(Array(1500).keys())])
 })
@@ -72,7 +72,7 @@ test('a message that is published just before the close arrives', async () => {
   await far.evaluate((node) => void node.subscribe('news'))
   await near.evaluate(async (node) => {
     await node.subscribe('news').publish('bye')
-    await node.close()
+    await node.shutdownGracefully(60_000)
   })
   assert.equal(await far.evaluate(async (node) => tools.text((await node.subscribe('news').receive()).data)), 'bye')
 })

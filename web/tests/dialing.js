@@ -95,7 +95,7 @@ test('events follow a kept peer, and a closed node fails its calls', async () =>
     const seen = [(await tools.event(node, 'connected')).peer, node.peers]
     node.disconnect(address)
     seen.push((await tools.event(node, 'disconnected')).peer, node.peers)
-    await Promise.all([node.close(), node.close()])
+    await Promise.all([node.shutdownGracefully(60_000), node.shutdownGracefully(60_000)])
     return [...seen, await tools.failure(() => node.ping(address))]
   }, address)
   assert.deepEqual(seen, [peer, [peer], peer, [], 'Ended: the node is closed'])

@@ -49,7 +49,7 @@ test('a graceful shutdown names the protocols that its deadline cuts off', async
   }, peerId)
 
   const failure = await far.evaluate((node) => tools.failure(() => node.shutdownGracefully(200)))
-  assert.match(failure, /^Lost: .* on \/echo .*a handler of \/handler/)
+  assert.match(failure, /^Lost: .* on \/echo .* on \/handler .*cut off a handler/)
 })
 
 test('a handler that awaits a graceful shutdown is not waited for', async () => {

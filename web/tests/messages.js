@@ -18,7 +18,7 @@ test('a channel keeps the order through full queues, up to a close right after',
     await Promise.all([...Array(59).keys()].map(send))
     await tools.echo(node, peer, 4 * tools.MIB)
     await send(59)
-    await node.close()
+    await node.shutdownGracefully(60_000)
   }, peerId)
   assert.deepEqual(await received, [...Array(60).keys()])
 })
@@ -28,7 +28,7 @@ test('too many waiting sends fail, and so does a close that loses messages', asy
   const { excess, close } = await near.evaluate(async (node, peer) => {
     const sends = Array.from({ length: 4097 }, () => tools.failure(() => node.channel('unserved').send(peer, 'x')))
     await sends[0]
-    return { excess: await sends[4096], close: await tools.failure(() => node.close()) }
+    return { excess: await sends[4096], close: await tools.failure(() => node.shutdownGracefully(1000)) }
   }, peerId)
   assert.match(String(excess), /^Limit: 4096 calls/)
   assert.match(close, /^Lost: .*unserved/)

@@ -46,7 +46,7 @@ test('Node.js runs the README, a long echo and a failed dial, and then exits', a
     import { echo, failure } from '${import.meta.resolve('./tools.js')}'
     const second = await createNode()
     console.log(await echo(second, '${address}', 4e6), await failure(() => second.dial('127.0.0.1:4001')))
-    await second.close()`
+    await second.shutdownGracefully(60_000)`
   assert.match(await runInNode(script), /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
 })
 
@@ -56,7 +56,7 @@ test('the README installs the file that the build writes', async () => {
   assert.deepEqual((await read('README.md')).match(/[\w.-]+\.tgz/g), [`${name}-${version}.tgz`])
 })
 
-test('Node.js warns at an exit without a close only if data is unconfirmed', async () => {
+test('Node.js warns at an exit without a shutdown only if data is unconfirmed', async () => {
   const address = await echoServer()
   /** @param {string} ending */
   const warningOf = async (ending) => {
@@ -65,15 +65,44 @@ test('Node.js warns at an exit without a close only if data is unconfirmed', asy
       import { echo } from '${import.meta.resolve('./tools.js')}'
       const node = await createNode()
       await echo(node, '${address}', 100)
-      const writer = (await node.openStream('${address}', '/echo')).writable.getWriter()
+      const stream = await node.openStream('${address}', '/echo')
+      const writer = stream.writable.getWriter()
       ${ending}
       process.exit()`
     return (await outputOfNode(script)).stderr
   }
   assert.equal(await warningOf(''), '')
-  assert.equal(await warningOf(`await writer.write('hi'); await writer.close(); await node.close()`), '')
-  assert.match(await warningOf(`await writer.write('hi')`), /^septa: await node.close.*written data.*\n$/)
-  assert.match(await warningOf(`await node.channel('chat').send('${address}', 'hi'); node.close()`), /^septa: .*chat/)
+  const finish = `await writer.write('hi'); await writer.close(); await new Response(stream.readable).text()`
+  assert.equal(await warningOf(`${finish}; await node.shutdownGracefully(60_000)`), '')
+  assert.match(await warningOf(`await writer.write('hi')`), /^septa: await node.shutdownGracefully.*written data.*\n$/)
+  assert.match(
+    await warningOf(`await node.channel('chat').send('${address}', 'hi'); node.beginShutdown(60_000)`),
+    /^septa: .*chat/,
+  )
+})
+
+test('a stream that is garbage collected is reset, and its cut upload fails the shutdown', async () => {
+  const script = `
+    import { setFlagsFromString } from 'node:v8'
+    import { runInNewContext } from 'node:vm'
+    import { createNode } from 'septa'
+    import { failure, sleep } from '${import.meta.resolve('./tools.js')}'
+    setFlagsFromString('--expose-gc')
+    const collect = runInNewContext('gc')
+    const node = await createNode()
+    const upload = async () => {
+      const stream = await node.openStream('${await echoServer()}', '/echo')
+      await stream.writable.getWriter().write('3 of 10 parts')
+    }
+    await upload()
+    let isReported = false
+    console.warn = () => (isReported = true)
+    while (!isReported) {
+      collect()
+      await sleep(10)
+    }
+    console.log(await failure(() => node.shutdownGracefully(60_000)))`
+  assert.match(await runInNode(script), /^Lost: .* on \/echo .*dropped before it was finished/)
 })
 
 test('the small build has streams, and names what it lacks', async () => {
@@ -134,6 +163,6 @@ test('the buffers that carry the seed and the key are wiped', async () => {
     const { memory } = (await instantiate.mock.calls[0].result).exports
     console.log('seed', random.mock.calls[0].result.some((byte) => byte !== 0))
     console.log('key', Buffer.from(memory.buffer).includes(second.identity))
-    await Promise.all([first.close(), second.close()])`
+    await Promise.all([first.shutdownGracefully(60_000), second.shutdownGracefully(60_000)])`
   assert.equal(await runInNode(script), 'seed false\nkey false\n')
 })

@@ -11,7 +11,7 @@ import { program } from './harness.js'
 export async function relayed(nearPage, farPage, { isLimited = false } = {}) {
   const { peerId, identity } = await farPage.evaluate(async () => {
     const node = await septa.createNode()
-    await node.close()
+    await node.shutdownGracefully(60_000)
     return { peerId: node.peerId, identity: node.identity }
   })
   const relay = await program('relay', '--identity', `${randomUUID()}.key`, ...(isLimited ? [] : ['--allow', peerId]))

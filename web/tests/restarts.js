@@ -22,7 +22,7 @@ test('no request fails or is handled twice while its server restarts', async () 
       await tools.sleep(20)
     }
     const responses = await Promise.all(calls)
-    await node.close()
+    await node.shutdownGracefully(60_000)
     return responses.map((response) => Number(tools.text(response)))
   }, address)
 
@@ -74,7 +74,7 @@ test('calls wait for a stopped server once, or as they are told', async () => {
   await page.evaluate(() => tools.sleep(500))
   server = startServer()
   assert.equal(await response, '5')
-  await node.evaluate((node) => node.close())
+  await node.evaluate((node) => node.shutdownGracefully(60_000))
   server.child.stdin.end()
   await once(server.child, 'close')
 })
@@ -95,7 +95,7 @@ test('a page calls and serves the typed requests of Rust', async () => {
     for (let number = 1; number <= 100; number++) {
       total = JSON.parse(tools.text(await requests.request(address, JSON.stringify([total, number]))))
     }
-    await node.close()
+    await node.shutdownGracefully(60_000)
     return total
   }, address)
   assert.equal(total, 5050)

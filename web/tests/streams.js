@@ -44,8 +44,10 @@ test('16 MiB arrive in another page although the sender closes right after them'
   const { near, far, peerId } = await relayed(page, other)
   const sink = await far.evaluateHandle((node) => ({ length: tools.accepted(node, '/sink').then(tools.read) }))
   await near.evaluate(async (node, peer) => {
-    await tools.write(await node.openStream(peer, '/sink'), 16 * tools.MIB)
-    await node.close()
+    const stream = await node.openStream(peer, '/sink')
+    await tools.write(stream, 16 * tools.MIB)
+    await stream.readable.cancel()
+    await node.shutdownGracefully(60_000)
   }, peerId)
   assert.equal(await sink.evaluate(({ length }) => length), 16 * MIB)
 })
