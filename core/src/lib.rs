@@ -158,6 +158,7 @@ mod stream_id;
 pub mod sync;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+#[cfg(feature = "json")]
 pub mod text_file;
 pub mod time;
 #[doc(hidden)]

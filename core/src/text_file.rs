@@ -1,95 +1,49 @@
-//! Decodes text files as editors save them: in UTF-8 or UTF-16, with or without a byte-order mark.
+//! Decodes text files as editors save them: in UTF-8, or in UTF-16 with a byte-order mark.
 
 use alloc::{borrow::Cow, string::String};
 
-/// The bytes are not text in UTF-8 or UTF-16.
+/// The bytes are not text in UTF-8, or in UTF-16 with a byte-order mark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("line {line} is not UTF-8 text: {}", self.advice())]
-pub struct NotText {
-    /// The first line with invalid bytes, counted from 1.
-    pub line: usize,
+pub enum NotText {
+    /// The file is in another encoding, such as a code page of Windows, or is not text.
+    #[error("line {line} is not UTF-8 text: {}", self.advice())]
+    Invalid {
+        /// The first line with invalid bytes, counted from 1.
+        line: usize,
+    },
+    /// The file is in UTF-16, and does not begin with a byte-order mark.
+    #[error("the file is in UTF-16 without a byte-order mark: {}", self.advice())]
+    UnmarkedUtf16,
 }
 
 crate::error_hints!(NotText {
     _ => "save the file as UTF-8",
 });
 
-/// The encoding of a file.
-enum Encoding {
-    Utf8,
-    Utf16(fn([u8; 2]) -> u16),
-}
-
 /// Returns the text of a file, without the byte-order mark.
 ///
-/// Text in UTF-16 without a mark is recognised if it begins with an ASCII character.
-///
 /// # Errors
-/// The file is in another encoding, such as a code page of Windows, or is not text.
+/// The file is in another encoding, or is not text.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    match encoding(bytes) {
-        (Encoding::Utf8, text) => str::from_utf8(text).map(Cow::Borrowed).map_err(|error| {
-            let before = text.get(..error.valid_up_to()).unwrap_or_default();
-            NotText { line: line_at(before) }
-        }),
-        (Encoding::Utf16(unit), text) => {
-            let mut decoded = String::with_capacity(max_len(text));
-            for character in char::decode_utf16(units(text, unit)) {
-                decoded.push(character.map_err(|_| NotText { line: line_at(decoded.as_bytes()) })?);
-            }
-            if text.len() % 2 == 1 { Err(NotText { line: line_at(decoded.as_bytes()) }) } else { Ok(decoded.into()) }
-        }
+    // ASCII in UTF-16 is valid UTF-8 too, so only a parser would fail, with a puzzling error.
+    if let [1..=0x7f, 0, 1..=0x7f, 0, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] = bytes {
+        return Err(NotText::UnmarkedUtf16);
     }
+
+    let (text, _, has_invalid) = encoding_rs::UTF_8.decode(bytes);
+    if has_invalid {
+        let valid = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        return Err(NotText::Invalid { line: valid.split('\n').count() });
+    }
+    Ok(text)
 }
 
-/// Stands for invalid text. It takes one byte, unlike U+FFFD, and JSON allows it nowhere.
-#[cfg(feature = "json")]
-pub(crate) const SUBSTITUTE: char = '\u{1a}';
+/// Stands for invalid text. JSON allows it nowhere, unlike U+FFFD.
+pub(crate) const SUBSTITUTE: &str = "\u{1a}";
 
 /// Works like [`decode`], with [`SUBSTITUTE`] in place of invalid text.
-#[cfg(feature = "json")]
 pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
-    let mut decoded = String::new();
-    match encoding(bytes) {
-        (Encoding::Utf8, text) => {
-            decoded.reserve_exact(text.len());
-            for chunk in text.utf8_chunks() {
-                decoded.push_str(chunk.valid());
-                decoded.extend(chunk.invalid().first().map(|_| SUBSTITUTE));
-            }
-        }
-        (Encoding::Utf16(unit), text) => {
-            decoded.reserve_exact(max_len(text));
-            decoded.extend(char::decode_utf16(units(text, unit)).map(|character| character.unwrap_or(SUBSTITUTE)));
-        }
-    }
-    decoded
-}
-
-fn encoding(bytes: &[u8]) -> (Encoding, &[u8]) {
-    let little = Encoding::Utf16(u16::from_le_bytes);
-    let big = Encoding::Utf16(u16::from_be_bytes);
-    match bytes {
-        [0xef, 0xbb, 0xbf, text @ ..] => (Encoding::Utf8, text),
-        [0xff, 0xfe, text @ ..] => (little, text),
-        [0xfe, 0xff, text @ ..] => (big, text),
-        [1..=0x7f, 0, ..] => (little, bytes),
-        [0, 1..=0x7f, ..] => (big, bytes),
-        text => (Encoding::Utf8, text),
-    }
-}
-
-fn units(text: &[u8], unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = u16> {
-    text.as_chunks().0.iter().map(move |pair| unit(*pair))
-}
-
-/// Maximum length in UTF-8 of text in UTF-16.
-fn max_len(text: &[u8]) -> usize {
-    (text.len() / 2).saturating_mul(3)
-}
-
-fn line_at(before: &[u8]) -> usize {
-    before.iter().filter(|byte| **byte == b'\n').count().saturating_add(1)
+    encoding_rs::UTF_8.decode(bytes).0.replace(char::REPLACEMENT_CHARACTER, SUBSTITUTE)
 }
 
 #[cfg(test)]
@@ -112,8 +66,6 @@ mod tests {
             marked.clone().into_bytes(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(TEXT, u16::to_le_bytes),
-            utf16(TEXT, u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(TEXT), "{bytes:?}");
             assert_eq!(decode_lossy(&bytes), TEXT);
@@ -122,10 +74,19 @@ mod tests {
     }
 
     #[test]
+    fn utf16_without_a_mark_is_named() {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert_eq!(decode(&utf16(TEXT, order)), Err(NotText::UnmarkedUtf16));
+            assert_eq!(decode(&utf16("seed 3", order)), Err(NotText::UnmarkedUtf16));
+        }
+        assert_eq!(decode(b"{\0\0\0").as_deref(), Ok("{\0\0\0"), "a power cut can leave zeros");
+    }
+
+    #[test]
     fn other_bytes_are_refused_by_line() {
-        assert_eq!(decode(b"seed 3\n# caf\xe9\n"), Err(NotText { line: 2 }));
-        assert_eq!(decode(b"\xff\xfea\0\n\0\x00\xd8b\0"), Err(NotText { line: 2 }), "half a pair");
-        assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText { line: 1 }), "half a unit");
+        assert_eq!(decode(b"seed 3\n# caf\xe9\n"), Err(NotText::Invalid { line: 2 }));
+        assert_eq!(decode(b"\xff\xfea\0\n\0\x00\xd8b\0"), Err(NotText::Invalid { line: 2 }), "half a pair");
+        assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Invalid { line: 1 }), "half a unit");
         assert_eq!(decode_lossy(b"caf\xe9"), "caf\u{1a}");
     }
 }

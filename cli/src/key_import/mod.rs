@@ -9,7 +9,7 @@ use std::fmt;
 
 use base64ct::{Base64Unpadded, Encoding};
 use septa_core::{Identity, identity};
-use septa_driver::text_file;
+use septa_driver::text_file::{self, NotText};
 use zeroize::Zeroizing;
 
 use crate::args::KeyType;
@@ -73,7 +73,10 @@ pub(crate) fn read_as(file: &[u8], raw: KeyType) -> Result<Identity, Refusal> {
     if !is_text && let Some(found) = binary(file, raw) {
         return found;
     }
-    let text = text_file::decode(file).map_err(|_| Refusal::Unknown)?;
+    let text = text_file::decode(file).map_err(|error| match error {
+        NotText::UnmarkedUtf16 => Refusal::Convertible("KEY is in UTF-16 without a byte-order mark; save it as UTF-8"),
+        NotText::Invalid { .. } => Refusal::Unknown,
+    })?;
     let text = Zeroizing::new(text.trim().to_owned());
     if text.contains("-----BEGIN ") {
         pem::read(&text)

@@ -103,6 +103,8 @@ fn what_is_no_private_key_is_told_apart() {
         assert!(matches!(peer(encrypted), Err(Refusal::Encrypted(_))));
     }
     assert!(matches!(peer(include_bytes!("../../tests/keys/ed25519.p12")), Err(Refusal::Convertible(_))));
+    let unmarked = Vec::from_iter(SEED.encode_utf16().flat_map(u16::to_le_bytes));
+    assert!(peer(&unmarked).unwrap_err().hint().contains("UTF-16 without a byte-order mark"));
     let public = [&[8, 1, 0x12, 32][..], &[1; 32]].concat();
     for public in [
         &b"ssh-ed25519 AAAA me"[..],

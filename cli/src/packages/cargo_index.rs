@@ -234,9 +234,8 @@ impl Scope {
 }
 
 /// Takes the room for a line of a page.
-#[allow(deprecated, reason = "`try_update` needs Rust 1.95")]
 fn fit(line: String, room: &AtomicUsize) -> Result<String, String> {
-    let taken = room.fetch_update(Relaxed, Relaxed, |room| room.checked_sub(line.len()));
+    let taken = room.try_update(Relaxed, Relaxed, |room| room.checked_sub(line.len()));
     taken.map(|_| line).map_err(|_| format!("it does not fit on a page of {} MiB", MAX_PAGE_LEN >> 20))
 }
 

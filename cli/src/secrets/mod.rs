@@ -15,6 +15,7 @@ use std::{
 };
 
 use septa_core::{Identity, group::Key};
+use septa_driver::text_file::{self, NotText};
 
 use crate::{
     key_import::{self, Refusal},
@@ -64,7 +65,11 @@ pub(crate) fn find(path: &Path, alias: &Path) -> io::Result<Option<Secret>> {
 
 /// Searches the start of a file that has these paths. It `is_private` if only its owner can read it.
 pub(crate) fn recognise(head: &[u8], paths: &[&Path], is_private: bool) -> Option<Secret> {
-    let text = small_file::lossy_text(head);
+    let mut text = small_file::lossy_text(head);
+    // Septa does not read such a file, but a key in it is still secret.
+    if text_file::decode(head) == Err(NotText::UnmarkedUtf16) {
+        text.retain(|character| character != '\0');
+    }
     let text = text.trim_start();
     let is_as_created = is_private && head.len() == TEAM_KEY_LEN;
     let is_named_as_team_key = paths.iter().any(|path| names::is_of_team_key(path, is_as_created));

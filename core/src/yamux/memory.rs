@@ -133,10 +133,9 @@ impl MemoryPool {
         self.0.limits.hard_cap.checked_div(self.0.sessions.load(Relaxed)).unwrap_or_default()
     }
 
-    #[allow(deprecated, reason = "`try_update` needs Rust 1.95")]
     fn lend(&self, bytes: usize) -> bool {
         let fits = |lent: usize| lent.checked_add(bytes).filter(|sum| *sum <= self.0.limits.window_loans);
-        self.0.lent.fetch_update(Relaxed, Relaxed, fits).is_ok()
+        self.0.lent.try_update(Relaxed, Relaxed, fits).is_ok()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Stores a snapshot in a file and appends changes to it.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File, OpenOptions, TryLockError},
     io::{self, Read},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -341,10 +341,9 @@ fn lock(path: &Path) -> Result<File, StorageError> {
     let lock = private(OpenOptions::new().write(true).create(true).truncate(false))
         .open(&lock_path)
         .map_err(|error| StorageError::from_io(&lock_path, &error))?;
-    // Called by its full name, because newer releases of Rust have a method of the same name with another error.
-    match fs4::FileExt::try_lock(&lock) {
+    match lock.try_lock() {
         Ok(()) => Ok(lock),
-        Err(fs4::TryLockError::WouldBlock) => Err(StorageError::Locked { path: path.to_path_buf() }),
-        Err(fs4::TryLockError::Error(error)) => Err(StorageError::from_io(&lock_path, &error)),
+        Err(TryLockError::WouldBlock) => Err(StorageError::Locked { path: path.to_path_buf() }),
+        Err(TryLockError::Error(error)) => Err(StorageError::from_io(&lock_path, &error)),
     }
 }

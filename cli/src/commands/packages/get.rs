@@ -139,11 +139,8 @@ async fn lock_project() -> Option<File> {
 #[cfg(not(windows))]
 fn try_lock_project() -> io::Result<File> {
     let folder = File::open(".")?;
-    match fs4::FileExt::try_lock(&folder) {
-        Ok(()) => Ok(folder),
-        Err(fs4::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-        Err(fs4::TryLockError::Error(error)) => Err(error),
-    }
+    folder.try_lock()?;
+    Ok(folder)
 }
 
 /// Windows cannot lock a folder. Only one process at a time can open this file, and it is deleted when that one ends.

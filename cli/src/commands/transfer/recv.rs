@@ -195,8 +195,7 @@ fn mention_unfinished(output: Output, destination: Destination<'_>) {
         usable(folder).read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     let paths =
         names.filter(|name| name.starts_with(".septa-") && name.ends_with(".part")).map(|name| folder.join(name));
-    let is_in_use =
-        |path: &Path| File::open(path.join("lock")).is_ok_and(|lock| fs4::FileExt::try_lock(&lock).is_err());
+    let is_in_use = |path: &Path| File::open(path.join("lock")).is_ok_and(|lock| lock.try_lock().is_err());
     for path in paths.filter(|path| path.join("data").exists() && !is_in_use(path)) {
         let text = format!("An unfinished transfer waits in {path:?}. Receive it here again, or delete that folder.");
         output.result(untrusted(&text), json!({ "event": "unfinished", "path": path.to_string_lossy() }));

@@ -36,7 +36,7 @@ fn the_socket_is_private_and_taken_over_only_from_a_killed_node() {
 fn a_node_that_is_still_starting_keeps_its_path() {
     let folder = Folder::for_sockets("lock");
     let lock = fs::File::create(folder.file("a.lock")).unwrap();
-    fs4::FileExt::try_lock(&lock).unwrap();
+    lock.try_lock().unwrap();
     assert_fails(refused(&mut command(&["node", "--socket", &folder.file("a")])), 1, "a running program");
 }
 

@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 
-use crate::text_file;
+use crate::text_file::{self, NotText};
 
 /// The start of every file, without spaces.
 const BEGINNING: &str = "{\"version\":";
@@ -15,7 +15,11 @@ pub fn is_book(start: &[u8]) -> bool {
     if start.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
         return true;
     }
-    let text: String = text_file::decode_lossy(start).split_whitespace().collect();
+    // Without its zeros, a book in UTF-16 without a mark is recognized, and reading it names that cause.
+    let mut text: String = text_file::decode_lossy(start).split_whitespace().collect();
+    if text_file::decode(start) == Err(NotText::UnmarkedUtf16) {
+        text.retain(|character| character != '\0');
+    }
     // Other formats write a program's version as a string.
     let has_version = |rest: &str| rest.chars().next().is_none_or(|first| first.is_ascii_digit());
     text.strip_prefix(BEGINNING).map_or_else(|| BEGINNING.starts_with(&text), has_version)

@@ -2,13 +2,11 @@
 
 use std::{
     ffi::OsString,
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     io::{self, ErrorKind, Write},
     path::{Component, Path, PathBuf},
     sync::Arc,
 };
-
-use filetime::FileTime;
 
 use super::{
     long_path::{self, reach},
@@ -238,11 +236,11 @@ impl Files {
             return self.create(path, false, 0, &[]).and_then(|()| files.lock(path));
         }
         let file = system::create(path, 0, false)?;
-        match fs4::FileExt::try_lock(&file) {
+        match file.try_lock() {
             // The previous owner may have deleted the file after we opened it.
             Ok(()) if !system::is_deleted(&file.metadata()?) => Ok(Some(Box::new(Locked(file)))),
-            Ok(()) | Err(fs4::TryLockError::WouldBlock) => Ok(None),
-            Err(fs4::TryLockError::Error(error)) => Err(error),
+            Ok(()) | Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(error),
         }
     }
 
@@ -255,7 +253,7 @@ impl Files {
 
 impl From<fs::Metadata> for Metadata {
     fn from(real: fs::Metadata) -> Self {
-        let modified = real.modified().map_or(FileTime::zero(), FileTime::from_system_time);
+        let modified = real.modified().map_or((0, 0), system::to_unix_time);
         Self {
             is_dir: real.is_dir(),
             is_file: real.is_file(),
@@ -263,7 +261,7 @@ impl From<fs::Metadata> for Metadata {
             mode: system::mode(&real),
             stored: system::stored(&real),
             len: real.len(),
-            stamp: Stamp { modified: (modified.unix_seconds(), modified.nanoseconds()), inode: system::inode(&real) },
+            stamp: Stamp { modified, inode: system::inode(&real) },
         }
     }
 }
@@ -273,6 +271,6 @@ struct Locked(File);
 /// Closing is not enough: a child process shares the file between its fork and its exec.
 impl Drop for Locked {
     fn drop(&mut self) {
-        let _ = fs4::FileExt::unlock(&self.0);
+        let _ = self.0.unlock();
     }
 }

@@ -10,7 +10,6 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use filetime::FileTime;
 use septa_mesh::folder::{Item, ItemKind, Manifest};
 
 use super::{
@@ -192,14 +191,8 @@ fn allowed_mode(probe: &Path) -> io::Result<u16> {
     fs::remove_file(probe).map(|()| system::mode(&metadata))
 }
 
-#[allow(deprecated, reason = "`fs::set_times_nofollow` is younger than the oldest supported Rust")]
 fn set_attributes(path: &Path, item: &Item, allowed: u16, extra: u16) -> io::Result<()> {
-    let time = FileTime::from_unix_time(item.modified.0, item.modified.1);
-    // Windows counts from 1601 in 63 bits, and the conversion of other times would overflow.
-    let has_time = match item.modified.0 {
-        -11_644_473_600..900_000_000_000 => filetime::set_symlink_file_times(&*reach(path)?, FileTime::now(), time),
-        _ => Err(ErrorKind::InvalidInput.into()),
-    };
+    let has_time = system::set_modified(path, item.modified);
     if !matches!(item.kind, ItemKind::Link(_)) {
         system::set_mode(path, item.mode & allowed | extra, item.kind == ItemKind::Folder)?;
     }

@@ -9,9 +9,10 @@ use std::{
     },
 };
 use std::{
-    fs::{self, DirBuilder, File, Metadata, OpenOptions},
+    fs::{self, DirBuilder, File, FileTimes, Metadata, OpenOptions},
     io::{self, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 #[cfg(unix)]
@@ -35,6 +36,28 @@ fn open(options: &mut OpenOptions, path: &Path, offset: u64) -> io::Result<File>
 
 pub(super) fn read_at(path: &Path, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
     open(File::options().read(true), path, offset)?.read_exact(buffer)
+}
+
+/// Converts a time to Unix seconds, rounded down, and nanoseconds.
+pub(super) fn to_unix_time(time: SystemTime) -> (i64, u32) {
+    const NANOS: i128 = 1_000_000_000;
+    let nanos = match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => after.as_nanos().cast_signed(),
+        Err(before) => -before.duration().as_nanos().cast_signed(),
+    };
+    (nanos.div_euclid(NANOS) as i64, nanos.rem_euclid(NANOS) as u32)
+}
+
+/// Sets the time of the last change of a file, a folder or a link itself.
+pub(super) fn set_modified(path: &Path, (seconds, nanos): (i64, u32)) -> io::Result<()> {
+    // Windows counts from 1601 in 63 bits, and the conversion of other times would overflow.
+    let whole = match seconds {
+        -11_644_473_600..0 => UNIX_EPOCH - Duration::from_secs(seconds.unsigned_abs()),
+        0..900_000_000_000 => UNIX_EPOCH + Duration::from_secs(seconds.unsigned_abs()),
+        _ => return Err(io::ErrorKind::InvalidInput.into()),
+    };
+    let times = FileTimes::new().set_modified(whole + Duration::from_nanos(nanos.into()));
+    fs::set_times_nofollow(&*reach(path)?, times)
 }
 
 /// Whether reading a file to its end gives `size` bytes.

@@ -49,6 +49,17 @@ fn a_book_of_either_version_is_read_whole_in_every_form_that_editors_save() {
 }
 
 #[test]
+fn a_book_in_utf16_without_a_mark_is_set_aside_with_that_cause() {
+    let (_directory, path) = directory();
+    for text in [FIRST, &second()] {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let why = recovered(&path, &utf16(text, order)).damage.unwrap().why;
+            assert_eq!(why, "the file is in UTF-16 without a byte-order mark: save the file as UTF-8");
+        }
+    }
+}
+
+#[test]
 fn a_typing_error_costs_one_entry_and_is_told_with_its_line() {
     let (directory, path) = directory();
     let known = |found: &Recovered| (found.snapshot.peers.len(), found.snapshot.bans.len());

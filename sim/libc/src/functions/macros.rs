@@ -16,7 +16,6 @@ macro_rules! replace {
     ($(fn $name:ident($kernel:ident $(, $argument:ident: $type:ty)* $(,)?) -> $result:ty $body:block $(otherwise $real:block)?)*) => {$(
         #[cfg_attr(not(keeps_libc), unsafe(no_mangle))]
         #[cfg_attr(keeps_libc, allow(dead_code, reason = "the function replaces nothing"))]
-        #[allow(unknown_lints, reason = "the next two are younger than the oldest supported Rust")]
         #[allow(
             invalid_runtime_symbol_definitions,
             suspicious_runtime_symbol_definitions,

@@ -9,6 +9,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use septa_driver::text_file::{self, NotText};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::spawn_blocking,
@@ -173,6 +174,9 @@ impl Reading {
         // First, so that a change during the read leaves the stamp outdated.
         let stamp = stamp(path);
         let bytes = small_file::read_from(File::open(path)?, MAX_LEN)?;
+        if let Err(error @ NotText::UnmarkedUtf16) = text_file::decode(&bytes) {
+            return Err(io::Error::other(error));
+        }
         let keys = AuthorizedKeys::parse(&small_file::with_plain_line_ends(&small_file::lossy_text(&bytes)));
         Ok(Self { keys, stamp, warning: writable_by_others(path) })
     }
