@@ -1,7 +1,7 @@
 # The program `septa`. docs/cli/kubernetes.md shows how to use the image.
 
-# The oldest Rust that Cargo.toml declares. Both stages are of one Debian release, so that their C libraries match.
-FROM rust:1.94-slim-bookworm AS build
+# The Rust that Cargo.toml declares. Both stages are of one Debian release, so that their C libraries match.
+FROM rust:1.100-slim-bookworm AS build
 # Further features of septa-cli, as in `docker build --build-arg FEATURES=...`.
 ARG FEATURES=""
 WORKDIR /src

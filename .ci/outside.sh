@@ -76,7 +76,7 @@ new_workspace() {
     rm "$FOLDER/Cargo.lock"
 
     members=$(printf '"%s", ' "$@")
-    # Our oldest Rust would keep cargo from choosing the newest crates.
+    # With a later Rust than we declare, users get the crates that need it.
     rust=$(rustc --version | sed -E 's/^rustc ([0-9]+\.[0-9]+).*/\1/')
     {
         printf '[workspace]\nresolver = "3"\nmembers = [%s]\n\n' "$members"

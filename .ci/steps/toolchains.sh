@@ -1,9 +1,5 @@
 # shellcheck shell=bash
-# The group `toolchains`: other compilers and targets, and the oldest dependencies.
-
-msrv() {
-    .ci/msrv
-}
+# The group `toolchains`: other targets, and the oldest dependencies.
 
 lowest() {
     .ci/lowest

@@ -74,8 +74,6 @@ impl Protocol for Instance {
     fn poll_timeout(&self) -> Option<Instant> {
         let of_saver = self.saver.as_ref().filter(|_| !self.has_left).map(|saver| saver.poll_timeout());
         let of_parts = self.cache.poll_timeout().into_iter().chain(of_saver).min();
-        // Rust 1.95 can miscompile `.map(|heartbeat| heartbeat.min(..))` here: it treats the result as `Some` in every
-        // case.
         let Some(heartbeat) = self.members.poll_timeout() else { return of_parts };
         Some(heartbeat.min(self.state.poll_timeout()).min(of_parts.unwrap_or(Instant::NEVER)))
     }

@@ -1,5 +1,4 @@
 //! Runs that must stay the same, byte for byte and step for step: in debug and release builds, on every machine.
-//! Those over QUIC need Rust 1.100, because quinn times losses with `Duration::mul_f32`, whose rounding has changed.
 //!
 //! A changed hash means that the content, timing or order of traffic has changed. If that is intended, regenerate the
 //! file with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and say why in the commit message.
