@@ -7,11 +7,14 @@ readonly TOOLS=$CARGO_TARGET_DIR/tools
 readonly RUST=1.100.1
 
 # Installs that release and puts it first in PATH. The arguments are components, such as `rust-src` and
-# `rust-std-TARGET`, which rustup and conda-forge both know by these names.
+# `rust-std-TARGET`, by their names in conda-forge.
 use_rust() {
     local root=$TOOLS/rust-$RUST name components=(--component clippy)
     for name in "$@"; do
-        components+=(--component "$name")
+        case $name in
+            rust-std-*) components+=(--target "${name#rust-std-}") ;;
+            *) components+=(--component "$name") ;;
+        esac
     done
     if [[ -f $root/installed && $(<"$root/installed") == *"$*"* ]]; then
         :
