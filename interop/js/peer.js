@@ -24,7 +24,7 @@ saveKey(privateKey)
 
 const node = await createLibp2p({
   privateKey,
-  addresses: { listen: [`/ip4/127.0.0.1/tcp/${port}${isWebSocket ? '/ws' : ''}`] },
+  addresses: { listen: options.includes('no-listen') ? [] : [`/ip4/127.0.0.1/tcp/${port}${isWebSocket ? '/ws' : ''}`] },
   transports: [isWebSocket ? (await import('@libp2p/websockets')).webSockets() : tcp()],
   connectionEncrypters: [tls?.encrypter(options) ?? namedNoise],
   connectionProtector,
@@ -64,7 +64,7 @@ for (const [protocol, handler] of Object.entries(handlers)) {
 }
 
 await obey({
-  address: node.getMultiaddrs()[0].toString(),
+  address: node.getMultiaddrs()[0]?.toString() ?? `/p2p/${node.peerId}`,
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
   disconnect: peer => node.hangUp(peerIdFromString(peer)),

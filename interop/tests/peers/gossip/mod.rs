@@ -3,6 +3,7 @@
 pub(crate) mod cases;
 mod chat;
 mod fields;
+mod hub;
 mod identify;
 mod long;
 mod networks;
