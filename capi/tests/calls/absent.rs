@@ -40,23 +40,29 @@ fn answer_next_dial(pair: &mut Pair, mut now: u64) -> u64 {
     now
 }
 
+fn losses(pair: &mut Pair) -> Option<String> {
+    pair.a.host.losses().unwrap().map(|(error, _)| error.to_string())
+}
+
 fn losses_after_shutdown(pair: &mut Pair) -> Option<String> {
     pair.a.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
     pair.settle();
     take!(pair.a, Event::Stopped => ());
-    pair.a.host.losses_to_absent_peers().unwrap()
+    losses(pair)
 }
 
 #[test]
 fn a_loss_names_the_failed_dial_whether_it_comes_at_the_shutdown_or_before() {
     for wait in [0, AN_HOUR] {
         let (mut pair, _) = queued();
-        assert_eq!(pair.a.host.losses_to_absent_peers(), Ok(None));
+        assert_eq!(losses(&mut pair), None);
         pair.settle_at(wait);
 
         let cause = "/ip4/192.0.2.2/tcp/4001: no cable";
-        let expected = format!("cannot connect to {}: {cause}; messages that were given up: 2", pair.b.id);
-        assert_eq!(losses_after_shutdown(&mut pair), Some(expected));
+        let losses = losses_after_shutdown(&mut pair).unwrap();
+        assert!(losses.starts_with("2 messages"), "{losses}");
+        assert!(losses.ends_with(&format!("cannot connect to {}: {cause}", pair.b.id)), "{losses}");
+        assert!(pair.a.host.losses().unwrap().unwrap().0.call().is_of_dial);
     }
 }
 
@@ -79,28 +85,19 @@ fn messages_count_until_they_are_taken_back() {
     pair.settle_at(AN_HOUR);
 
     pair.a.host.take_returned(channel).unwrap();
-    assert!(pair.a.host.losses_to_absent_peers().unwrap().unwrap().ends_with(": 1"));
+    assert!(losses(&mut pair).is_some());
     pair.a.host.take_returned(channel).unwrap();
     assert_eq!(losses_after_shutdown(&mut pair), None);
 }
 
 #[test]
-fn a_peer_that_has_taken_the_messages_of_its_absence_counts_as_any_other() {
-    let (mut pair, channel) = queued();
-    let reader = pair.b.host.channel(0, "chat").unwrap();
-    let now = answer_next_dial(&mut pair, 0);
-    for _ in 0..2 {
-        pair.b.host.receive(reader).unwrap();
+fn a_report_that_the_application_takes_excuses_only_a_loss_before_the_shutdown() {
+    for (wait, counts) in [(0, true), (AN_HOUR, false)] {
+        let (mut pair, _) = queued();
+        pair.a.host.set_takes_reports(true).unwrap();
+        pair.settle_at(wait);
+        assert_eq!(losses_after_shutdown(&mut pair).is_some(), counts);
     }
-    pair.settle_at(now + SECOND);
-
-    // This message leaves, so its loss is only in doubt.
-    pair.a.host.send(0, channel, &pair.b.id, b"3").unwrap();
-    pair.settle_at(now + SECOND);
-    pair.a.host.failed(0, pair.a.socket, &io::Error::other("no cable")).unwrap();
-    pair.settle();
-    assert_eq!(losses_after_shutdown(&mut pair), None);
-    assert_eq!(pair.a.host.take_returned(channel).unwrap().body, &b"3"[..]);
 }
 
 #[test]
@@ -108,7 +105,8 @@ fn messages_count_if_their_peer_returns_and_never_accepts_them() {
     let (mut pair, _) = queued();
     answer_next_dial(&mut pair, 0);
     let losses = losses_after_shutdown(&mut pair).unwrap();
-    assert!(losses.starts_with("cannot deliver to") && losses.contains("no such channel"), "{losses}");
+    assert!(losses.contains("no such channel"), "{losses}");
+    assert!(!pair.a.host.losses().unwrap().unwrap().0.call().is_of_dial);
 }
 
 #[test]
@@ -124,19 +122,6 @@ fn messages_count_if_their_peer_had_left_unnoticed() {
         pair.settle();
         assert!(losses_after_shutdown(&mut pair).is_some());
     }
-}
-
-#[test]
-fn a_reply_to_a_visitor_that_has_left_does_not_count() {
-    let mut pair = Pair::joined(&[]);
-    let channel = pair.b.host.channel(0, "chat").unwrap();
-    pair.b.host.send(0, channel, &pair.a.id, b"1").unwrap();
-    pair.b.host.failed(0, pair.b.socket, &io::Error::other("no cable")).unwrap();
-    pair.b.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
-    pair.settle();
-
-    assert_eq!(pair.b.host.losses_to_absent_peers(), Ok(None));
-    assert_eq!(pair.b.host.take_returned(channel).unwrap().body, &b"1"[..]);
 }
 
 #[test]

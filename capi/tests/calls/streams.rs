@@ -74,6 +74,25 @@ fn a_graceful_shutdown_waits_for_a_silent_stream_and_names_it_at_the_deadline() 
 }
 
 #[test]
+fn closing_an_unfinished_upload_is_a_loss_unless_the_program_has_reset_it() {
+    for is_reset in [false, true] {
+        let mut pair = Pair::joined(&[]);
+        let (a, b) = pair.stream();
+        pair.a.host.write(a, b"half").unwrap();
+        pair.settle();
+        if is_reset {
+            pair.a.host.reset(a, 0).unwrap();
+        }
+        pair.a.host.close(a).unwrap();
+        pair.settle();
+
+        assert_eq!(pair.a.others.len(), usize::from(!is_reset));
+        assert_eq!(pair.a.host.losses().unwrap().is_none(), is_reset);
+        assert_eq!(pair.b.host.is_cancelled(b), Ok(true));
+    }
+}
+
+#[test]
 fn a_reset_code_reaches_the_peer() {
     let mut pair = Pair::joined(&[]);
     let (a, b) = pair.stream();
