@@ -64,7 +64,6 @@ pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
 pub use stream::Stream;
 pub(crate) use streams::Losses;
 pub use streams::MAX_ANSWER_DELAY;
-pub use streams::PeerReads;
 pub use tracking::Tracking;
 
 use crate::{

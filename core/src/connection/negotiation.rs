@@ -15,14 +15,10 @@ pub const YAMUX: ProtocolId = ProtocolId::from_static("/yamux/1.0.0");
 /// connection from a slow one, or learn what the other runs.
 pub(super) const BASIC: [ProtocolId; 3] = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL];
 
-/// Asks which streams the peer still reads. Every connection answers it, without the application.
-pub(super) const READS: ProtocolId = ProtocolId::from_static("/septa/reads/1.0.0");
-
 /// Says that the opener has begun to shut down. Every connection takes it, without the application.
 pub(super) const SHUTDOWN_NOTICE: ProtocolId = ProtocolId::from_static("/septa/shutdown/1.0.0");
 
-const BUILTINS: &[ProtocolId] = &[READS, SHUTDOWN_NOTICE];
-const EARLY_BUILTINS: &[ProtocolId] = &[SHUTDOWN_NOTICE];
+const BUILTINS: &[ProtocolId] = &[SHUTDOWN_NOTICE];
 
 /// Enough for a header and the longest proposal or reply.
 const STEP: usize = 320;
@@ -60,7 +56,7 @@ impl Negotiation {
 
     /// Negotiates an inbound stream, and holds proposals outside `served` until [`release`](Self::release).
     pub(super) fn of_early_stream(served: ProtocolSet) -> Self {
-        Self::Listener(Listener::holding(served).with_builtins(EARLY_BUILTINS))
+        Self::Listener(Listener::holding(served).with_builtins(BUILTINS))
     }
 
     /// Whether a proposal waits for [`release`](Self::release).

@@ -392,7 +392,6 @@ impl Stream<'_> {
                 let len = len(&read);
                 entry.traffic.count_received(len);
                 entry.has_read_since_write |= len > 0;
-                entry.is_read_blocked = false;
                 Ok(read)
             }
             Err(yamux::ReadError::Blocked) if is_lost => {
@@ -400,7 +399,6 @@ impl Stream<'_> {
             }
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
-                entry.is_read_blocked = true;
                 entry.awaits_response = entry.finished || entry.is_finishing();
                 if entry.is_answer_held()
                     && let Some(streams) = self.connection.any_streams()
@@ -444,7 +442,6 @@ impl Stream<'_> {
             Ok(count) => {
                 entry.traffic.count_sent(count);
                 entry.has_read_since_write = false;
-                entry.note_write();
                 streams.answered(self.id);
                 Ok(count)
             }

@@ -8,7 +8,6 @@ mod draining;
 mod dropped_downloads;
 mod entry;
 mod expiry;
-mod guesses;
 mod handshake_progress;
 mod holding;
 mod internal;
@@ -30,7 +29,6 @@ use deadlines::Deadlines;
 use deferring::Deferred;
 use draining::Drain;
 pub(super) use entry::{Entry, EntryState};
-pub use guesses::PeerReads;
 pub(super) use handshake_progress::{HandshakeProgress, Stage};
 pub(crate) use outcomes::Losses;
 use receipts::LastReleased;
@@ -296,7 +294,6 @@ impl Streams {
 
     fn handle_readable(&mut self, id: StreamId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        entry.active_at = cx.now;
         match entry.state {
             EntryState::Negotiating(_) => self.drive_negotiation(id, cx),
             EntryState::Agreed(_) | EntryState::Refused(_) => {
@@ -358,7 +355,6 @@ impl Streams {
     /// Stops reading for the application.
     pub(super) fn stop(&mut self, id: StreamId, code: u32) {
         let Some((session, entry)) = self.held(id) else { return };
-        entry.is_read_blocked = false;
         if matches!(entry.state, EntryState::Negotiating(_)) {
             entry.stop_when_agreed.get_or_insert(code);
         } else {

@@ -227,8 +227,6 @@ impl Connection {
         }
 
         let (Phase::Open(streams), Some(reporting)) = (&mut self.phase, &mut self.reporting) else { return };
-        streams.date_writes(self.now);
-
         let watchdog = &mut reporting.watchdog;
         let session = &mut streams.session;
         let before = mem::replace(&mut watchdog.checked, counts);

@@ -16,7 +16,6 @@ mod circuits;
 mod closing;
 mod deadlines;
 mod entry;
-mod guesses;
 mod heap;
 mod machines;
 mod metrics;
@@ -89,7 +88,8 @@ pub const MAX_CLOSED: usize = 256;
 ///   [`handle_datagrams`](Self::handle_datagrams), [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: those of [`node_mut`](Self::node_mut), [`keep`](Self::keep), [`open`](Self::open),
 ///   [`write`](Self::write), [`read_available`](Self::read_available), [`stream`](Self::stream),
-///   [`run`](Self::run), [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
+///   [`run`](Self::run), [`ping`](Self::ping), [`announce`](Self::announce),
+///   [`shutdown_gracefully`](Self::shutdown_gracefully).
 /// * **Outputs**: [`poll`](Self::poll) until it returns `None`, then [`poll_timeout`](Self::poll_timeout).
 ///
 /// Inputs about a socket that has ended change nothing, so a loop can process late readiness.
@@ -227,7 +227,7 @@ impl Host {
     }
 
     /// Borrows the node for commands: adding and dialing peers, bans, limits. Use [`serve`](Self::serve) and
-    /// [`shutdown`](Self::shutdown) of the host instead of the node's.
+    /// [`shutdown_gracefully`](Self::shutdown_gracefully) of the host instead of the node's calls.
     pub fn node_mut(&mut self) -> &mut Node {
         self.has_backlog = true;
         &mut self.node

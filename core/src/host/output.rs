@@ -164,7 +164,7 @@ pub enum Event {
         /// The round-trip time.
         outcome: Result<Duration, PingError>,
     },
-    /// The [shutdown](super::Host::shutdown) is complete: no socket is left. The last event.
+    /// The [shutdown](super::Host::shutdown_gracefully) is complete: no socket is left. The last event.
     ShutDown,
     /// A peer has refused identify, or has not answered it. The connection stays open.
     IdentifyFailed {

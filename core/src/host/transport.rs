@@ -153,8 +153,8 @@ impl Transport for Host {
         Host::is_shutting_down(self)
     }
 
-    fn is_graceful(&mut self) -> bool {
-        Host::is_graceful(self)
+    fn has_shutdown_begun(&mut self) -> bool {
+        self.refuses_inbound()
     }
 
     fn overtime(&mut self) -> Option<Duration> {

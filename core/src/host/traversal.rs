@@ -123,7 +123,7 @@ impl Host {
         }
     }
 
-    /// Whether [`shutdown`](Self::shutdown) was called, and no longer waits for the application's work.
+    /// Whether a [shutdown](Self::shutdown_gracefully) has begun, and no longer waits for the application's work.
     pub fn is_shutting_down(&self) -> bool {
         self.stage() >= node::Stage::Delivering
     }

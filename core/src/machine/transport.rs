@@ -156,9 +156,9 @@ pub trait Transport {
         false
     }
 
-    /// Whether only its deadline limits the node's shutdown.
+    /// Whether the node's shutdown has begun. From then on, only its deadline ends a wait.
     #[doc(hidden)]
-    fn is_graceful(&mut self) -> bool {
+    fn has_shutdown_begun(&mut self) -> bool {
         false
     }
 

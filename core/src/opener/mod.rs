@@ -289,8 +289,8 @@ impl Unmanaged for Opener {
 
     fn drive(&mut self, io: &mut Io<'_>) {
         for (peer, protocol) in self.cut.drain(..) {
-            // They have sent nothing, so only a shutdown that has promised to wait for them has failed.
-            if io.transport.is_graceful() {
+            // They have sent nothing, so they count only for a shutdown, which has promised to wait for them.
+            if io.transport.has_shutdown_begun() {
                 report_loss(io.transport, Some(peer), Some(&protocol), 1, UndeliveredCause::StillCalling);
             }
         }

@@ -145,7 +145,7 @@ impl Cluster {
 
     /// Hands this instance's data to the other members, and stops it for all handles. The node runs on.
     ///
-    /// Call this before [`Node::shutdown`]. When it returns, the node can join again. If the future is dropped, the
+    /// Call this before [`Node::shutdown_gracefully`]. When it returns, the node can join again. If the future is dropped, the
     /// hand-off goes on without a timeout.
     ///
     /// The last member of a cluster can leave too, and the data ends with it. [`problems`](Self::problems) then has

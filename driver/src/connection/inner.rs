@@ -14,7 +14,6 @@ use septa_core::{
 
 use super::{
     bulk_writers::{BulkWriters, Progress},
-    guesses::User,
     schedule::{Demand, Schedule},
     services::Served,
 };
@@ -98,8 +97,6 @@ pub(crate) struct StreamState {
     /// The futures that wait for a reset. Boxed, because few streams have any.
     pub(super) watchers: Option<Box<Waiters>>,
     pub(super) refused: Option<RefuseReason>,
-    /// Set if the stream is work of the application. Boxed, because a leaf of the tree has room for eleven.
-    pub(super) user: Option<Box<User>>,
 }
 
 impl Inner {

@@ -2,8 +2,7 @@
 
 use std::{
     mem,
-    sync::{Arc, OnceLock, atomic::AtomicUsize},
-    task::Waker,
+    sync::{Arc, OnceLock},
 };
 
 use septa_core::connection::{StreamId, Tracking, codes};
@@ -12,16 +11,15 @@ use super::{cancellation::cancelled, shared::Shared, stream::Stream};
 
 /// Lets the caller of a handler decide how a stream ends, although the handler owns it.
 pub(crate) struct Loan {
-    pub(super) shared: Arc<Shared>,
-    pub(super) id: StreamId,
-    pub(super) returned: Arc<OnceLock<Stream>>,
+    shared: Arc<Shared>,
+    id: StreamId,
+    returned: Arc<OnceLock<Stream>>,
 }
 
 impl Stream {
     /// Keeps the stream open after this handle is dropped, as long as the result lives.
-    pub(crate) fn lend(&mut self, borrower: &Waker) -> Loan {
-        // The lender watches that task, so only another one has to be noted.
-        self.user = Some(AtomicUsize::new(borrower.data().addr()));
+    pub(crate) fn lend(&mut self) -> Loan {
+        self.is_accepted = true;
 
         let returned = Arc::default();
         self.lender = Arc::downgrade(&returned);

@@ -7,7 +7,6 @@ mod bulk_writers;
 mod cancellation;
 mod cork;
 mod dispatch;
-mod guesses;
 mod handle;
 mod handshake;
 mod inner;

@@ -4,10 +4,7 @@ use std::{
     convert::Infallible,
     fmt,
     future::poll_fn,
-    sync::{
-        Arc, OnceLock, Weak,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock, Weak},
     task::{Context, Poll},
 };
 
@@ -61,8 +58,8 @@ pub struct Stream {
     /// Receives the stream when this handle is dropped while it is [lent](Self::lend).
     pub(super) lender: Weak<OnceLock<Stream>>,
     budget: Budget,
-    /// Set if a shutdown waits for the stream: the address of the task that has last used it.
-    pub(super) user: Option<AtomicUsize>,
+    /// Whether the application has taken the inbound stream, so that its drop reports unread input.
+    pub(crate) is_accepted: bool,
 }
 
 impl Stream {
@@ -75,7 +72,7 @@ impl Stream {
             keeps_open: handle,
             lender: Weak::new(),
             budget: Budget::default(),
-            user: None,
+            is_accepted: false,
         }
     }
 
@@ -421,13 +418,6 @@ impl Stream {
     /// Runs a call of the application. The node's own tasks limit their turns themselves.
     #[inline]
     pub(super) fn budgeted<T>(&self, cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-        if let Some(user) = &self.user {
-            let task = cx.waker().data().addr();
-            if user.load(Relaxed) != task {
-                user.store(task, Relaxed);
-                self.shared.with_lock(|inner| inner.stream_state(self.id).replace_user(cx.waker().clone()));
-            }
-        }
         self.budget.poll(self.shared.runtime(), cx, poll)
     }
 
@@ -487,7 +477,7 @@ impl Drop for Stream {
         if let Some(lender) = self.lender.upgrade() {
             self.shared.update(|inner| inner.forget_wakers(self.id));
             let mut returned = Self::new(self.keeps_open.clone(), self.id);
-            returned.user = self.user.take();
+            returned.is_accepted = self.is_accepted;
             lender.get_or_init(|| returned);
             return;
         }
@@ -497,7 +487,7 @@ impl Drop for Stream {
             inner.forget_stream(self.id, &mut woken);
             if let Ok(core) = inner.core() {
                 let mut stream = core.stream(self.id);
-                if self.user.is_none() {
+                if !self.is_accepted {
                     // Machines and the backlog of `accept` report for themselves.
                     stream.excuse_input();
                 }

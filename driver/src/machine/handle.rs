@@ -114,7 +114,7 @@ impl<M: Handled> Owner<M> {
         drop(state);
 
         // A handler can make its first call while a shutdown waits for it.
-        if node.is_graceful() {
+        if node.has_shutdown_begun() {
             handle.drain();
         }
         Ok(Self { handle })
@@ -289,7 +289,7 @@ impl<M: Handled> Handle<M> {
     fn drain(&self) {
         let mut state = self.shared.lock();
         state.carrier.drain();
-        state.are_calls_awaited = state.transport.as_ref().is_some_and(|transport| transport.node.is_graceful());
+        state.are_calls_awaited = true;
         state.update_work();
         let deadline = state.carrier.poll_timeout();
         self.settle(state, deadline);

@@ -264,8 +264,8 @@ impl Transport for NodeTransport {
         self.is_shutting_down
     }
 
-    fn is_graceful(&mut self) -> bool {
-        self.node.is_graceful()
+    fn has_shutdown_begun(&mut self) -> bool {
+        self.node.has_shutdown_begun()
     }
 
     fn overtime(&mut self) -> Option<Duration> {

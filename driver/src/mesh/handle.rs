@@ -144,7 +144,7 @@ impl Mesh {
     ///
     /// Once no message has left for 2 s, the rest is [reported](crate::node::Event::Undelivered). When this returns,
     /// another mesh can be built on the node. Dropping the future does not undo it.
-    /// [`Node::shutdown`](crate::Node::shutdown) needs no such call before it, and waits until its own deadline.
+    /// [`Node::shutdown_gracefully`](crate::Node::shutdown_gracefully) needs no such call before it, and waits until its own deadline.
     ///
     /// Messages without a subscriber wait up to 2 s for peers that have just connected. Received messages that still
     /// wait for a validator are dropped, and [reported](crate::node::Event::Unread).

@@ -2,15 +2,15 @@
 
 use std::{ops::Deref, sync::Arc, time::Duration};
 
-use super::{Node, shutdown::Wait};
+use super::Node;
 
-/// How long messages have to be delivered, and connections to close, after the last [`NodeGuard`] was dropped.
+/// How long the work has to end, and the messages to be delivered, after the last [`NodeGuard`] was dropped.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A [`Node`] that shuts down when the last clone of this is dropped; see [`Node::shutdown_on_drop`].
 ///
 /// Use it like the node. A [`Node`] cloned from it keeps nothing alive: once the last guard is dropped its methods
-/// fail, as after [`shutdown`](Node::shutdown).
+/// fail, as after [`shutdown_gracefully`](Node::shutdown_gracefully).
 #[derive(Clone, Debug)]
 pub struct NodeGuard(Arc<Ending>);
 
@@ -22,7 +22,7 @@ impl Node {
     ///
     /// When the drop returns, listening has stopped and the addresses are free. The rest of the shutdown has 10 s in
     /// the background, as long as the runtime runs. To wait for it or to give it more time, call
-    /// [`shutdown`](Self::shutdown).
+    /// [`shutdown_gracefully`](Self::shutdown_gracefully).
     #[must_use = "the node shuts down at once if the guard is dropped"]
     pub fn shutdown_on_drop(self) -> NodeGuard {
         NodeGuard(Arc::new(Ending(self)))
@@ -39,9 +39,6 @@ impl Deref for NodeGuard {
 
 impl Drop for Ending {
     fn drop(&mut self) {
-        let node = self.0.clone();
-        node.start_shutdown(DEADLINE, Wait::Guessing(None));
-        let runtime = node.runtime().clone();
-        runtime.spawn("shutdown", Box::pin(async move { node.shutdown(DEADLINE).await }));
+        self.0.begin_shutdown(DEADLINE);
     }
 }

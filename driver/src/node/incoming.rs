@@ -41,31 +41,14 @@ pub struct IncomingStreams {
     budget: Budget,
     /// Whether the application takes the streams itself, without a machine or a handler that the node watches.
     pub(super) is_direct: bool,
-    delays_shutdown: bool,
 }
 
 impl IncomingStreams {
     pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
         node.incoming.add(&protocol, is_work)?;
-        let streams =
-            Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false, delays_shutdown: false };
+        let streams = Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false };
         streams.node.serve_incoming();
         Ok(streams)
-    }
-
-    /// Makes [`shutdown`](super::Node::shutdown) and `shutdown_checked` wait for each stream in use, and report it if the
-    /// deadline comes first. [`shutdown_gracefully`](super::Node::shutdown_gracefully) needs no setting.
-    ///
-    /// Without this, a shutdown does so only for the streams of other tasks. It cannot see whether its own task still
-    /// works on a stream, as in `join!`, or merely holds it. With this, finish or drop the streams that you are done with.
-    ///
-    /// It also makes a shutdown wait for an upload that pauses. Only a stream from which you have read nothing since your
-    /// last write is then idle after 2 s. So end the reader of a one-way feed at
-    /// [`Node::shutting_down`](super::Node::shutting_down).
-    #[must_use]
-    pub fn with_draining(mut self) -> Self {
-        self.delays_shutdown = true;
-        self
     }
 
     /// The protocol.
@@ -83,7 +66,7 @@ impl IncomingStreams {
             if self.is_direct
                 && let Poll::Ready(Some(inbound)) = &mut next
             {
-                inbound.stream.count_as_work(cx.waker().clone(), self.delays_shutdown);
+                inbound.stream.is_accepted = true;
             }
             next
         })

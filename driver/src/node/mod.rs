@@ -18,7 +18,6 @@ mod connecting;
 mod error;
 mod flush;
 mod guard;
-mod guesses;
 mod health;
 mod incoming;
 mod interfaces;

@@ -18,7 +18,7 @@ use septa_core::{
     shares::{Share, Shares},
 };
 
-use super::{InboundStream, Node, Participant, Stage, Work, guesses::IdleHandler};
+use super::{InboundStream, Node, Participant, Stage, Work};
 use crate::{
     connection::{Loan, Stream},
     tasks::until,
@@ -172,15 +172,15 @@ enum End {
 impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
     async fn handle(self: Arc<Self>, permit: Permit, work: Work, mut stream: Stream) {
         let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-        let Ok(shutdown) = self.node.join_shutdown(waker.clone()) else {
+        let Ok(shutdown) = self.node.join_shutdown(waker) else {
             stream.reset(codes::stream::NOT_HANDLED);
             return;
         };
 
-        let loan = stream.lend(&waker);
+        let loan = stream.lend();
         let end = {
             let mut handler = pin!((self.handler)(permit.peer, stream));
-            match self.until_stopped(self.run(handler.as_mut(), &loan), &loan, &shutdown, work).await {
+            match until_stopped(self.run(handler.as_mut(), &loan), &shutdown, work).await {
                 End::AwaitsShutdown => {
                     loan.excuse();
                     drop(shutdown);
@@ -218,49 +218,6 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
         }
     }
 
-    /// Runs a handler, and makes a shutdown wait for it.
-    async fn until_stopped(
-        &self,
-        run: impl Future<Output = End>,
-        loan: &Loan,
-        shutdown: &Participant,
-        work: Work,
-    ) -> End {
-        let mut run = pin!(run);
-        let mut work = Some(work);
-        let mut idle = IdleHandler::default();
-        poll_fn(|cx| {
-            // Read first, so that the handler sees the end of its connection before it is cancelled.
-            let stage = shutdown.stage();
-            if let Poll::Ready(end) = run.as_mut().poll(cx) {
-                if matches!(end, End::Returned(_)) {
-                    loan.count_rest_as_work();
-                }
-                // A handler that ends because the deadline has cut its connection was cut off, too.
-                let is_cut = stage >= Stage::Closing && work.is_some();
-                let has_failed = matches!(end, End::Returned(Err(_)) | End::CallerGone);
-                return Poll::Ready(if is_cut && has_failed { End::Stopped } else { end });
-            }
-
-            match stage {
-                Stage::Running | Stage::Closing => {}
-                Stage::Draining | Stage::Delivering => {
-                    if !shutdown.is_graceful() && idle.poll(cx, &**self.node.runtime(), loan) {
-                        work = None;
-                    } else {
-                        work.get_or_insert_with(|| self.node.begin_work());
-                    }
-                    if work.is_none() && stage == Stage::Delivering {
-                        shutdown.set_delivered();
-                    }
-                }
-                Stage::Stopping => return Poll::Ready(End::Stopped),
-            }
-            Poll::Pending
-        })
-        .await
-    }
-
     fn report_error(&self, peer: PeerId, error: &str) {
         let error: String = error.chars().take(MAX_ERROR_LEN).collect();
         septa_core::log!(INFO, "handler failed", peer = peer, protocol = self.protocol, error = error);
@@ -270,10 +227,27 @@ impl<H: Fn(PeerId, Stream) -> F, F: Future<Output = Outcome>> Server<H> {
     }
 
     fn report_cancelled(&self, peer: PeerId) {
-        let cause = if self.node.is_graceful() { UndeliveredCause::StillRunning } else { UndeliveredCause::Stopped };
-        let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, cause);
+        let report = Undelivered::new(Some(peer), Some(self.protocol.clone()), 0, UndeliveredCause::StillRunning);
         self.node.announce(&Event::Undelivered(report));
     }
+}
+
+/// Runs a handler until it ends, or until the shutdown that waits for it stops.
+async fn until_stopped(run: impl Future<Output = End>, shutdown: &Participant, _work: Work) -> End {
+    let mut run = pin!(run);
+    poll_fn(|cx| {
+        // Read first, so that the handler sees the end of its connection before it is cancelled.
+        let stage = shutdown.stage();
+        match run.as_mut().poll(cx) {
+            // A handler that ends because the deadline has cut its connection was cut off, too.
+            Poll::Ready(End::Returned(Err(_)) | End::CallerGone) if stage >= Stage::Closing => {
+                Poll::Ready(End::Stopped)
+            }
+            Poll::Pending if stage == Stage::Stopping => Poll::Ready(End::Stopped),
+            polled => polled,
+        }
+    })
+    .await
 }
 
 /// The numbers of running handlers.

@@ -336,11 +336,6 @@ impl State {
 
     fn announce(&mut self, event: &Event, woken: &mut Woken) {
         self.shutdown.record(event);
-        self.tell_subscribers(event, woken);
-    }
-
-    /// Passes an event to the subscribers, but not to the result of a shutdown.
-    pub(super) fn tell_subscribers(&mut self, event: &Event, woken: &mut Woken) {
         let core = &self.core;
         let is_known = |peer: &PeerId| core.book().contains(peer) || core.state(peer) != PeerState::Disconnected;
         self.subscribers.publish(event, &is_known, woken);

@@ -18,12 +18,10 @@ use septa_core::{
 
 use super::{
     Closing, Node, ShutDown, ShutdownError,
-    guesses::{BusyStreams, Caller},
     shared::{NodeShared, State},
 };
 use crate::{
     connection::Shared,
-    storage::StorageError,
     waiters::{Waiters, Woken},
 };
 
@@ -31,13 +29,6 @@ use crate::{
 const MAX_REPORTS: usize = 64;
 /// Maximum number of protocols that it names.
 const MAX_PROTOCOLS: usize = 256;
-
-/// How a shutdown decides what to wait for.
-pub(super) enum Wait {
-    Graceful,
-    /// With the task that awaits the end, if there is one yet.
-    Guessing(Option<Caller>),
-}
 
 #[derive(Default)]
 pub(super) struct Shutdown {
@@ -50,8 +41,6 @@ pub(super) struct Shutdown {
     no_streams_at: Option<u64>,
     /// The closed connections that may have streams with unread data.
     pub(super) outlived: BTreeMap<ConnectionId, Weak<Shared>>,
-    /// Changed only while the stages are locked.
-    pub(super) streams: Option<BusyStreams>,
     /// The futures of [`Node::shutting_down`].
     pub(super) watchers: Waiters,
     /// One entry for each task of a machine.
@@ -67,8 +56,7 @@ pub(super) struct Shutdown {
 
 impl Shutdown {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let check_at = self.streams.as_ref().map(|streams| streams.check_at);
-        self.stages.poll_timeout().into_iter().chain(check_at).min()
+        self.stages.poll_timeout()
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -100,24 +88,20 @@ impl Shutdown {
         }
     }
 
-    fn has_streams(&self) -> bool {
-        if self.stages.is_graceful() {
-            self.no_streams_at != Some(self.work_begun)
-        } else {
-            self.streams.as_ref().is_some_and(|streams| streams.is_any_busy)
-        }
+    fn has_work(&self) -> bool {
+        self.work > 0 || self.no_streams_at != Some(self.work_begun)
     }
 }
 
 impl State {
-    fn is_stage_over(&mut self, now: Instant) -> bool {
-        let left = match self.shutdown.stages.stage() {
-            _ if self.is_cut => 0,
-            Stage::Draining => self.shutdown.work + usize::from(self.shutdown.has_streams()),
-            Stage::Delivering => self.shutdown.delivering.len(),
-            _ => usize::from(!self.core.is_idle()),
+    fn is_stage_over(&self, now: Instant) -> bool {
+        let is_waiting = match self.shutdown.stages.stage() {
+            _ if self.is_cut => false,
+            Stage::Draining => self.shutdown.has_work(),
+            Stage::Delivering => !self.shutdown.delivering.is_empty(),
+            _ => !self.core.is_idle(),
         };
-        !self.broken && self.shutdown.stages.is_stage_over(now, left)
+        !self.broken && self.shutdown.stages.is_stage_over(now, is_waiting)
     }
 
     fn enter_next_stage(&mut self, now: Instant, woken: &mut Woken) {
@@ -169,8 +153,9 @@ impl Node {
     /// # Errors
     /// Work was cut off, or data was not delivered or stored; see [`ShutdownError`]. The node has shut down anyway. Losses
     /// before the shutdown began are only [events](super::Event::Undelivered).
+    #[doc(alias("shutdown", "close"))]
     pub async fn shutdown_gracefully(&self, deadline: Duration) -> Result<(), ShutdownError> {
-        self.run_shutdown(deadline, Wait::Graceful).await;
+        self.run_shutdown(deadline).await;
         self.result_of_shutdown()
     }
 
@@ -179,73 +164,18 @@ impl Node {
     /// The program must not exit before the shutdown has ended. So its `main` awaits
     /// [`shutting_down`](Self::shutting_down), and then `shutdown_gracefully` for the result.
     pub fn begin_shutdown(&self, deadline: Duration) {
-        self.start_shutdown(deadline, Wait::Graceful);
+        self.start_shutdown(deadline);
         let node = self.clone();
-        self.runtime().spawn("shutdown", Box::pin(async move { node.run_shutdown(deadline, Wait::Graceful).await }));
+        self.runtime().spawn("shutdown", Box::pin(async move { node.run_shutdown(deadline).await }));
     }
 
-    /// Works like [`shutdown_gracefully`](Self::shutdown_gracefully), which you should prefer, but guesses what is work.
-    ///
-    /// It returns nothing. What it cuts off is [reported](super::Event::Undelivered), unless it has counted as idle. It does
-    /// not wait for these:
-    ///
-    /// * This node's own calls, and the streams that it has opened and not finished. It reports the calls, and each such
-    ///   stream that has no response to its latest data.
-    /// * An inbound stream that has carried nothing for 2 s while a read is pending and no write is. It counts as idle, and so
-    ///   does its handler. Both ends get an error from their next call on it.
-    /// * A stream of [`accept`](Self::accept) that the calling task holds, unless a read or write is pending. A stream belongs
-    ///   to the task that has last accepted, read or written it, and another has 3 s to begin using one that was just
-    ///   accepted. A stream that a handler has passed on counts as one of `accept`.
-    ///
-    /// [`with_draining`](super::IncomingStreams::with_draining) narrows the last two.
-    ///
-    /// A channel gives up earlier on a peer that has shut down or refuses the channel. It also gives up on a peer that
-    /// has received all messages and takes none for 2 s. Once the peer takes one, that wait is 10 s, or 45 s with
-    /// [`set_at_least_once`](crate::Channel::set_at_least_once). The peer can still take the messages later. To wait
-    /// for a slower reader, call [`flush`](crate::Channel::flush) first.
-    ///
-    /// Can be called repeatedly and concurrently; the earliest deadline counts. Dropping the future does not stop the
-    /// shutdown. Listening stops at once, and every other method fails once the running work has ended.
-    pub async fn shutdown(&self, deadline: Duration) {
-        self.run_shutdown(deadline, Wait::Guessing(Some(Caller::current(false).await))).await;
-    }
-
-    async fn run_shutdown(&self, deadline: Duration, wait: Wait) {
-        self.start_shutdown(deadline, wait);
+    async fn run_shutdown(&self, deadline: Duration) {
+        self.start_shutdown(deadline);
         let cut = || {
             self.shared.update_and_wake(|state, _| state.is_cut = true);
             self.shared.advance_shutdown();
         };
         self.shared.endpoint.idle_or_cut(deadline, cut).await;
-    }
-
-    /// Works like [`shutdown`](Self::shutdown), and reports whether everything was stored.
-    ///
-    /// Always succeeds without a storage, even if messages were lost; see [`shutdown_checked`](Self::shutdown_checked).
-    ///
-    /// # Errors
-    /// The last store failed, or was not finished at the deadline ([`StorageError::Unfinished`]). The node has shut
-    /// down anyway.
-    #[doc(hidden)]
-    pub async fn try_shutdown(&self, deadline: Duration) -> Result<(), StorageError> {
-        self.shutdown(deadline).await;
-        self.shared.with_lock(|state| state.storage.outcome(state.core.revision()))
-    }
-
-    /// Works like [`shutdown`](Self::shutdown), and reports whether everything was delivered and stored.
-    ///
-    /// Losses before the shutdown began are only [events](super::Event::Undelivered).
-    ///
-    /// Finish or drop the streams of [`accept`](Self::accept) that you are done with. For one that the calling task still
-    /// holds, this waits up to 30 s. It then fails, unless no data is left and the peer has said that it awaits none.
-    /// A peer that has cancelled a read counts as reading until it drops the stream.
-    /// To work on such a stream beside the shutdown, accept it [`with_draining`](super::IncomingStreams::with_draining).
-    ///
-    /// # Errors
-    /// See [`ShutdownError`]. The node has shut down anyway.
-    pub async fn shutdown_checked(&self, deadline: Duration) -> Result<(), ShutdownError> {
-        self.run_shutdown(deadline, Wait::Guessing(Some(Caller::current(true).await))).await;
-        self.result_of_shutdown()
     }
 
     fn result_of_shutdown(&self) -> Result<(), ShutdownError> {
@@ -284,36 +214,23 @@ impl Node {
     }
 
     /// Stops listening and taking work, and enters the further stages that are due.
-    pub(super) fn start_shutdown(&self, deadline: Duration, wait: Wait) {
+    fn start_shutdown(&self, deadline: Duration) {
         let advancing = self.shared.lock_stages();
         let mut woken = Woken::default();
-        let (has_changed, listeners) = self.shared.update(|state, now| {
-            let Shutdown { stages, streams, .. } = &mut state.shutdown;
-            let is_first = stages.stage() == Stage::Running;
-            let was_graceful = stages.is_graceful();
+        let (is_first, listeners) = self.shared.update(|state, now| {
+            let is_first = !state.shutdown.has_begun();
             if !state.broken {
                 state.core.handle_timeout(now);
-                stages.begin(Some(now.saturating_add(deadline)), &mut state.core);
-            }
-            match wait {
-                Wait::Graceful => stages.make_graceful(),
-                Wait::Guessing(Some(caller)) if stages.stage() == Stage::Draining => {
-                    *streams = Some(BusyStreams::new(streams.take(), caller, now, deadline));
-                }
-                Wait::Guessing(_) => {}
-            }
-            if stages.is_graceful() {
-                *streams = None;
+                state.shutdown.stages.begin(now.saturating_add(deadline), &mut state.core);
             }
 
-            let has_changed = is_first || was_graceful != stages.is_graceful();
             state.shutdown.watchers.wake_into(&mut woken);
             woken.extend(state.shutdown.machines.values().cloned());
-            (has_changed, mem::take(&mut state.listeners))
+            (is_first, mem::take(&mut state.listeners))
         });
         drop(listeners);
 
-        if has_changed {
+        if is_first {
             self.shared.refuse_work();
             self.shared.announce_closing(Closing::Work);
         }
@@ -331,8 +248,8 @@ impl Node {
         Work(self.shared.clone())
     }
 
-    pub(crate) fn is_graceful(&self) -> bool {
-        self.shared.with_lock(|state| state.shutdown.stages.is_graceful())
+    pub(crate) fn has_shutdown_begun(&self) -> bool {
+        self.shared.with_lock(|state| state.shutdown.has_begun())
     }
 
     /// Runs a handler in a task of the node. Returns `None` as soon as it awaits the end of the node's shutdown.
@@ -376,7 +293,6 @@ impl NodeShared {
 
     fn enter_due_stages(&self, advancing: MutexGuard<'_, ()>) {
         let mut woken = Woken::default();
-        self.check_busy_streams();
         self.check_open_streams();
         while let Some(ended) =
             self.update(|state, now| state.is_stage_over(now).then(|| state.shutdown.stages.stage()))
@@ -386,7 +302,6 @@ impl NodeShared {
                 self.cut_open_streams();
             }
             if ended == Stage::Draining {
-                self.report_busy_streams();
                 self.announce_closing(Closing::Node);
             }
             if ended == Stage::Closing {
@@ -403,11 +318,10 @@ impl NodeShared {
         woken.wake();
     }
 
-    /// Looks for an open stream, once a graceful shutdown has nothing else to wait for. Its connection then calls at its end.
+    /// Looks for an open stream, once a shutdown has nothing else to wait for. Its connection then calls at its end.
     fn check_open_streams(&self) {
         let begun = self.with_lock(|State { shutdown, .. }| {
-            let is_due =
-                shutdown.stages.is_graceful() && shutdown.stages.stage() == Stage::Draining && shutdown.work == 0;
+            let is_due = shutdown.stages.stage() == Stage::Draining && shutdown.work == 0;
             is_due.then_some(shutdown.work_begun)
         });
         if begun.is_none() {
@@ -421,14 +335,13 @@ impl NodeShared {
         self.with_lock(|state| state.shutdown.no_streams_at = begun.filter(|_| !has_stream));
     }
 
-    /// Reports the open streams that a graceful shutdown waits for no longer.
+    /// Reports the open streams that a shutdown waits for no longer.
     fn cut_open_streams(&self) {
-        if !self.with_lock(|state| state.shutdown.stages.is_graceful()) {
-            return;
-        }
         for connection in self.connections_with_streams() {
             let reports = connection.update(|inner| inner.core().map(|core| core.cut_open_streams()));
-            reports.iter().flatten().for_each(|report| self.announce(report));
+            for report in reports.iter().flatten() {
+                self.announce(report);
+            }
         }
     }
 
@@ -491,10 +404,6 @@ pub(crate) struct Participant {
 impl Participant {
     pub(crate) fn stage(&self) -> Stage {
         self.node.with_lock(|state| state.shutdown.stages.stage())
-    }
-
-    pub(crate) fn is_graceful(&self) -> bool {
-        self.node.with_lock(|state| state.shutdown.stages.is_graceful())
     }
 
     /// When the shutdown cuts off what is left. `None` before it has begun.

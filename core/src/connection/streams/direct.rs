@@ -20,7 +20,6 @@ impl Streams {
         let used = session.frame_write(id, data, out);
         entry.traffic.count_sent(before.saturating_sub(data.len()));
         entry.has_read_since_write = false;
-        entry.note_write();
         used
     }
 }

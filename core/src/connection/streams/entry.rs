@@ -24,9 +24,6 @@ pub(in crate::connection) struct Entry {
     pub(super) grace: Grace,
     /// Whether its owner decides how long to wait for the peer, also during the negotiation.
     pub(in crate::connection) has_own_timeout: bool,
-    /// When input last ended a wait of the application. [`Instant::NEVER`] once a shutdown has found it working, or
-    /// it has written during such a wait.
-    pub(super) active_at: Instant,
     /// Whether the peer has received our proposal.
     pub(super) delivery: Delivery,
     /// Whether our answer waits for the application to write.
@@ -72,14 +69,10 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) has_buffered_input: bool,
     /// Whether the application has read data since its last write.
     pub(in crate::connection) has_read_since_write: bool,
-    /// Whether a shutdown waits through the pauses of input that the application has not answered.
-    pub(in crate::connection) delays_shutdown: bool,
     /// Whether a read has found no data since the application finished its half.
     pub(in crate::connection) awaits_response: bool,
     /// Whether each write is a whole response, whose loss counts although the stream is unfinished.
     pub(in crate::connection) carries_responses: bool,
-    /// Whether the latest read has found no data.
-    pub(in crate::connection) is_read_blocked: bool,
     /// The bytes of output before those of the application.
     pub(super) negotiation_len: u32,
     pub(in crate::connection) traffic: Traffic,
@@ -102,7 +95,6 @@ impl Entry {
             deadline,
             grace: Grace::default(),
             has_own_timeout: false,
-            active_at: Instant::EPOCH,
             delivery: Delivery::default(),
             answer_held: false,
             readable: Wake::Armed,
@@ -127,10 +119,8 @@ impl Entry {
             is_input_excused: false,
             has_buffered_input: false,
             has_read_since_write: false,
-            delays_shutdown: false,
             awaits_response: false,
             carries_responses: false,
-            is_read_blocked: false,
             negotiation_len: 0,
             traffic: Traffic::default(),
             tag: 0,

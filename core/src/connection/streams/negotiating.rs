@@ -8,7 +8,7 @@ use crate::{
     channel::handshake,
     connection::{
         Event, RefuseReason, codes,
-        negotiation::{Negotiation, READS, SHUTDOWN_NOTICE},
+        negotiation::{Negotiation, SHUTDOWN_NOTICE},
     },
     logging::or_unknown,
     node::UndeliveredCause,
@@ -58,9 +58,6 @@ impl Streams {
 
     pub(super) fn agree(&mut self, id: StreamId, protocol: ProtocolId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        if entry.unaccepted && protocol == READS {
-            return self.tell_reads(id, cx.role);
-        }
         if entry.unaccepted && protocol == SHUTDOWN_NOTICE {
             return self.handle_shutdown_notice(id);
         }
@@ -81,7 +78,6 @@ impl Streams {
             entry.output.protocol = Some(protocol.clone());
         }
         entry.state = EntryState::Agreed(protocol);
-        entry.active_at = cx.now;
         self.deadlines.remove(entry.deadline, id);
 
         if entry.internal {

@@ -48,8 +48,6 @@ pub(super) struct Lane {
     /// Outbound streams that the peer has agreed on and then reset.
     pub(super) resets: u32,
     pub(super) created: Instant,
-    /// Whether the node was already shutting down then, so that the peer prefers any other process of it.
-    pub(super) is_late: bool,
     /// Whether reading has stopped because the machine had no room.
     pub(super) awaits_room: bool,
     /// When a peer that is leaving is gone at the latest.
@@ -101,7 +99,7 @@ impl Outbound {
 }
 
 impl Lane {
-    pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId, created: Instant, is_late: bool) -> Self {
+    pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId, created: Instant) -> Self {
         Self {
             peer,
             id,
@@ -114,7 +112,6 @@ impl Lane {
             failures: 0,
             resets: 0,
             created,
-            is_late,
             awaits_room: false,
             leaves_at: None,
             is_closing: false,

@@ -45,7 +45,6 @@ pub(super) struct Lanes {
     readers: UniqueQueue<Peer>,
     writers: UniqueQueue<Peer>,
     out: Out,
-    has_shutdown_begun: bool,
     /// Until when a closing machine waits for a recipient.
     greeting_until: Option<Instant>,
     /// Until when a shutdown waits for the resets of parked streams.
@@ -156,10 +155,6 @@ impl<M: Machine> Form<M> for Lanes {
         }
     }
 
-    fn drain(&mut self, _: &mut M) {
-        self.has_shutdown_begun = true;
-    }
-
     fn backlog(&self, machine: &M) -> usize {
         let of_lanes =
             self.lanes.iter().flatten().map(|lane| lane.queued(machine).saturating_add(lane.is_held().into()));
@@ -200,7 +195,6 @@ impl Lanes {
             readers: UniqueQueue::default(),
             writers: UniqueQueue::default(),
             out,
-            has_shutdown_begun: false,
             greeting_until: None,
             doubt_until: None,
             has_given_up: false,
@@ -215,7 +209,7 @@ impl Lanes {
         connection: ConnectionId,
     ) {
         let peer = self.free.pop().unwrap_or(Peer(self.lanes.len()));
-        let lane = Some(Lane::new(peer, id, connection, cx.now, self.has_shutdown_begun));
+        let lane = Some(Lane::new(peer, id, connection, cx.now));
         match self.lanes.get_mut(peer.index()) {
             Some(free) => *free = lane,
             None => self.lanes.push(lane),

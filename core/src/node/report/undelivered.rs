@@ -77,9 +77,6 @@ pub enum UndeliveredCause {
     /// The application has dropped or released a stream without finishing it, which resets it.
     #[error("the stream was dropped before it was finished; {}", self.advice())]
     Unfinished,
-    /// A shutdown has closed the connection of an accepted stream that the application had neither finished nor dropped.
-    #[error("the shutdown has cut off an accepted stream; {}", self.advice())]
-    InUse,
     /// A channel has waited 10 s for a stream, and waits on. So does its `flush`.
     #[error("the connection has its maximum of streams; {}", self.advice())]
     StreamLimit,
@@ -92,10 +89,10 @@ pub enum UndeliveredCause {
     /// The peer's node has confirmed the data, but its application may not have read it.
     #[error("the peer's node had it, but the stream has ended before it was known to be read")]
     Unread,
-    /// A graceful shutdown has dropped a handler at its deadline.
+    /// A shutdown has dropped a handler at its deadline.
     #[error("the shutdown has cut off a handler that was still running; {}", self.advice())]
     StillRunning,
-    /// The graceful shutdown of a relay has ended a circuit of the peer. A relay cannot see whether it carried work.
+    /// The shutdown of a relay has ended a circuit of the peer. A relay cannot see whether it carried work.
     #[error("the shutdown has cut off a circuit through this relay; {}", self.advice())]
     StillRelaying,
 }
@@ -108,10 +105,9 @@ crate::error_hints!(UndeliveredCause {
     Self::WrongPeer => "check whether the peer has a new key",
     Self::Incompatible => "dial it to learn the cause",
     Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
-    Self::InUse => "finish or drop it first, or give its handler a task of its own and the shutdown more time",
     Self::StreamLimit => "run fewer streams and requests at once, or raise `max_streams` and `memory_budget` at both ends",
-    Self::StillOpen => "finish or drop it first, or shut down gracefully with enough time",
-    Self::StillCalling => "await them first, or shut down gracefully with enough time",
+    Self::StillOpen => "finish or drop it first, or give the shutdown more time",
+    Self::StillCalling => "await them first, or give the shutdown more time",
     Self::StillRunning => "end it at `shutting_down`, or allow more time",
     Self::StillRelaying => "its ends report what they have lost",
 });
@@ -143,7 +139,6 @@ impl Undelivered {
 impl fmt::Display for Undelivered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.messages {
-            0 if self.cause == UndeliveredCause::InUse => f.write_str("the end of a stream")?,
             0 if self.cause == UndeliveredCause::StillOpen => f.write_str("written data or the end of a stream")?,
             0 if self.cause == UndeliveredCause::StillRunning => f.write_str("a response")?,
             0 if self.cause == UndeliveredCause::StillRelaying => f.write_str("relayed data")?,

@@ -256,7 +256,7 @@ impl Sender {
         match self.link.leaves_at {
             None => io.transport.finish(stream),
             Some(at) if io.now < at => return None,
-            Some(_) if has_all && !io.transport.is_graceful() => return Some(End::NotTaken),
+            Some(_) if has_all && !io.transport.has_shutdown_begun() => return Some(End::NotTaken),
             Some(_) => {}
         }
         self.link.leaves_at = Some(io.now.saturating_add(TAKE_TIMEOUT));

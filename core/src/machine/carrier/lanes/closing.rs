@@ -22,8 +22,8 @@ const RESET_TIMEOUT: Duration = PARKING_TIMEOUT.saturating_add(Duration::from_se
 /// Until when the peer can still tell that it does not read the lane's messages. `None` if it does read them.
 pub(super) fn doubt_until<E>(cx: &mut Context<'_, E>, lane: &Lane) -> Option<Instant> {
     let since = lane.outbound_in_doubt()?.since?;
-    // A peer may just be a plain reader. The older shutdowns do not wait for one that they have found connected.
-    let is_awaited = lane.is_late || cx.transport.is_graceful();
+    // A peer may just be a plain reader, so only a shutdown waits for it.
+    let is_awaited = cx.transport.has_shutdown_begun();
     Some(since.saturating_add(RESET_TIMEOUT)).filter(|until| is_awaited && cx.now < *until)
 }
 
