@@ -328,7 +328,8 @@ impl Connection {
         Some(self.reporting.as_ref()?.last_use.unused_for(self.now, self.counters_of_use()?))
     }
 
-    fn report(&self) -> Report {
+    fn report(&mut self) -> Report {
+        let losses = self.any_streams().map(|streams| streams.losses.for_node()).unwrap_or_default();
         let probe = self.reporting.as_ref().map_or(0, |reporting| reporting.probe);
         let is_twin = self.secured.as_ref().is_some_and(|secured| secured.is_twin);
         Report {
@@ -339,7 +340,7 @@ impl Connection {
             lacks_ids: self.reporting.as_ref().is_some_and(|reporting| reporting.lacks_ids),
             is_closing: !self.is_open(),
             is_shutting_down: self.is_peer_shutting_down(),
-            losses: self.streams().map(|streams| streams.losses.clone()).unwrap_or_default(),
+            losses,
             silence: self.reporting.as_ref().and_then(|reporting| reporting.watchdog.silence()),
             are_streams_idle: self.streams().is_some_and(|streams| streams.are_all_idle()),
             has_work: self.streams().is_some_and(|streams| streams.has_any_work()),

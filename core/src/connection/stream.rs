@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{
-    Connection, ReadError, Tracking, WriteError, codes, event::Wake, mux::Mux, phase::Phase, streams::EntryState,
+    CloseReason, Connection, ReadError, Tracking, WriteError, codes, event::Wake, mux::Mux, phase::Phase,
+    streams::EntryState,
 };
 use crate::{
     ProtocolId,
@@ -145,10 +146,16 @@ impl Stream<'_> {
     #[doc(alias = "stopped")]
     pub fn confirmed(&mut self) -> Result<(), WriteError> {
         let result = self.connection.any_streams().map_or(Err(WriteError::Unknown), |streams| streams.confirm(self.id));
-        result.map_err(|error| match (error, self.connection.lost()) {
-            (WriteError::Unknown, Some(reason)) => WriteError::ConnectionLost(reason),
-            (error, _) => error,
-        })
+        result
+            .map_err(|error| match (error, self.connection.lost()) {
+                (WriteError::Unknown, Some(reason)) => WriteError::ConnectionLost(reason),
+                (error, _) => error,
+            })
+            .inspect_err(|error| {
+                if *error != WriteError::Blocked {
+                    self.handle_seen_failure();
+                }
+            })
     }
 
     /// Whether the peer has reset or dropped the stream, or its connection has ended. Received data may still be unread.
@@ -227,6 +234,7 @@ impl Stream<'_> {
     pub fn finish(&mut self) -> Result<(), WriteError> {
         let (streams, lost) = self.connection.streams_mut();
         if let Some(reason) = lost {
+            self.handle_seen_failure();
             return Err(WriteError::ConnectionLost(reason));
         }
         let streams = streams.ok_or(WriteError::Unknown)?;
@@ -239,6 +247,7 @@ impl Stream<'_> {
     /// Does nothing once the connection has ended.
     pub fn reset(&mut self, code: u32) {
         self.excuse_input();
+        self.handle_seen_failure();
         self.connection.reset_stream(self.id, code);
     }
 
@@ -265,10 +274,10 @@ impl Stream<'_> {
 
     /// Gives up the stream, as dropping a handle does.
     ///
-    /// An unfinished stream is reset with code 0. For a finished one, written data is still sent, and input is
-    /// discarded until the peer finishes its half, too. If that takes too long
-    /// ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is reset. If either reset can cost written
-    /// data, the node emits [`Undelivered`](crate::node::Event::Undelivered).
+    /// An unfinished stream is reset with code 0. That is a loss if this end has opened it, has written to it, and has
+    /// read nothing since. For a finished stream, written data is still sent, and input is discarded until the peer
+    /// finishes its half, too. If that takes too long ([`linger_timeout`](yamux::Config::linger_timeout)), the stream is
+    /// reset. If either reset can cost written data, the node emits [`Undelivered`](crate::node::Event::Undelivered).
     ///
     /// If this end has sent a request of at most 4 KiB and has tried to read the response, the release cancels that
     /// response. The peer's writes fail after at most 64 KiB more. A Septa peer sees [`is_cancelled`](Self::is_cancelled)
@@ -277,9 +286,7 @@ impl Stream<'_> {
         self.connection.release_stream(self.id);
     }
 
-    /// Whether data has arrived that is not read yet.
-    #[doc(hidden)]
-    pub fn has_unread_input(&mut self) -> bool {
+    fn has_unread_input(&mut self) -> bool {
         let streams = self.connection.any_streams().filter(|streams| !streams.drops_input);
         let held = streams.and_then(|streams| streams.held(self.id));
         held.is_some_and(|(session, _)| matches!(session.peek(self.id), Ok([_, ..])))
@@ -322,6 +329,7 @@ impl Stream<'_> {
         let code = if code == Some(codes::stream::RECEIPT) { Some(streams.code_of_abandon(self.id)) } else { code };
         let Some((_, entry)) = streams.held(self.id) else { return };
         entry.is_of_machine = true;
+        entry.output.is_own = false;
         if code.is_some() || !(entry.finished || entry.is_finishing()) {
             self.reset(code.unwrap_or(codes::stream::NO_ERROR));
         }
@@ -360,6 +368,19 @@ impl Stream<'_> {
         }
     }
 
+    /// Why the connection has ended, for the error of a call.
+    #[cold]
+    fn seen_loss(&mut self) -> Option<CloseReason> {
+        self.handle_seen_failure();
+        self.connection.lost()
+    }
+
+    fn handle_seen_failure(&mut self) {
+        if let Some((_, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) {
+            entry.handle_seen_failure();
+        }
+    }
+
     #[inline]
     fn drops_input(&mut self) -> bool {
         self.connection.any_streams().is_some_and(|streams| streams.drops_input)
@@ -373,7 +394,7 @@ impl Stream<'_> {
         let is_lost = self.connection.is_lost();
         let drops_input = self.drops_input();
         let Some((session, entry)) = self.connection.any_streams().and_then(|streams| streams.held(self.id)) else {
-            return Err(self.connection.lost().map_or(ReadError::Unknown, ReadError::ConnectionLost));
+            return Err(self.seen_loss().map_or(ReadError::Unknown, ReadError::ConnectionLost));
         };
 
         let outcome = match &entry.state {
@@ -395,7 +416,7 @@ impl Stream<'_> {
                 Ok(read)
             }
             Err(yamux::ReadError::Blocked) if is_lost => {
-                Err(self.connection.lost().map_or(ReadError::Unknown, ReadError::ConnectionLost))
+                Err(self.seen_loss().map_or(ReadError::Unknown, ReadError::ConnectionLost))
             }
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
@@ -421,7 +442,7 @@ impl Stream<'_> {
         write: impl FnOnce(&mut Mux, StreamId) -> Result<usize, yamux::WriteError>,
     ) -> Result<usize, WriteError> {
         if self.connection.is_lost() {
-            return Err(self.connection.lost().map_or(WriteError::Unknown, WriteError::ConnectionLost));
+            return Err(self.seen_loss().map_or(WriteError::Unknown, WriteError::ConnectionLost));
         }
         let streams = self.connection.any_streams().ok_or(WriteError::Unknown)?;
         let (session, entry) = streams.held(self.id).ok_or(WriteError::Unknown)?;

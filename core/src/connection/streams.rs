@@ -227,6 +227,7 @@ impl Streams {
         let mut entry = Entry::new(negotiation, cx.negotiation_deadline(), false);
         entry.purpose = purpose;
         entry.output.protocol = protocol.cloned();
+        entry.output.is_own = purpose == Purpose::Unsolicited;
         entry.transmit_negotiation(id, &mut self.session);
         self.deadlines.insert(entry.deadline, id);
         self.entries.insert(id, Box::new(entry));

@@ -61,11 +61,14 @@ pub use paths::{
     relaying::Punch,
 };
 pub use peers::{intent::Intent, state::PeerState};
+pub(crate) use report::unreturned::Unreturned;
 pub use report::{
     component::Component,
     event_kind::EventKind,
     inspection::{BanInfo, ConnectionInfo, ConnectionPhase, DebugSnapshot, PeerInfo},
     limit_name::{LimitName, LimitNear},
+    losses::{LossSummary, Losses},
+    merged::{MAX_MERGED_PEERS, MergedLosses},
     reports::MAX_EVENTS,
     stats::{Counters, NodeStats, Refusals},
     traffic::PeerTotals,

@@ -4,7 +4,12 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::StreamId;
-use crate::{ProtocolId, collections::RareList, connection::codes, node::UndeliveredCause};
+use crate::{
+    ProtocolId,
+    collections::RareList,
+    connection::codes,
+    node::{UndeliveredCause, Unreturned},
+};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Outcome {
@@ -34,6 +39,8 @@ pub(crate) struct OutputState {
     outcome: Option<Outcome>,
     /// For released gossip, the bytes of control messages after the application's last message.
     pub(crate) gossip_tail: Option<u16>,
+    /// Whether the application has opened the stream.
+    pub(crate) is_own: bool,
 }
 
 /// Output that may not have arrived.
@@ -41,6 +48,14 @@ pub(crate) struct OutputState {
 pub(crate) struct Loss {
     pub(crate) protocol: Option<ProtocolId>,
     pub(crate) cause: UndeliveredCause,
+    /// Counts the streams among them that the application has opened, and whose error it has not got.
+    pub(crate) unreturned: Unreturned,
+}
+
+impl Loss {
+    pub(crate) fn new(protocol: Option<ProtocolId>, cause: UndeliveredCause) -> Self {
+        Self { protocol, cause, unreturned: Unreturned::default() }
+    }
 }
 
 impl OutputState {
@@ -54,10 +69,10 @@ impl OutputState {
         matches!(self.outcome, Some(Outcome::Lost(_) | Outcome::Cancelled))
     }
 
-    /// Ends the output, unless it has ended. Returns the loss if it is new.
+    /// Ends the output, unless it has ended. Returns the cause of a loss if it is new.
     ///
     /// Confirmed data has arrived, but the peer's application can still drop it.
-    pub(crate) fn end(&mut self, outcome: Outcome) -> Option<Loss> {
+    pub(crate) fn end(&mut self, outcome: Outcome) -> Option<UndeliveredCause> {
         let outcome = match (self.outcome, outcome) {
             (None, outcome) => outcome,
             (Some(Outcome::Confirmed), Outcome::Lost(_)) => Outcome::Lost(UndeliveredCause::Unread),
@@ -66,12 +81,12 @@ impl OutputState {
         self.outcome = Some(outcome);
 
         let Outcome::Lost(cause) = outcome else { return None };
-        Some(Loss { protocol: self.protocol.clone(), cause })
+        Some(cause)
     }
 
     /// Moves the state out, and leaves one that can cause no further report.
     pub(crate) fn take(&mut self) -> Self {
-        mem::replace(self, Self { protocol: None, outcome: Some(Outcome::Cancelled), gossip_tail: None })
+        mem::replace(self, Self { outcome: Some(Outcome::Cancelled), ..Self::default() })
     }
 }
 

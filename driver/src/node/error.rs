@@ -7,16 +7,13 @@ use septa_core::{
     connection::CloseReason,
     machine::Unreached,
     multiaddr::Transport,
-    node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError, Undelivered},
+    node::{BansFull, BookError, DialError, FailedAttempt, LossSummary, PeerState, SetBackoffError, Undelivered},
 };
 
 use crate::{
     error::{ConfigErrors, OpenStreamError, transport_advice},
     storage::StorageError,
 };
-
-/// Maximum number of reports in the text of a [`ShutdownError`]. Keeps it readable for a server with many clients.
-const MAX_NAMED_LOSSES: usize = 4;
 
 /// The node was shut down. The call did nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -41,23 +38,13 @@ pub struct ShutdownError {
 
 impl fmt::Display for ShutdownError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (named, unnamed) = self.undelivered.split_at(self.undelivered.len().min(MAX_NAMED_LOSSES));
-        let mut parts: Vec<_> = named.iter().map(ToString::to_string).collect();
-        let further = self.omitted.saturating_add(unnamed.len() as u64);
-        if further > 0 {
-            parts.push(format!("further losses: {further}"));
+        let Self { undelivered, omitted, storage, unread, protocols } = self.clone();
+        let losses = LossSummary { undelivered, omitted, unread, protocols };
+        match storage {
+            None => losses.fmt(f),
+            Some(storage) if losses == LossSummary::default() => storage.fmt(f),
+            Some(storage) => write!(f, "{losses}; {storage}"),
         }
-        if self.unread > 0 {
-            let advice = "read it or reset its stream, go on accepting during the shutdown, or give it more time \
-                          (it does not wait for the validator of a topic)";
-            parts.push(format!("data of peers was dropped unread; {advice}"));
-        }
-
-        let is_named = |protocol| named.iter().any(|report| report.protocol.as_ref() == Some(protocol));
-        let others = self.protocols.iter().filter(|protocol| !is_named(*protocol));
-        parts.extend(others.map(|protocol| format!("this concerns {protocol}")));
-        parts.extend(self.storage.iter().map(ToString::to_string));
-        f.write_str(&parts.join("; "))
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
 use septa_core::{
     ConnectionId, Instant, Link, PeerId,
     link::{Mailbox, ToConnection, ToNode},
-    node::{AttemptId, Circuit, DialFailure, Endpoints, Event, Node as Core, Path, PeerState},
+    node::{AttemptId, Circuit, DialFailure, Endpoints, Event, Losses, Node as Core, Path, PeerState},
 };
 
 use super::{
@@ -59,6 +59,7 @@ pub(super) struct State {
     pub(super) opened: Vec<ConnectionId>,
     pub(super) listeners: Vec<Listener>,
     pub(super) subscribers: Subscribers,
+    pub(super) losses: Losses,
     pub(super) connecting: Connecting,
     /// Connections that wait for the application's handshake.
     pub(super) handshakes: VecDeque<(Handle, PeerId)>,
@@ -110,6 +111,7 @@ impl NodeShared {
             opened: Vec::new(),
             listeners: Vec::new(),
             subscribers: Subscribers::default(),
+            losses: Losses::default(),
             connecting: Connecting::default(),
             handshakes: VecDeque::new(),
             max_handshakes: limits.max_waiting_handshakes,
@@ -335,7 +337,7 @@ impl State {
     }
 
     fn announce(&mut self, event: &Event, woken: &mut Woken) {
-        self.shutdown.record(event);
+        self.losses.record(event);
         let core = &self.core;
         let is_known = |peer: &PeerId| core.book().contains(peer) || core.state(peer) != PeerState::Disconnected;
         self.subscribers.publish(event, &is_known, woken);

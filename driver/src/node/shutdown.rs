@@ -12,8 +12,8 @@ use std::{
 
 pub(crate) use septa_core::node::Stage;
 use septa_core::{
-    ConnectionId, Instant, ProtocolId,
-    node::{Event, Node as Core, Shutdown as Stages, Undelivered},
+    ConnectionId, Instant,
+    node::{LossSummary, Node as Core, Shutdown as Stages},
 };
 
 use super::{
@@ -24,11 +24,6 @@ use crate::{
     connection::Shared,
     waiters::{Waiters, Woken},
 };
-
-/// Maximum number of reports in a [`ShutdownError`]. Stops a crowd of peers that do not read from filling memory.
-const MAX_REPORTS: usize = 64;
-/// Maximum number of protocols that it names.
-const MAX_PROTOCOLS: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Shutdown {
@@ -48,10 +43,8 @@ pub(super) struct Shutdown {
     /// The machines that the connections wait for.
     delivering: BTreeSet<u64>,
     last_key: u64,
-    undelivered: Vec<Undelivered>,
-    omitted: u64,
-    unread: u64,
-    protocols: BTreeSet<ProtocolId>,
+    /// Whether the application has got the result.
+    pub(super) is_result_taken: bool,
 }
 
 impl Shutdown {
@@ -63,37 +56,22 @@ impl Shutdown {
         self.stages.stage() != Stage::Running
     }
 
-    /// Keeps a report for the result of a shutdown that has begun.
-    pub(super) fn record(&mut self, event: &Event) {
-        if !self.has_begun() {
-            return;
-        }
-        let protocol = match event {
-            Event::Undelivered(report) if !report.is_queued => {
-                if self.undelivered.len() < MAX_REPORTS {
-                    self.undelivered.push(report.clone());
-                } else {
-                    self.omitted += 1;
-                }
-                report.protocol.as_ref()
-            }
-            Event::Unread { protocol, .. } => {
-                self.unread += 1;
-                Some(protocol)
-            }
-            _ => None,
-        };
-        if self.protocols.len() < MAX_PROTOCOLS {
-            self.protocols.extend(protocol.cloned());
-        }
-    }
-
     fn has_work(&self) -> bool {
         self.work > 0 || self.no_streams_at != Some(self.work_begun)
     }
 }
 
 impl State {
+    pub(super) fn result_of_shutdown(&self) -> Result<(), ShutdownError> {
+        let storage = self.storage.outcome(self.core.revision()).err();
+        let losses = self.losses.summary();
+        if losses.is_none() && storage.is_none() {
+            return Ok(());
+        }
+        let LossSummary { undelivered, omitted, unread, protocols } = losses.unwrap_or_default();
+        Err(ShutdownError { undelivered, omitted, storage, unread, protocols })
+    }
+
     fn is_stage_over(&self, now: Instant) -> bool {
         let is_waiting = match self.shutdown.stages.stage() {
             _ if self.is_cut => false,
@@ -156,7 +134,10 @@ impl Node {
     #[doc(alias("shutdown", "close"))]
     pub async fn shutdown_gracefully(&self, deadline: Duration) -> Result<(), ShutdownError> {
         self.run_shutdown(deadline).await;
-        self.result_of_shutdown()
+        self.shared.with_lock(|state| {
+            state.shutdown.is_result_taken = true;
+            state.result_of_shutdown()
+        })
     }
 
     /// Begins [`shutdown_gracefully`](Self::shutdown_gracefully) and returns at once, as a handler needs it.
@@ -176,24 +157,6 @@ impl Node {
             self.shared.advance_shutdown();
         };
         self.shared.endpoint.idle_or_cut(deadline, cut).await;
-    }
-
-    fn result_of_shutdown(&self) -> Result<(), ShutdownError> {
-        self.shared.with_lock(|state| {
-            let storage = state.storage.outcome(state.core.revision()).err();
-            let Shutdown { undelivered, omitted, unread, protocols, .. } = &state.shutdown;
-            if undelivered.is_empty() && *unread == 0 && storage.is_none() {
-                return Ok(());
-            }
-            let protocols = protocols.iter().cloned().collect();
-            Err(ShutdownError {
-                undelivered: undelivered.clone(),
-                omitted: *omitted,
-                storage,
-                unread: *unread,
-                protocols,
-            })
-        })
     }
 
     /// Waits until a [shutdown](Self::shutdown_gracefully) has begun.
@@ -220,6 +183,7 @@ impl Node {
         let (is_first, listeners) = self.shared.update(|state, now| {
             let is_first = !state.shutdown.has_begun();
             if !state.broken {
+                state.losses.begin_shutdown();
                 state.core.handle_timeout(now);
                 state.shutdown.stages.begin(now.saturating_add(deadline), &mut state.core);
             }

@@ -10,13 +10,14 @@ use std::{
 
 use septa_core::{
     PeerId,
-    node::{Event, EventKind, PeerState},
+    node::{Event, EventKind, Losses, MergedLosses, PeerState},
 };
 
 use super::shared::NodeShared;
 use crate::{budget::Budget, waiters::Woken};
 
-/// Maximum number of events queued in one [`Subscription`], besides the latest state of each peer.
+/// Maximum number of events queued in one [`Subscription`], besides the latest state of each peer and the merged
+/// reports of losses.
 ///
 /// Stops a subscriber that does not read from filling memory.
 pub const MAX_WAITING_EVENTS: usize = 1024;
@@ -85,6 +86,12 @@ impl EventFilter {
 ///
 /// For the remaining peers, which are unknown and disconnected, up to [`MAX_WAITING_EVENTS`] states are kept and then
 /// discarded. This stops short-lived peers from filling memory.
+///
+/// A displaced [report of a loss](Event::is_loss) is always delivered, before the queued events. The displaced reports of
+/// one peer and protocol are merged into one. Those of more than [`MAX_MERGED_PEERS`](septa_core::node::MAX_MERGED_PEERS)
+/// peers become a [count](super::UndeliveredCause::Merged).
+///
+/// If you take the report of a loss, a later [shutdown](super::Node::shutdown_gracefully) no longer fails for that loss.
 pub struct Subscription {
     node: Arc<NodeShared>,
     key: u64,
@@ -95,7 +102,7 @@ impl Subscription {
     pub(super) fn new(node: &Arc<NodeShared>, filter: EventFilter) -> Self {
         let key = node.with_lock(|state| {
             let shown = state.core.tracked().filter(|(_, state)| *state != PeerState::Disconnected);
-            state.subscribers.add(filter, shown.map(|(peer, _)| peer).collect())
+            state.subscribers.add(filter, shown.map(|(peer, _)| peer).collect(), state.losses.position())
         });
         Self { node: node.clone(), key, budget: Budget::default() }
     }
@@ -105,7 +112,7 @@ impl Subscription {
     /// Returns `None` once the node has shut down and the queue is empty. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Option<Event> {
         let next = poll_fn(|cx| {
-            self.node.with_lock(|state| match state.subscribers.take(self.key) {
+            self.node.with_lock(|state| match state.subscribers.take(self.key, &mut state.losses) {
                 Some(event) => Poll::Ready(Some(event)),
                 None if state.subscribers.wait(self.key, cx.waker()) => Poll::Pending,
                 None => Poll::Ready(None),
@@ -116,12 +123,12 @@ impl Subscription {
 
     /// Returns the next event if one is queued.
     pub fn try_next(&mut self) -> Option<Event> {
-        self.node.with_lock(|state| state.subscribers.take(self.key))
+        self.node.with_lock(|state| state.subscribers.take(self.key, &mut state.losses))
     }
 
     /// Returns the number of events displaced from the full queue.
     ///
-    /// This includes state changes that were delivered later.
+    /// This includes state changes that were delivered later, but no reports of losses.
     pub fn lost_events(&self) -> u64 {
         self.node.with_lock(|state| state.subscribers.lost(self.key))
     }
@@ -156,6 +163,9 @@ pub(super) struct Subscribers {
 pub(super) struct Subscriber {
     filter: EventFilter,
     waiting: VecDeque<Event>,
+    displaced: MergedLosses,
+    /// The node's [position](Losses::position) when the subscription began.
+    since: u64,
     /// The latest states of the peers that have no state in the queue.
     behind: BTreeMap<PeerId, PeerState>,
     /// How many of these states were left when those of unknown peers were last discarded. This bounds the map by the
@@ -169,10 +179,10 @@ pub(super) struct Subscriber {
 
 impl Subscribers {
     /// `shown` are the peers that are not disconnected now.
-    pub(super) fn add(&mut self, filter: EventFilter, shown: BTreeSet<PeerId>) -> u64 {
+    pub(super) fn add(&mut self, filter: EventFilter, shown: BTreeSet<PeerId>, since: u64) -> u64 {
         self.last_key += 1;
         let shown = if filter.tells_the_end() { shown } else { BTreeSet::new() };
-        self.subscribers.insert(self.last_key, Subscriber { filter, shown, ..Subscriber::default() });
+        self.subscribers.insert(self.last_key, Subscriber { filter, shown, since, ..Subscriber::default() });
         self.last_key
     }
 
@@ -191,8 +201,13 @@ impl Subscribers {
         }
     }
 
-    fn take(&mut self, key: u64) -> Option<Event> {
-        self.subscribers.get_mut(&key)?.pop()
+    fn take(&mut self, key: u64, losses: &mut Losses) -> Option<Event> {
+        let subscriber = self.subscribers.get_mut(&key)?;
+        let event = subscriber.pop()?;
+        if event.is_loss() {
+            subscriber.clear_taken(&event, losses);
+        }
+        Some(event)
     }
 
     /// False if there will be no more events.
@@ -218,13 +233,34 @@ impl Subscribers {
 
 impl Subscriber {
     fn push(&mut self, event: Event, is_known: IsKnown<'_>) {
-        if self.waiting.len() >= MAX_WAITING_EVENTS {
+        if self.waiting.len() >= MAX_WAITING_EVENTS
+            && let Some(oldest) = self.waiting.pop_front()
+            && let Some(dropped) = self.displaced.push(oldest)
+        {
             self.lost += 1;
-            if let Some(Event::State { peer, state }) = self.waiting.pop_front() {
+            if let Event::State { peer, state } = dropped {
                 self.fall_behind(peer, state, is_known);
             }
         }
         self.waiting.push_back(event);
+    }
+
+    /// Clears the losses that the application knows of, now that it has taken a report.
+    #[cold]
+    fn clear_taken(&self, taken: &Event, losses: &mut Losses) {
+        let Event::Undelivered(report) = taken else { return };
+        let is_undelivered = |event: &&Event| event.is_loss() && event.kind() == EventKind::Undelivered;
+        let is_same = |event: &Event| matches!(event, Event::Undelivered(other) if other.peer == report.peer && other.protocol == report.protocol);
+
+        if !self.displaced.of(report.peer).chain(&self.waiting).filter(is_undelivered).any(is_same) {
+            losses.handle_taken(self.since, report.peer, report.protocol.as_ref());
+        }
+        if self.filter.peers.is_none()
+            && self.displaced.is_empty()
+            && !self.waiting.iter().any(|it| is_undelivered(&it))
+        {
+            losses.handle_all_taken(self.since);
+        }
     }
 
     /// Discards the saved state of a peer, because the filter has rejected a newer one.
@@ -246,7 +282,7 @@ impl Subscriber {
 
     fn pop(&mut self) -> Option<Event> {
         let behind = self.behind.pop_first().map(|(peer, state)| Event::State { peer, state });
-        let event = behind.or_else(|| self.waiting.pop_front())?;
+        let event = behind.or_else(|| self.displaced.pop()).or_else(|| self.waiting.pop_front())?;
         if let Event::State { peer, state } = event {
             if state == PeerState::Disconnected {
                 self.shown.remove(&peer);

@@ -35,7 +35,8 @@ impl Channel {
         let message = self.setup.wire.max_message_len;
         let marks = self.setup.wire.watermarks;
         let queued = marks.high_bytes.saturating_add(message);
-        let returned = heap::sum(&[(1, queued), (marks.high_messages, size_of::<Returned>())]);
+        let returned =
+            heap::sum(&[(1, queued), (marks.high_messages, size_of::<(Returned, crate::node::Unreturned)>())]);
         self.reports.max_returned_bytes = Some(returned);
         self.reports.max_losses = Some(peers);
 

@@ -3,6 +3,7 @@
 //! As with `fsync` on Linux, an error that no handle has seen goes to one that is opened later.
 
 use alloc::collections::VecDeque;
+use core::mem;
 
 use super::{Channel, reports::MAX_LOSSES};
 use crate::{PeerId, ProtocolId, node::Undelivered};
@@ -37,7 +38,10 @@ impl UntoldLosses {
             *origin < number && loss.peer == Some(peer) && loss.protocol == protocol
         };
         for (_, loss) in self.0.iter().filter(|loss| is_passed(loss)) {
-            channel.reports.remember(peer, loss.clone());
+            // The flush that asks for them is about to return them.
+            let mut loss = loss.clone();
+            mem::take(&mut loss.unreturned).return_all();
+            channel.reports.remember(peer, loss);
         }
         self.0.retain(|loss| !is_passed(loss));
     }

@@ -1,10 +1,15 @@
 //! Holds what the application has yet to learn about undelivered messages, and those messages.
 
 use alloc::{collections::VecDeque, vec::Vec};
+use core::mem;
 
 use bytes::Bytes;
 
-use crate::{PeerId, collections::OrdMap, node::Undelivered};
+use crate::{
+    PeerId,
+    collections::OrdMap,
+    node::{Undelivered, Unreturned},
+};
 
 /// Maximum number of bytes of messages that wait to be handed back, including their entries. Beyond it, the oldest are
 /// discarded, but none of the latest report. Stops an application that never takes them from filling memory.
@@ -30,7 +35,7 @@ pub(super) struct Reports {
     /// Reports for the node, until the end of the round.
     pub(super) pending: Vec<Undelivered>,
     /// The bodies are in their wire form.
-    returned: VecDeque<Returned>,
+    returned: VecDeque<(Returned, Unreturned)>,
     returned_bytes: usize,
     losses: OrdMap<PeerId, Loss>,
     /// The peers in `losses`, by the serial number of their loss.
@@ -77,13 +82,26 @@ impl LossCursor {
 
 impl Reports {
     /// Reports messages that the channel has given up.
-    pub(super) fn lose(&mut self, peer: PeerId, report: Undelivered) {
+    pub(super) fn lose(&mut self, peer: PeerId, mut report: Undelivered) {
+        // One flush returns all losses of the peer, so they share a count.
+        report.unreturned = self.unreturned(&peer);
+        report.unreturned.add(usize::try_from(report.messages).unwrap_or(usize::MAX).max(1));
         self.pending.push(report.clone());
         self.remember(peer, report);
     }
 
+    /// The count of the peer's messages that are lost, and that no call has returned.
+    fn unreturned(&self, peer: &PeerId) -> Unreturned {
+        let unreturned = self.losses.get(peer).map(|loss| &loss.report.unreturned);
+        unreturned.filter(|unreturned| unreturned.is_open()).cloned().unwrap_or_default()
+    }
+
     /// Makes the next flush for the peer fail.
     pub(super) fn remember(&mut self, peer: PeerId, mut report: Undelivered) {
+        if !report.unreturned.has_count() {
+            report.unreturned = self.unreturned(&peer);
+        }
+
         let mut told_until = 0;
         let mut last_in_doubt = 0;
         if let Some(earlier) = self.losses.remove(&peer) {
@@ -121,6 +139,7 @@ impl Reports {
     pub(super) fn tell_loss(&mut self, peer: &PeerId, serial: u64) -> Option<Undelivered> {
         let loss = self.losses.get_mut(peer).filter(|loss| loss.serial > serial)?;
         loss.told_until = loss.serial;
+        mem::take(&mut loss.report.unreturned).return_all();
         Some(Undelivered { is_in_doubt: loss.last_in_doubt > serial, ..loss.report.clone() })
     }
 
@@ -147,17 +166,18 @@ impl Reports {
 
     pub(super) fn hand_back(&mut self, peer: PeerId, in_doubt: Vec<Bytes>, unsent: Vec<Bytes>) {
         let count = in_doubt.len().saturating_add(unsent.len());
+        let unreturned = self.unreturned(&peer);
         for (bodies, is_in_doubt) in [(in_doubt, true), (unsent, false)] {
             for body in bodies {
                 // A slice would keep a whole block in memory.
                 let message = Returned { peer, body: Bytes::copy_from_slice(&body), is_in_doubt };
                 self.returned_bytes = self.returned_bytes.saturating_add(cost(&message));
-                self.returned.push_back(message);
+                self.returned.push_back((message, unreturned.clone()));
             }
         }
         while self.returned_bytes > self.max_returned_bytes.unwrap_or(MAX_RETURNED_BYTES) && self.returned.len() > count
         {
-            self.take_returned();
+            self.pop_returned();
         }
     }
 
@@ -166,12 +186,18 @@ impl Reports {
     }
 
     pub(super) fn take_returned(&mut self) -> Option<Returned> {
-        let message = self.returned.pop_front()?;
+        let (message, unreturned) = self.pop_returned()?;
+        unreturned.return_one();
+        Some(message)
+    }
+
+    fn pop_returned(&mut self) -> Option<(Returned, Unreturned)> {
+        let (message, unreturned) = self.returned.pop_front()?;
         self.returned_bytes = self.returned_bytes.saturating_sub(cost(&message));
         if self.returned.is_empty() {
             self.returned = VecDeque::new();
         }
-        Some(message)
+        Some((message, unreturned))
     }
 
     pub(super) fn returned_bytes(&self) -> usize {
@@ -180,5 +206,5 @@ impl Reports {
 }
 
 fn cost(message: &Returned) -> usize {
-    message.body.len().saturating_add(size_of::<Returned>())
+    message.body.len().saturating_add(size_of::<(Returned, Unreturned)>())
 }

@@ -13,6 +13,7 @@ use crate::{
     },
     grace::Grace,
     multistream::Progress,
+    node::Unreturned,
     yamux::{self, Delivery, OutputState, Purpose, StreamId},
 };
 
@@ -51,9 +52,11 @@ pub(in crate::connection) struct Entry {
     /// The offset from which its owner recovers from lost output by itself.
     pub(in crate::connection) best_effort_from: Option<u64>,
     pub(in crate::connection) output: OutputState,
+    /// Set from the report of its loss until a call returns an error.
+    pub(super) unreturned: Unreturned,
     /// Whether its owner handles resets and unread input by itself.
     pub(in crate::connection) is_of_machine: bool,
-    /// Whether a graceful shutdown waits for its end.
+    /// Whether a shutdown waits for its end.
     pub(super) is_work: bool,
     /// Whether it is a half of a circuit that this node relays, and no shutdown has reported it yet.
     pub(super) is_relayed: bool,
@@ -110,6 +113,7 @@ impl Entry {
             purpose: Purpose::Untracked,
             best_effort_from: None,
             output: OutputState::default(),
+            unreturned: Unreturned::default(),
             is_of_machine: false,
             is_work: true,
             is_relayed: false,
@@ -140,6 +144,11 @@ impl Entry {
     /// Whether the application holds the stream.
     pub(super) fn is_held(&self) -> bool {
         !self.unaccepted && !self.released && !self.internal
+    }
+
+    /// Whether the application has opened the stream, has written to it, and has read nothing since.
+    pub(super) fn is_upload(&self) -> bool {
+        self.output.is_own && self.traffic.sent > 0 && !self.has_read_since_write
     }
 
     /// Whether `finish` was called and waits for the agreement.

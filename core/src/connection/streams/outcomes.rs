@@ -1,13 +1,14 @@
 //! Gives the output of each stream its one outcome, and keeps the losses for the node.
 
 use alloc::vec::Vec;
+use core::mem;
 
 use super::{Entry, EntryState, Streams};
 use crate::{
     collections::RareList,
     connection::{CloseReason, WriteError, codes, event::Events},
-    node::UndeliveredCause,
-    yamux::{self, Loss, Outcome, Outstanding, Purpose, StreamId},
+    node::{UndeliveredCause, Unreturned},
+    yamux::{self, Loss, Outcome, OutputState, Outstanding, Purpose, StreamId},
 };
 
 /// The most protocols whose latest loss a connection keeps for its node. As many as it has streams by default.
@@ -18,9 +19,34 @@ const MAX_LOSSES: usize = 256;
 pub(crate) struct Losses(RareList<(u32, Loss)>);
 
 impl Losses {
-    fn push(&mut self, loss: Loss) {
-        let numbered = (self.last_number().saturating_add(1), loss);
-        self.0.push_latest(numbered, MAX_LOSSES, |(_, new), (_, old)| new.protocol == old.protocol);
+    /// Adds a loss. For a stream that the application has opened, it returns the count that includes that stream.
+    fn push(&mut self, mut loss: Loss, is_own: bool) -> Unreturned {
+        if is_own {
+            let counted = |(_, old): &&(u32, Loss)| old.protocol == loss.protocol && old.unreturned.has_count();
+            loss.unreturned =
+                self.0.as_slice().iter().find(counted).map(|(_, old)| old.unreturned.clone()).unwrap_or_default();
+            loss.unreturned.add(1);
+        }
+
+        let unreturned = loss.unreturned.clone();
+        self.insert((self.last_number().saturating_add(1), loss));
+        unreturned
+    }
+
+    /// Returns the losses for a message to the node. Their counts go with it, so that later losses begin new ones.
+    pub(in crate::connection) fn for_node(&mut self) -> Self {
+        let for_node = self.clone();
+        for (number, loss) in self.0.take() {
+            self.insert((number, Loss::new(loss.protocol, loss.cause)));
+        }
+        for_node
+    }
+
+    /// A loss with a count is kept apart from the others, because a call that returns it says nothing about those.
+    fn insert(&mut self, numbered: (u32, Loss)) {
+        self.0.push_latest(numbered, MAX_LOSSES, |(_, new), (_, old)| {
+            new.protocol == old.protocol && new.unreturned.has_count() == old.unreturned.has_count()
+        });
     }
 
     fn last_number(&self) -> u32 {
@@ -35,6 +61,12 @@ impl Losses {
 }
 
 impl Entry {
+    /// Notes that the owner knows that the stream has failed, from a call or because it has cancelled the stream itself.
+    #[cold]
+    pub(in crate::connection) fn handle_seen_failure(&mut self) {
+        mem::take(&mut self.unreturned).return_one();
+    }
+
     /// Ends the output of a stream that the peer has reset with `code`. A call tells the owner, so nothing is reported.
     #[cold]
     pub(in crate::connection) fn handle_seen_reset(&mut self, code: u32) {
@@ -42,6 +74,7 @@ impl Entry {
         let outcome =
             if self.is_whole_receipt(code) { Outcome::Confirmed } else { Outcome::of_reset(code, is_inbound) };
         self.output.end(outcome);
+        self.handle_seen_failure();
     }
 
     /// Notes an error that a call returns to the owner.
@@ -65,26 +98,33 @@ impl Entry {
         if self.output.outcome().is_none() {
             self.output.end(Outcome::Lost(UndeliveredCause::Broken));
         }
+        self.handle_seen_failure();
     }
 }
 
 impl Streams {
     /// Ends the output of a stream, and reports it if it is lost.
     pub(in crate::connection) fn end_output(&mut self, id: StreamId, outcome: Outcome) {
-        let loss = match (self.entries.get_mut(&id), self.session.output_state(id)) {
-            (Some(entry), _) => entry.output.end(outcome),
-            (None, Some(state)) => state.end(outcome),
-            (None, None) => self.last_released.state_of(id).end(outcome),
+        let mut earlier = self.last_released.state_of(id);
+        let state = match (self.entries.get_mut(&id), self.session.output_state(id)) {
+            (Some(entry), _) => &mut entry.output,
+            (None, Some(state)) => state,
+            (None, None) => &mut earlier,
         };
-        self.report(loss);
+        if let Some(cause) = state.end(outcome) {
+            let state = state.clone();
+            self.report(Some(id), &state, cause);
+        }
     }
 
-    pub(super) fn report(&mut self, loss: Option<Loss>) {
-        if let Some(mut loss) = loss {
-            // The application knows a shared stream only by the protocol of its requests.
-            loss.protocol = loss.protocol.map(|protocol| protocol.listed_form().unwrap_or(protocol));
-            self.losses.push(loss);
-            self.has_new_loss = true;
+    /// Reports a loss of output. If the application holds the stream `id`, a call on it can still return that loss.
+    pub(super) fn report(&mut self, id: Option<StreamId>, state: &OutputState, cause: UndeliveredCause) {
+        // The application knows a shared stream only by the protocol of its requests.
+        let protocol = state.protocol.clone().map(|protocol| protocol.listed_form().unwrap_or(protocol));
+        let unreturned = self.losses.push(Loss::new(protocol, cause), state.is_own);
+        self.has_new_loss = true;
+        if let Some(entry) = id.and_then(|id| self.entries.get_mut(&id)) {
+            mem::replace(&mut entry.unreturned, unreturned).return_one();
         }
     }
 
@@ -110,8 +150,10 @@ impl Streams {
                 continue;
             }
             let state = self.entries.get_mut(&dropped.id).map_or(&mut dropped.state, |entry| &mut entry.output);
-            let loss = state.end(dropped.outcome);
-            self.report(loss);
+            if let Some(cause) = state.end(dropped.outcome) {
+                let state = state.clone();
+                self.report(Some(dropped.id), &state, cause);
+            }
         }
     }
 
@@ -140,11 +182,15 @@ impl Streams {
 
         if !is_orderly && let Some(session) = self.session.yamux_mut() {
             for mut state in session.take_unconfirmed() {
-                self.report(state.end(Outcome::Lost(cause)));
+                if let Some(cause) = state.end(Outcome::Lost(cause)) {
+                    self.report(None, &state, cause);
+                }
             }
         }
         if self.draining == Some(codes::connection::SHUTDOWN) {
             self.cut_uploads();
+        } else {
+            self.report_uploads(cause);
         }
 
         for (id, entry) in &mut self.entries {

@@ -19,6 +19,7 @@ impl Entry {
     pub(in crate::connection) fn set_tracking(&mut self, tracking: Tracking, id: StreamId, session: &mut Mux) {
         self.is_of_machine = tracking != Tracking::Application;
         self.is_work = tracking == Tracking::Application;
+        self.output.is_own = tracking == Tracking::Application && self.purpose == Purpose::Unsolicited;
         self.is_relayed = tracking == Tracking::Relayed;
         self.carries_responses |= tracking == Tracking::Responses;
         self.best_effort_from = match tracking {
@@ -183,6 +184,17 @@ impl Streams {
         watched.filter(|(id, entry)| is_in_doubt(**id, entry)).map(|(id, _)| *id).collect()
     }
 
+    /// Whether data or a proposal has not left this end, or over QUIC has not arrived. No kernel would send it after a close.
+    pub(in crate::connection) fn has_unsent(&self) -> bool {
+        let is_unsent = |id: StreamId, entry: &Entry| {
+            entry.traffic.sent > 0
+                && (entry.is_negotiating() || self.session.outstanding(id, Purpose::Unsolicited) == Outstanding::Unsent)
+        };
+        matches!(&self.session, Mux::Quic(session) if session.has_data_under_way())
+            || self.entries.iter().any(|(id, entry)| is_unsent(*id, entry))
+            || self.outstanding() == Outstanding::Unsent
+    }
+
     /// Whether an end without a close can lose output. True without a look if there are more than `max_streams`.
     pub(in crate::connection) fn may_have_undelivered(&self, max_streams: usize) -> bool {
         let is_outstanding = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {
@@ -233,7 +245,7 @@ impl Streams {
         unwatched.filter(|(id, entry)| entry.has_unseen_rejection(**id, &self.session)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether a reset of an unfinished stream can keep written data from the peer's application.
+    /// Whether a reset of an unfinished stream cuts an upload, or can keep written data from the peer's application.
     fn would_reset_lose_data(&mut self, id: StreamId) -> bool {
         let Some(entry) = self.entries.get(&id).filter(|entry| !entry.delays_close) else { return false };
         let purpose = entry.current_purpose(id, &self.session);
@@ -245,6 +257,10 @@ impl Streams {
         }
         if entry.has_read_since_write {
             return false;
+        }
+        // The peer gets an error instead of the end, even if it has all the data.
+        if entry.is_upload() && self.session.reset_code(id).is_none() {
+            return true;
         }
 
         // Only Septa is known to keep unread data after a reset, and only of a stream that it has accepted.

@@ -12,7 +12,7 @@ use crate::{
         mux::Mux,
     },
     node::{self, UndeliveredCause},
-    yamux::{Loss, Outcome, Purpose, StreamId},
+    yamux::{Outcome, OutputState, StreamId},
 };
 
 impl Connection {
@@ -28,7 +28,7 @@ impl Connection {
         has_open_stream
     }
 
-    /// Prepares the close for a graceful shutdown: reports open streams and circuits. Only the deadline ends that close.
+    /// Prepares the close for a shutdown: reports open streams and circuits. Only the deadline ends that close.
     ///
     /// Returns the reports if the connection has ended, because the node may no longer hear from it.
     #[doc(hidden)]
@@ -75,19 +75,32 @@ impl Streams {
         self.are_watched && self.open_of_application().next().is_none()
     }
 
-    /// Reports the streams that this end has opened, written last, and not finished.
+    /// Reports the unfinished uploads that a shutdown ends.
     pub(in crate::connection) fn cut_uploads(&mut self) {
-        let is_upload = |id: &StreamId| {
-            let Some(entry) = self.entries.get(id).filter(|entry| !entry.output.is_given_up()) else { return false };
-            let is_unfinished = self.session.is_sending(*id) && !entry.finish_when_agreed;
-            entry.purpose == Purpose::Unsolicited
-                && is_unfinished
-                && entry.traffic.sent > 0
-                && !entry.has_read_since_write
-        };
-        for id in Vec::from_iter(self.open_of_application().filter(is_upload)) {
+        for id in self.unfinished_uploads() {
             self.cut(id);
         }
+    }
+
+    /// Reports the unfinished uploads that the end of their connection cuts off. Their owners may make no further call.
+    ///
+    /// They keep their outcome, because the data so far may well have arrived.
+    pub(super) fn report_uploads(&mut self, cause: UndeliveredCause) {
+        for id in self.unfinished_uploads() {
+            let unreported = self.entries.get(&id).filter(|entry| !entry.unreturned.has_count());
+            if let Some(entry) = unreported.filter(|_| !self.session.has_unread_data(id)) {
+                self.report(Some(id), &entry.output.clone(), cause);
+            }
+        }
+    }
+
+    /// The streams that this end has opened, written last, and not finished.
+    fn unfinished_uploads(&self) -> Vec<StreamId> {
+        let is_upload = |id: &StreamId| {
+            let Some(entry) = self.entries.get(id).filter(|entry| !entry.output.is_given_up()) else { return false };
+            self.session.is_sending(*id) && !entry.finish_when_agreed && entry.is_upload()
+        };
+        self.open_of_application().filter(is_upload).collect()
     }
 
     /// Reports a stream that a shutdown ends. Its input is cut off even if its output has another outcome.
@@ -98,8 +111,9 @@ impl Streams {
         if entry.output.outcome().is_none() {
             entry.output.end(Outcome::Lost(cause));
         }
-        let protocol = entry.output.protocol.clone();
-        self.report(Some(Loss { protocol, cause }));
+        // Without the stream's ID, because the error that its owner gets next does not excuse the shutdown.
+        let state = entry.output.clone();
+        self.report(None, &state, cause);
     }
 
     /// Reports the circuits that this node relays.
@@ -107,15 +121,15 @@ impl Streams {
     /// A shutdown does not wait for them. An idle circuit never ends, and its peers would not move to the relay's next
     /// process.
     fn report_circuits(&mut self) {
-        let mut losses = Vec::new();
+        let mut circuits: Vec<OutputState> = Vec::new();
         for (id, entry) in &mut self.entries {
             let is_live = self.session.is_sending(*id) || self.session.is_receiving(*id);
             if mem::take(&mut entry.is_relayed) && entry.is_held() && is_live {
-                losses.push(Loss { protocol: entry.output.protocol.clone(), cause: UndeliveredCause::StillRelaying });
+                circuits.push(entry.output.clone());
             }
         }
-        for loss in losses {
-            self.report(Some(loss));
+        for circuit in circuits {
+            self.report(None, &circuit, UndeliveredCause::StillRelaying);
         }
     }
 

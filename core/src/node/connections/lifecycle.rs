@@ -136,7 +136,8 @@ impl Node {
         entry.is_shutting_down |= report.is_shutting_down;
         entry.report = Some(report);
         for loss in losses {
-            self.tell(Event::Undelivered(Undelivered::new(peer, loss.protocol, 0, loss.cause)));
+            let report = Undelivered::new(peer, loss.protocol, 0, loss.cause);
+            self.tell(Event::Undelivered(Undelivered { unreturned: loss.unreturned, ..report }));
         }
     }
 

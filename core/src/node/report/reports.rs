@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, collections::VecDeque};
 use core::time::Duration;
 
-use super::{stats, traffic::Traffic};
+use super::{merged::MergedLosses, stats, traffic::Traffic};
 use crate::{
     Instant, PeerId,
     collections::OrdSet,
@@ -16,13 +16,14 @@ use crate::{
 /// Maximum number of events queued for the application.
 ///
 /// At the limit, the oldest event is dropped and [counted](crate::node::Node::lost_events). The latest state of each peer is kept
-/// separately and is never lost.
+/// separately and is never lost. Reports of losses are [merged](MergedLosses) instead of dropped.
 pub const MAX_EVENTS: usize = 4096;
 
 /// Everything that a node records for the application. No decision of the node depends on it.
 #[derive(Default, Debug)]
 pub(crate) struct Reports {
     events: VecDeque<Event>,
+    displaced: MergedLosses,
     /// Peers whose state has changed since it was last reported.
     changed: OrdSet<PeerId>,
     /// Whether a failed handshake is an event.
@@ -41,15 +42,17 @@ impl Reports {
     pub(crate) fn push_event(&mut self, event: Event) {
         self.counters.count(&event);
         logging::log_event(&event);
-        if self.events.len() >= MAX_EVENTS {
-            self.events.pop_front();
+        if self.events.len() >= MAX_EVENTS
+            && let Some(oldest) = self.events.pop_front()
+            && self.displaced.push(oldest).is_some()
+        {
             stats::increase(&mut self.counters.lost_events);
         }
         self.events.push_back(event);
     }
 
     pub(crate) fn pop_event(&mut self) -> Option<Event> {
-        self.events.pop_front()
+        self.displaced.pop().or_else(|| self.events.pop_front())
     }
 
     pub(crate) fn queued_events(&self) -> usize {

@@ -2,13 +2,15 @@
 
 use core::fmt;
 
+use super::unreturned::Unreturned;
 use crate::{PeerId, ProtocolId};
 
 /// Reports messages, or bytes of streams, that were accepted for sending and may not have arrived.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Undelivered {
-    /// The intended receiver; `None` for the messages of a topic without subscribers.
+    /// The intended receiver; `None` for the messages of a topic without subscribers, and for a
+    /// [count](UndeliveredCause::Merged).
     pub peer: Option<PeerId>,
     /// The protocol, if the report is about a single one.
     pub protocol: Option<ProtocolId>,
@@ -20,6 +22,7 @@ pub struct Undelivered {
     pub is_queued: bool,
     /// Whether the peer may have taken some of the data. If not, sending it again cannot double it.
     pub is_in_doubt: bool,
+    pub(crate) unreturned: Unreturned,
 }
 
 /// Why data may not have arrived.
@@ -95,6 +98,10 @@ pub enum UndeliveredCause {
     /// The shutdown of a relay has ended a circuit of the peer. A relay cannot see whether it carried work.
     #[error("the shutdown has cut off a circuit through this relay; {}", self.advice())]
     StillRelaying,
+    /// This report counts the losses of the peers beyond [`MAX_MERGED_PEERS`](crate::node::MAX_MERGED_PEERS). A loss of
+    /// stream data counts as one message.
+    #[error("these losses concern too many peers to name each")]
+    Merged,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -119,7 +126,7 @@ impl Undelivered {
             cause,
             UndeliveredCause::NoSubscriber | UndeliveredCause::Unsendable | UndeliveredCause::Unanswered
         );
-        Self { peer, protocol, messages, cause, is_queued: false, is_in_doubt }
+        Self { peer, protocol, messages, cause, is_queued: false, is_in_doubt, unreturned: Unreturned::default() }
     }
 
     /// Describes what has become of the data, as in "3 messages must wait".
@@ -133,6 +140,19 @@ impl Undelivered {
             (false, true) => "may not have arrived",
             (false, false) => "could not be sent",
         }
+    }
+}
+
+impl fmt::Debug for Undelivered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Undelivered")
+            .field("peer", &self.peer)
+            .field("protocol", &self.protocol)
+            .field("messages", &self.messages)
+            .field("cause", &self.cause)
+            .field("is_queued", &self.is_queued)
+            .field("is_in_doubt", &self.is_in_doubt)
+            .finish()
     }
 }
 
