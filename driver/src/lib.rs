@@ -65,6 +65,7 @@ pub mod fs;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod interface_watch;
+mod lease;
 mod lines;
 pub mod machine;
 #[cfg(feature = "gossip")]

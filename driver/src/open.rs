@@ -81,7 +81,7 @@ impl Node {
         };
 
         let started = self.extension::<Started>();
-        let opener = started.get_or_init(|| HandleOwner::run(self, "opener", Opener::default()).ok());
+        let opener = started.get_or_init(|| HandleOwner::run(&self.without_lease(), "opener", Opener::default()).ok());
         let opener = opener.as_ref().ok_or_else(|| unreachable(ShutDown.into()))?;
 
         let id = opener.with_round(|opener, _| {
@@ -94,7 +94,11 @@ impl Node {
         let _call = Call { opener, id };
         let outcome = opener.completion(id).await;
         match outcome.result {
-            Ok(stream) => Ok(opener.take_stream(stream).ok_or(ShutDown)?),
+            Ok(id) => {
+                let mut stream = opener.take_stream(id).ok_or(ShutDown)?;
+                stream.lease = self.lease.clone();
+                Ok(stream)
+            }
             Err(failure) => Err(self.open_error(failure)),
         }
     }

@@ -6,7 +6,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     ptr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, Once, OnceLock, PoisonError},
     task::{Context, Poll},
 };
 
@@ -18,12 +18,16 @@ use crate::{
 thread_local! {
     /// The address of the `Tasks` whose end the current poll of a task has awaited, or 0.
     static AWAITED: Cell<usize> = const { Cell::new(0) };
+    /// Whether this thread is spawning a task. A runtime that has ended drops the task at once, under the caller's locks.
+    static IS_SPAWNING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The tasks that a shutdown waits for.
 pub(crate) struct Tasks {
     pub(crate) runtime: Arc<dyn Runtime>,
     state: Mutex<State>,
+    on_runtime_end: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    runtime_end: Once,
 }
 
 #[derive(Default)]
@@ -35,7 +39,18 @@ struct State {
 
 impl Tasks {
     pub(crate) fn new(runtime: Arc<dyn Runtime>) -> Arc<Self> {
-        Arc::new(Self { runtime, state: Mutex::default() })
+        Arc::new(Self { runtime, state: Mutex::default(), on_runtime_end: OnceLock::new(), runtime_end: Once::new() })
+    }
+
+    /// Calls `hook` when the runtime is about to drop the first task that has not ended. No other is dropped meanwhile.
+    pub(crate) fn on_runtime_end(&self, hook: impl Fn() + Send + Sync + 'static) {
+        self.on_runtime_end.get_or_init(|| Box::new(hook));
+    }
+
+    fn handle_runtime_end(&self) {
+        if let Some(hook) = self.on_runtime_end.get().filter(|_| !IS_SPAWNING.get() && !self.runtime.has_crashed()) {
+            self.runtime_end.call_once(|| _ = catch_unwind(AssertUnwindSafe(hook)));
+        }
     }
 
     /// Spawns a task, which is counted and whose panic is contained.
@@ -47,7 +62,9 @@ impl Tasks {
     pub(crate) fn spawn_unpin(self: &Arc<Self>, name: &str, task: impl Future<Output = ()> + Send + Unpin + 'static) {
         self.state(|state| state.live += 1);
         let counted = Counted { task: Some(task), tasks: self.clone(), is_counted: true };
+        let was_spawning = IS_SPAWNING.replace(true);
         self.runtime.spawn(name, Box::pin(counted));
+        IS_SPAWNING.set(was_spawning);
     }
 
     /// Waits until no task is alive. A task that calls this no longer counts, because it would wait for itself.
@@ -141,6 +158,9 @@ impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
 
 impl<F> Drop for Counted<F> {
     fn drop(&mut self) {
+        if self.task.is_some() {
+            self.tasks.handle_runtime_end();
+        }
         self.task = None;
         if self.is_counted {
             self.tasks.task_ended();

@@ -13,7 +13,7 @@ use septa_core::{
 };
 
 use super::{shared::Shared, stream::Stream};
-use crate::error::OpenStreamError;
+use crate::{error::OpenStreamError, lease::Lease};
 
 /// An open connection to an authenticated peer. Cheap to clone.
 ///
@@ -23,11 +23,23 @@ use crate::error::OpenStreamError;
 pub struct Connection {
     handle: Handle,
     peer: PeerId,
+    lease: Lease,
 }
 
 impl Connection {
     pub(crate) fn new(handle: Handle, peer: PeerId) -> Self {
-        Self { handle, peer }
+        Self { handle, peer, lease: Lease::default() }
+    }
+
+    /// Makes the connection and its streams keep their node running.
+    pub(crate) fn with_lease(self, lease: &Lease) -> Self {
+        Self { lease: lease.clone(), ..self }
+    }
+
+    fn stream(&self, id: StreamId) -> Stream {
+        let mut stream = Stream::new(self.handle.clone(), id);
+        stream.lease = self.lease.clone();
+        stream
     }
 
     /// The connection's ID within its node; `None` if it belongs to none.
@@ -93,7 +105,7 @@ impl Connection {
             return Err(OpenStreamError::LimitedRelay);
         }
         let id = open(self.handle.shared(), protocols).await?;
-        let mut stream = Stream::new(self.handle.clone(), id);
+        let mut stream = self.stream(id);
         if protocols.len() > 1 {
             stream.negotiated().await?;
         }
@@ -120,7 +132,7 @@ impl Connection {
                 None => inner.reason().map(Err),
             },
         );
-        next.await.map(|id| Stream::new(self.handle.clone(), id))
+        next.await.map(|id| self.stream(id))
     }
 
     /// Waits until the connection has ended and returns the reason.
@@ -174,7 +186,7 @@ impl Connection {
             core.stream(id).set_tracking(Tracking::Reported);
             Some(id)
         })?;
-        Some(Stream::new(self.handle.clone(), id))
+        Some(self.stream(id))
     }
 
     /// Never ends. After each poll, it is woken when the stream limit no longer blocks this end.

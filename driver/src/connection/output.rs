@@ -170,7 +170,7 @@ impl Output {
         !self.is_blocked()
     }
 
-    fn is_blocked(&self) -> bool {
+    pub(super) fn is_blocked(&self) -> bool {
         self.has_failed() || self.is_flushing || !self.unsent.is_empty()
     }
 

@@ -80,6 +80,10 @@ impl Port {
         self.dispatch();
     }
 
+    pub(super) fn send(&self, datagrams: &Datagrams, buffer: &[u8]) -> io::Result<()> {
+        self.socket.send_datagrams(datagrams, buffer)
+    }
+
     /// Carries out the events of the endpoint.
     fn dispatch(&self) {
         while let Some(event) = self.endpoint.poll_event() {
@@ -179,7 +183,7 @@ impl Place {
     }
 
     pub(super) fn send(&self, datagrams: &Datagrams, buffer: &[u8]) -> io::Result<()> {
-        self.port.socket.send_datagrams(datagrams, buffer)
+        self.port.send(datagrams, buffer)
     }
 }
 

@@ -5,16 +5,17 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
 };
 
-use septa_core::{Connection as Core, Instant, Role, multiaddr::Transport};
+use septa_core::{Connection as Core, Instant, Role, connection::TRANSMIT_BUFFER, multiaddr::Transport};
 
 use super::{
     dispatch::Effects,
     inner::Inner,
     output::Output,
     owner::Owner,
+    port::Port,
     schedule::TaskStep,
     tally::Tally,
     try_lock::TryLock,
@@ -197,6 +198,28 @@ impl Shared {
             self.leave_to_task();
         }
         Ok(written)
+    }
+
+    /// Sends what the socket takes at once, in place of a task that will get no more turns. True if anything was sent.
+    ///
+    /// `port` is that of a connection over QUIC.
+    pub(crate) fn send_now(self: &Arc<Self>, port: Option<&Port>) -> bool {
+        let now = self.now();
+        let buffer = &mut vec![0; TRANSMIT_BUFFER];
+        let Some(port) = port else {
+            let mut output = self.output.lock();
+            let length = output.transmit(self, now, &mut Context::from_waker(Waker::noop()), buffer);
+            return length > 0 && !output.is_blocked();
+        };
+
+        let datagrams = self.update(|inner| inner.core().ok()?.poll_datagrams(now, buffer));
+        datagrams.is_some_and(|datagrams| port.send(&datagrams, buffer).is_ok())
+    }
+
+    /// Whether data would be lost if the socket were closed now.
+    pub(crate) fn has_unsent(&self) -> bool {
+        let is_blocked = self.output.lock().is_blocked();
+        is_blocked || self.with_lock(|inner| inner.core().is_ok_and(|core| core.has_unsent()))
     }
 
     /// Leaves unsent output and new work to the task.

@@ -17,7 +17,7 @@ use septa_core::{
 };
 
 use super::{cancellation::cancelled, cork::Cork, handle::Handle, inner::Inner, shared::Shared};
-use crate::{budget::Budget, error::OpenStreamError, waiters::Woken};
+use crate::{budget::Budget, error::OpenStreamError, lease::Lease, waiters::Woken};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
@@ -33,8 +33,10 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns
 /// of 256 KiB, unless their priority was changed, so one can wait although its own queue has room.
 ///
-/// Dropping a stream that is not [finished](Self::finish) resets it with code 0, even after a flush. Written data that
-/// was not yet sent is lost, and a node reports that as [`Undelivered`](septa_core::node::Event::Undelivered).
+/// Dropping a stream that is not [finished](Self::finish) resets it with code 0, even after a flush. So the peer never takes
+/// a cut upload for a whole one. That reset is a loss if you have opened the stream, have written to it, and have read
+/// nothing since, or if written data was not yet sent. The node reports it as
+/// [`Undelivered`](septa_core::node::Event::Undelivered).
 ///
 /// Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If the peer
 /// takes longer than some seconds, the stream is reset; unsent data waits two minutes for a reader that pauses, and its
@@ -60,6 +62,7 @@ pub struct Stream {
     budget: Budget,
     /// Whether the application has taken the inbound stream, so that its drop reports unread input.
     pub(crate) is_accepted: bool,
+    pub(crate) lease: Lease,
 }
 
 impl Stream {
@@ -73,6 +76,7 @@ impl Stream {
             lender: Weak::new(),
             budget: Budget::default(),
             is_accepted: false,
+            lease: Lease::default(),
         }
     }
 

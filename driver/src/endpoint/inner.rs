@@ -154,6 +154,14 @@ impl EndpointInner {
         }
     }
 
+    /// Calls [`Shared::send_now`] with the port that the connection needs.
+    pub(crate) fn send_now(&self, connection: &Arc<Shared>) -> bool {
+        let path = connection.with_lock(|inner| inner.core().ok()?.quic_path());
+        let Some(path) = path else { return connection.send_now(None) };
+        let port = self.ports.as_ref().and_then(|ports| ports.at(path.local));
+        port.is_some_and(|port| connection.send_now(Some(&port)))
+    }
+
     /// Reserves a slot for a new connection.
     pub(crate) fn reserve(self: &Arc<Self>) -> Result<Slot, NoSlot> {
         let id = self.state(|state| {

@@ -50,6 +50,14 @@ impl Ports {
         best(self.all(), remote)
     }
 
+    /// Returns the port of a connection whose own address is `local`.
+    pub(super) fn at(&self, local: SocketAddr) -> Option<Arc<Port>> {
+        let is_any = |ip: IpAddr| ip.is_unspecified() && ip.is_ipv4() == local.is_ipv4();
+        self.all()
+            .into_iter()
+            .find(|port| port.local == local || (port.local.port() == local.port() && is_any(port.local.ip())))
+    }
+
     /// Works like [`find`](Self::find), and binds a port if there is none.
     ///
     /// Only a punch must leave from a listener. Other dials avoid one whose IP may have no route to `remote`.

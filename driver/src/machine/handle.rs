@@ -102,8 +102,8 @@ impl<M: Handled> Owner<M> {
         let hooked = handle.clone();
         let hook = node.before_closing(move |closing| match closing {
             Closing::Peer => hooked.with_round(|_, _| {}),
-            // The machine's task has a hook of its own for that.
-            Closing::Banned => {}
+            // The machine's task has a hook of its own for these.
+            Closing::Banned | Closing::LastRound | Closing::Runtime { .. } => {}
             Closing::Work => hooked.drain(),
             Closing::Node => hooked.close(),
         });

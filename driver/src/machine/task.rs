@@ -75,6 +75,28 @@ impl<M: Protocol> Shared<M> {
     pub(super) fn lock(&self) -> MutexGuard<'_, State<M>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Writes what the streams take at once, in place of a task that will get no more turns.
+    fn write_last(&self) {
+        let State { carrier, transport: Some(transport), .. } = &mut *self.lock() else { return };
+        for stream in self.wakeups.ready_streams() {
+            carrier.handle_ready(stream);
+        }
+        for _ in 0..ROUNDS_PER_POLL {
+            if !carrier.drive(self.runtime.now(), transport) {
+                break;
+            }
+        }
+    }
+
+    /// Stops the machine, which reports what it has not delivered, unless all of that is on its way.
+    fn report_unwritten(&self, has_unsent: bool) {
+        if let State { carrier, transport: Some(transport), .. } = &mut *self.lock()
+            && (has_unsent || !carrier.is_flushed())
+        {
+            carrier.stop(self.runtime.now(), transport);
+        }
+    }
 }
 
 impl<M: Protocol<Event: Send> + Send> metrics::Source for Shared<M> {
@@ -94,7 +116,7 @@ pub(super) struct Task<M: Protocol> {
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
     participant: Participant,
-    _ban_hook: Arc<ClosingHook>,
+    _hook: Arc<ClosingHook>,
 }
 
 impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
@@ -148,23 +170,26 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         node.extension::<Sources>().add(&shared);
 
         let timer = node.runtime().timer();
-        let _ban_hook = node.before_closing(Self::ban_hook(shared.clone(), observer.is_some()));
-        let mut task = Self { shared: shared.clone(), events, observer, timer, armed: None, participant, _ban_hook };
+        let _hook = node.before_closing(Self::hook(shared.clone(), observer.is_some()));
+        let mut task = Self { shared: shared.clone(), events, observer, timer, armed: None, participant, _hook };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
         Ok(shared)
     }
 
-    /// Drops the input of a banned peer before the application's call returns, which an event would not.
-    fn ban_hook(shared: Arc<Shared<M>>, has_observer: bool) -> impl Fn(Closing) + Send + Sync + 'static {
-        move |closing| {
-            if closing != Closing::Banned {
-                return;
+    /// Does what cannot wait for the task's turn.
+    fn hook(shared: Arc<Shared<M>>, has_observer: bool) -> impl Fn(Closing) + Send + Sync + 'static {
+        move |closing| match closing {
+            // The input of a banned peer is dropped before the application's call returns, which an event would not do.
+            Closing::Banned => {
+                // The application can ban a peer while it holds the lock of a machine of its own, which has no observer.
+                if has_observer && let State { carrier, transport: Some(transport), .. } = &mut *shared.lock() {
+                    transport.node.with_core(|core| carrier.drop_banned(core));
+                }
+                shared.wakeups.wake(Source::Bans);
             }
-            // The application can ban a peer while it holds the lock of a machine of its own, which has no observer.
-            if has_observer && let State { carrier, transport: Some(transport), .. } = &mut *shared.lock() {
-                transport.node.with_core(|core| carrier.drop_banned(core));
-            }
-            shared.wakeups.wake(Source::Bans);
+            Closing::LastRound => shared.write_last(),
+            Closing::Runtime { has_unsent } => shared.report_unwritten(has_unsent),
+            Closing::Peer | Closing::Work | Closing::Node => {}
         }
     }
 

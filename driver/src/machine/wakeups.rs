@@ -70,6 +70,12 @@ impl Wakeups {
         Poll::Ready(mem::take(&mut pending.sources))
     }
 
+    /// The streams among the sources, which stay pending.
+    pub(super) fn ready_streams(&self) -> Vec<StreamId> {
+        let stream = |source: &Source| if let Source::Stream(id) = source { Some(*id) } else { None };
+        self.lock().sources.iter().filter_map(stream).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Pending> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

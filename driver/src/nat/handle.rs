@@ -114,7 +114,8 @@ impl Node {
     /// Starts port mapping, before the node has a listener.
     pub(crate) fn start_port_mapping(&self) {
         if let Ok(nat) = self.nat(Config::default) {
-            self.extension::<OnceLock<Arc<PortMapping>>>().get_or_init(|| PortMapping::start(self, nat));
+            self.extension::<OnceLock<Arc<PortMapping>>>()
+                .get_or_init(|| PortMapping::start(&self.without_lease(), nat));
         }
     }
 
@@ -135,10 +136,13 @@ impl Node {
         let running = slot.0.get_or_init(|| {
             is_new = true;
             let runtime = self.runtime();
-            let nat = Nat::new(config(), self.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time());
+            let config = config();
+            // Peers can reach the node through its relays, as through a listener.
+            let node = if config.relays.is_some() { self.clone() } else { self.without_lease() };
+            let nat = Nat::new(config, self.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time());
             let nat = nat.map_err(|_| AcceptError::ShutDown)?;
-            let running = self.run_observed(nat, Some(Box::new(Calendar(runtime.clone()))))?;
-            self.spawn("nat", task::run(self.clone(), running.clone()));
+            let running = node.run_observed(nat, Some(Box::new(Calendar(runtime.clone()))))?;
+            self.spawn("nat", task::run(node, running.clone()));
             Ok(running)
         });
 

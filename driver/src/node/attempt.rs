@@ -16,7 +16,7 @@ use septa_core::{
     node::{AttemptId, DialFailure, Endpoints, Route},
 };
 
-use super::{Node, Recollection, shared::NodeShared};
+use super::{Node, shared::NodeShared};
 use crate::{
     connection::Wire,
     endpoint::Target,
@@ -107,7 +107,7 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 
 async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
     let route = node.with_lock(|state| state.core.route(id));
-    let handle = || Node::new(node.clone(), Recollection::default());
+    let handle = || Node::for_task(node.clone());
     // Boxed, so that the many plain dials stay small.
     let connected = match (route, Target::of(addr)) {
         (Route::Circuit { peer, scope, is_manual }, _) => {

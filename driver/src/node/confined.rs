@@ -44,6 +44,10 @@ impl Runtime for Confined {
         refuse()
     }
 
+    fn has_crashed(&self) -> bool {
+        self.0.has_crashed()
+    }
+
     fn now(&self) -> Instant {
         self.0.now()
     }

@@ -9,7 +9,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A [`Node`] that shuts down when the last clone of this is dropped; see [`Node::shutdown_on_drop`].
 ///
-/// Use it like the node. A [`Node`] cloned from it keeps nothing alive: once the last guard is dropped its methods
+/// Use it like the node. A [`Node`] cloned from it does not delay the shutdown: once the last guard is dropped its methods
 /// fail, as after [`shutdown_gracefully`](Node::shutdown_gracefully).
 #[derive(Clone, Debug)]
 pub struct NodeGuard(Arc<Ending>);
@@ -21,7 +21,7 @@ impl Node {
     /// Ties the node to the returned handle: it shuts down when the last clone of the handle is dropped.
     ///
     /// When the drop returns, listening has stopped and the addresses are free. The rest of the shutdown has 10 s in
-    /// the background, as long as the runtime runs. To wait for it or to give it more time, call
+    /// the background, as long as the runtime runs, and prints a failure to stderr. To wait for it or to give it more time, call
     /// [`shutdown_gracefully`](Self::shutdown_gracefully).
     #[must_use = "the node shuts down at once if the guard is dropped"]
     pub fn shutdown_on_drop(self) -> NodeGuard {

@@ -13,8 +13,8 @@ use std::{
 
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError, node::Event};
 
-use super::{NodeLimits, accept_queue::AcceptQueue, shared::NodeShared};
-use crate::{budget::Budget, connection::Stream};
+use super::{Node, NodeLimits, accept_queue::AcceptQueue, shared::NodeShared};
+use crate::{budget::Budget, connection::Stream, lease::Lease};
 
 /// Maximum number of protocols that are remembered after their service has ended. Stops an application that serves ever
 /// new names from filling memory.
@@ -39,14 +39,16 @@ pub struct IncomingStreams {
     node: Arc<NodeShared>,
     protocol: ProtocolId,
     budget: Budget,
+    lease: Lease,
     /// Whether the application takes the streams itself, without a machine or a handler that the node watches.
     pub(super) is_direct: bool,
 }
 
 impl IncomingStreams {
-    pub(super) fn new(node: &Arc<NodeShared>, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
-        node.incoming.add(&protocol, is_work)?;
-        let streams = Self { node: node.clone(), protocol, budget: Budget::default(), is_direct: false };
+    pub(super) fn new(node: &Node, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
+        node.shared.incoming.add(&protocol, is_work)?;
+        let lease = node.lease.clone();
+        let streams = Self { node: node.shared.clone(), protocol, budget: Budget::default(), lease, is_direct: false };
         streams.node.serve_incoming();
         Ok(streams)
     }
@@ -63,10 +65,9 @@ impl IncomingStreams {
     pub async fn next(&mut self) -> Option<InboundStream> {
         poll_fn(|cx| {
             let mut next = self.budget.poll(&*self.node.endpoint.runtime, cx, |cx| self.poll_backlog(cx));
-            if self.is_direct
-                && let Poll::Ready(Some(inbound)) = &mut next
-            {
-                inbound.stream.is_accepted = true;
+            if let Poll::Ready(Some(inbound)) = &mut next {
+                inbound.stream.is_accepted = self.is_direct;
+                inbound.stream.lease = self.lease.clone();
             }
             next
         })

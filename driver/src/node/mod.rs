@@ -5,6 +5,7 @@
 //! The core makes these decisions and reports them as [`Event`]s. The tasks here carry them out: one for the node, one
 //! for each connection, listener and dial, and short ones that ask each new peer to identify itself.
 
+mod abandoned;
 mod accept_queue;
 mod attempt;
 mod banning;
@@ -69,6 +70,7 @@ use crate::{
     connection::{Connection, Stream},
     endpoint::listen,
     error::{ListenError, OpenStreamError},
+    lease::Lease,
     runtime::Runtime,
 };
 
@@ -94,14 +96,23 @@ const OPEN_TRIES: usize = 3;
 /// Every method is cancel safe: dropping its future loses nothing and leaves no state behind. Where the documentation
 /// says so, a request continues after the drop.
 ///
-/// Dropping the last clone does not stop the node: it runs on, and no handle is left to stop it. To tie the node to its
-/// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop). [`shutdown_gracefully`](Self::shutdown_gracefully)
-/// stops everything and waits for it; afterwards every other method fails with a typed error.
+/// # The end of a node
+///
+/// Await [`shutdown_gracefully`](Self::shutdown_gracefully) before the program ends. It delivers what was sent, and fails
+/// if anything was lost. Afterwards every other method fails with a typed error.
+///
+/// A node shuts itself down once it has no handle, no listener or relay, and nothing to serve. Each clone is a handle, and
+/// so is each stream, channel, subscription or other object of the node. A kept peer is not. To end a server with its
+/// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop).
+///
+/// If the runtime drops a node, as tokio's does when `main` returns, the node writes what its open connections take without
+/// blocking. In both cases, it prints to stderr what is lost. smol and async-std drop nothing when the process exits.
 #[derive(Clone)]
 #[doc(alias = "Swarm")]
 pub struct Node {
     shared: Arc<NodeShared>,
     recollection: Arc<Recollection>,
+    pub(crate) lease: Lease,
 }
 
 impl Node {
@@ -111,7 +122,17 @@ impl Node {
     }
 
     fn new(shared: Arc<NodeShared>, recollection: Recollection) -> Self {
-        Self { shared, recollection: Arc::new(recollection) }
+        Self { lease: shared.watch_application(), shared, recollection: Arc::new(recollection) }
+    }
+
+    /// Creates a node for a task of the node itself. It is no handle, and nor are the objects that it returns.
+    fn for_task(shared: Arc<NodeShared>) -> Self {
+        Self { shared, recollection: Arc::default(), lease: Lease::default() }
+    }
+
+    /// Works like [`for_task`](Self::for_task).
+    pub(crate) fn without_lease(&self) -> Self {
+        Self { lease: Lease::default(), ..self.clone() }
     }
 
     /// This node's peer ID.
@@ -240,7 +261,7 @@ impl Node {
             let id = state.core.connection_to(peer)?;
             state.connections.get(&id).cloned()
         });
-        handle.map(|handle| Connection::new(handle, *peer))
+        handle.map(|handle| Connection::new(handle, *peer).with_lease(&self.lease))
     }
 
     /// Opens a stream to a peer for the first of `protocols` that it supports.
@@ -304,7 +325,7 @@ impl Node {
         if self.shared.with_lock(|state| state.shut_down) {
             return Err(AcceptError::ShutDown);
         }
-        IncomingStreams::new(&self.shared, protocol, is_work)
+        IncomingStreams::new(self, protocol, is_work)
     }
 
     /// Waits for the next connection on which the application must make its handshake.
@@ -328,7 +349,7 @@ impl Node {
                     state.handshaking.wait(&mut waiting.key, cx.waker());
                     return Poll::Pending;
                 };
-                Poll::Ready(Ok(Connection::new(handle, peer)))
+                Poll::Ready(Ok(Connection::new(handle, peer).with_lease(&self.lease)))
             })
         })
         .await
@@ -408,7 +429,7 @@ impl Node {
 
     /// Subscribes to the events from now on that `filter` selects.
     pub fn subscribe(&self, filter: EventFilter) -> Subscription {
-        Subscription::new(&self.shared, filter)
+        Subscription::new(self, filter)
     }
 }
 

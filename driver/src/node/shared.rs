@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::AtomicBool},
     task::Waker,
 };
 
@@ -43,6 +43,8 @@ pub(crate) struct NodeShared {
     pub(super) advancing: Mutex<()>,
     pub(super) built_at: Instant,
     pub(super) lead: Lead,
+    /// False once the last [`Lease`](crate::lease::Lease) is dropped.
+    pub(super) has_handles: AtomicBool,
     state: Mutex<State>,
     mail: Mutex<Mail>,
 }
@@ -137,6 +139,7 @@ impl NodeShared {
             built_at,
             incoming: Incoming::new(limits),
             advancing: Mutex::default(),
+            has_handles: AtomicBool::new(true),
             state,
             mail: Mutex::default(),
         }
@@ -374,6 +377,10 @@ pub(crate) enum Closing {
     Work,
     /// All connections, for a shutdown.
     Node,
+    /// The tasks, because the runtime ends. Each machine takes a round, as its task would.
+    LastRound,
+    /// The tasks, after those rounds. `has_unsent` tells whether a connection still has data that no socket has taken.
+    Runtime { has_unsent: bool },
 }
 
 /// Lets a machine write its queued messages before connections close.
@@ -382,10 +389,7 @@ pub(crate) type ClosingHook = dyn Fn(Closing) + Send + Sync;
 impl NodeShared {
     /// Calls the hooks, outside the lock.
     pub(super) fn announce_closing(&self, closing: Closing) {
-        let hooks = self.with_lock(|state| match closing {
-            Closing::Peer | Closing::Banned | Closing::Work => state.before_closing.clone(),
-            Closing::Node => std::mem::take(&mut state.before_closing),
-        });
+        let hooks = self.with_lock(|state| state.before_closing.clone());
         for hook in hooks.iter().filter_map(Weak::upgrade) {
             hook(closing);
         }

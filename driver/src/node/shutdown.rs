@@ -43,7 +43,7 @@ pub(super) struct Shutdown {
     /// The machines that the connections wait for.
     delivering: BTreeSet<u64>,
     last_key: u64,
-    /// Whether the application has got the result.
+    /// Whether the application has got the result, or it was printed.
     pub(super) is_result_taken: bool,
 }
 
@@ -97,40 +97,58 @@ impl State {
 }
 
 impl Node {
-    /// Waits for all work of the application, delivers what was sent, closes every connection, and stores the address book.
+    /// Shuts the node down: finishes the application's work, delivers what was sent, and closes every connection.
+    ///
+    /// ```
+    /// # async fn run(node: septa_driver::Node) -> Result<(), septa_core::AnyError> {
+    /// node.shutdown_gracefully(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// Listening stops at once. New requests and streams of peers are refused, and their callers try again after the
     /// restart. The whole node stays usable while any of these is left:
     ///
-    /// * a running handler;
-    /// * a request that the application has taken;
-    /// * a request or an [`open`](Self::open) of this node;
+    /// * a running handler, or a request that the application has taken;
+    /// * a call of the application, such as a request, an [`open`](Self::open), a fetch or an operation of the DHT;
+    /// * a piece of content that a peer has requested;
     /// * an open stream. It is open until you drop it, or until both halves have ended and you have read all its data.
     ///
-    /// Nothing counts as idle, so end whatever would wait for ever at [`shutting_down`](Self::shutting_down). At `deadline`,
-    /// a duration from now, the rest is cut off. When this returns, no task of the node is alive.
+    /// A silent stream counts, too. So end whatever would wait for ever at [`shutting_down`](Self::shutting_down).
     ///
-    /// A handler that still wants to respond calls [`begin_shutdown`](Self::begin_shutdown). One that awaits this call is
-    /// not waited for: its request is refused, and its stream is cut off after the written data.
+    /// Then the node leaves its cluster, delivers what was sent, closes its connections and stores its address book. At
+    /// `deadline`, a duration from now, the rest is cut off. When this returns, no task of the node is alive.
     ///
-    /// It does not wait for a channel's `recv`, for the validator of a topic, or for the responses to a machine of your own.
-    /// Messages that have arrived on a channel can still be taken, but their sender gets them back in doubt. Topics and
-    /// machines get theirs for a quarter of a second past the deadline, and [`Unread`](super::Event::Unread) reports the rest.
+    /// # Errors
+    /// The node has shut down in any case, and [`ShutdownError`] names the protocols. It fails for each of these:
+    ///
+    /// * The deadline has cut off work.
+    /// * Data was lost, left unread or not stored during the shutdown.
+    /// * A channel's messages, or a stream that the application has opened, were lost earlier. That does not count if a
+    ///   call has returned the loss, or if the application has taken its [event](super::Event::Undelivered).
+    ///
+    /// # Handlers
+    /// A handler that wants to stop the node calls [`begin_shutdown`](Self::begin_shutdown), and can still respond. If a
+    /// handler awaits this call instead, its request is refused, and its stream is cut off after the written data.
+    ///
+    /// # What it does not wait for
+    /// It does not wait for a channel's `recv` or for the validator of a topic. Messages that have arrived on a channel can
+    /// still be taken, but their sender gets them back in doubt. Topics and machines get their messages for a quarter of a
+    /// second past the deadline, and [`Unread`](super::Event::Unread) reports the rest.
+    ///
+    /// A relay does not wait for its circuits, because an idle circuit never ends. It reports each circuit as
+    /// [cut off](septa_core::node::UndeliveredCause::StillRelaying).
+    ///
+    /// # Restarts
+    /// A UDP port stays in use until the end. If the next process binds `HOST:PORT` meanwhile, it starts with TCP and adds QUIC
+    /// within a second of that end, for up to 10 minutes. Binding `quic://HOST:PORT` fails instead.
     ///
     /// A Septa peer that has not opened its own stream to a machine may be using another process of this node. So the shutdown
     /// waits until the machine's stream is 7 s old, by when such a peer has reset it.
     ///
-    /// A relay does not wait for its circuits. It reports each as [cut off](septa_core::node::UndeliveredCause::StillRelaying).
-    ///
-    /// A UDP port stays in use until the end. If the next process binds `HOST:PORT` meanwhile, it starts with TCP and adds QUIC
-    /// within a second of that end, for up to 10 minutes. Binding `quic://HOST:PORT` fails instead.
-    ///
-    /// It can be called repeatedly and concurrently, and the earliest deadline counts. Dropping the future does not stop
-    /// the shutdown.
-    ///
-    /// # Errors
-    /// Work was cut off, or data was not delivered or stored; see [`ShutdownError`]. The node has shut down anyway. Losses
-    /// before the shutdown began are only [events](super::Event::Undelivered).
+    /// # Cancel safety
+    /// Dropping the future does not stop the shutdown. You can call this repeatedly and concurrently, and the earliest
+    /// deadline counts.
     #[doc(alias("shutdown", "close"))]
     pub async fn shutdown_gracefully(&self, deadline: Duration) -> Result<(), ShutdownError> {
         self.run_shutdown(deadline).await;
@@ -146,8 +164,12 @@ impl Node {
     /// [`shutting_down`](Self::shutting_down), and then `shutdown_gracefully` for the result.
     pub fn begin_shutdown(&self, deadline: Duration) {
         self.start_shutdown(deadline);
-        let node = self.clone();
-        self.runtime().spawn("shutdown", Box::pin(async move { node.run_shutdown(deadline).await }));
+        let node = self.without_lease();
+        let shutdown = async move {
+            node.run_shutdown(deadline).await;
+            node.shared.print_unclaimed_failure();
+        };
+        self.runtime().spawn("shutdown", Box::pin(shutdown));
     }
 
     async fn run_shutdown(&self, deadline: Duration) {

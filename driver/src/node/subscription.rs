@@ -13,8 +13,8 @@ use septa_core::{
     node::{Event, EventKind, Losses, MergedLosses, PeerState},
 };
 
-use super::shared::NodeShared;
-use crate::{budget::Budget, waiters::Woken};
+use super::{Node, shared::NodeShared};
+use crate::{budget::Budget, lease::Lease, waiters::Woken};
 
 /// Maximum number of events queued in one [`Subscription`], besides the latest state of each peer and the merged
 /// reports of losses.
@@ -96,15 +96,16 @@ pub struct Subscription {
     node: Arc<NodeShared>,
     key: u64,
     budget: Budget,
+    _lease: Lease,
 }
 
 impl Subscription {
-    pub(super) fn new(node: &Arc<NodeShared>, filter: EventFilter) -> Self {
-        let key = node.with_lock(|state| {
+    pub(super) fn new(node: &Node, filter: EventFilter) -> Self {
+        let key = node.shared.with_lock(|state| {
             let shown = state.core.tracked().filter(|(_, state)| *state != PeerState::Disconnected);
             state.subscribers.add(filter, shown.map(|(peer, _)| peer).collect(), state.losses.position())
         });
-        Self { node: node.clone(), key, budget: Budget::default() }
+        Self { node: node.shared.clone(), key, budget: Budget::default(), _lease: node.lease.clone() }
     }
 
     /// Waits for the next event.

@@ -93,6 +93,7 @@ impl NodeTask {
                 self.node.drop_banned();
             }
 
+            self.node.shut_down_if_unused();
             let has_stopped = self.node.advance_shutdown();
             self.watch_interfaces(cx);
             self.watch_sleep(cx, now);

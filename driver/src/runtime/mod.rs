@@ -59,6 +59,13 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// Spawns `task`, which runs to its end. `name` describes it to people.
     fn spawn(&self, name: &str, task: BoxFuture<'static, ()>);
 
+    /// Whether tasks are dropped because a simulated machine has stopped. False by default.
+    ///
+    /// Otherwise a node whose tasks are dropped writes what its connections take, and prints what is lost.
+    fn has_crashed(&self) -> bool {
+        false
+    }
+
     /// Runs blocking `work` where it delays no task. It is dropped if the runtime ends first.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
 

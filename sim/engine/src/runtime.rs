@@ -85,6 +85,11 @@ impl Runtime for SimRuntime {
         }
     }
 
+    /// The simulator drops a task only at a crash and at the end of the run.
+    fn has_crashed(&self) -> bool {
+        true
+    }
+
     /// Runs the work in zero virtual time, unless the disk is slow. A panic is kept like that of a task.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         if !self.is_alive() {

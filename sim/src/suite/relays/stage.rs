@@ -129,6 +129,10 @@ pub(super) struct Wiretap {
 }
 
 impl Runtime for Wiretap {
+    fn has_crashed(&self) -> bool {
+        true
+    }
+
     fn now(&self) -> Instant {
         self.host.now()
     }
