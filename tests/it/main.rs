@@ -5,6 +5,7 @@
 mod carriers;
 mod draining;
 mod duplicates;
+mod endings;
 mod frequent_calls;
 mod fuzzed_handler;
 mod fuzzing;

@@ -3,6 +3,7 @@
 mod bad_disk;
 mod contract;
 mod cross_runtime;
+mod exits;
 mod port_map;
 mod private;
 mod tcp;
