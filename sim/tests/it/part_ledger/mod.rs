@@ -6,8 +6,11 @@
 //!
 //! The step `sweeps` plays 1,000 seeds of each story. `SEPTA_SEED` plays one.
 
+mod cluster;
 mod content;
 mod dht;
 mod dht_on_host;
 mod ledger;
+mod member;
+mod topics;
 mod world;
