@@ -127,6 +127,11 @@ impl Cache {
         }
     }
 
+    /// Counts the requests that have not ended. That includes loads, and writes whose caller has gone.
+    pub(crate) fn running_requests(&self) -> usize {
+        self.requests.len()
+    }
+
     pub(crate) fn poll_outcome(&mut self) -> Option<(RequestId, Outcome)> {
         self.outcomes.pop_front()
     }

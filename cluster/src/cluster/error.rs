@@ -28,7 +28,7 @@ pub enum LeaveError {
     /// The [leave timeout](super::ClusterOptions::leave_timeout) has passed.
     #[error("the other members did not confirm the hand-off in time; {}", self.advice())]
     TimedOut,
-    /// The node was shut down, or an earlier call has timed out.
+    /// The deadline of the node's shutdown has passed, or an earlier call has timed out.
     #[error("the instance stopped before its hand-off was complete; {}", self.advice())]
     Closed,
     /// The instance held data, and was cut off from all other members.
@@ -41,7 +41,7 @@ pub enum LeaveError {
 
 septa_core::error_hints!(LeaveError {
     Self::TimedOut => "check the network, or raise the leave timeout",
-    Self::Closed => "leave before shutting the node down",
+    Self::Closed => "give it more time",
     Self::NotSaved => "check the store of snapshots",
     Self::CutOff => Problem::NotHandedOff.hint()?,
 });

@@ -74,6 +74,8 @@ impl ClusterOptions {
     ///
     /// The host must [announce](Host::announce) its listeners, because members pass the addresses on.
     ///
+    /// A shutdown of the host leaves the cluster. Go on running each [`Output::Store`] until the host has shut down.
+    ///
     /// # Errors
     /// See [`StartError`].
     pub fn run_on(self, host: &mut Host, now: Instant, unix_time: Duration) -> Result<Running<Cluster>, StartError> {

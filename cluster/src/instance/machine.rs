@@ -64,7 +64,21 @@ impl Protocol for Instance {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.members.poll_wish()
+        let failure = self.failure.take().map(|cause| Wish::ReportLoss { peer: None, messages: 0, cause });
+        failure.or_else(|| self.members.poll_wish())
+    }
+
+    /// Only now, because the application's handlers can write while the node drains.
+    fn handle_shutdown(&mut self, now: Instant) {
+        self.leave_unattended(now);
+    }
+
+    fn pending_calls(&self) -> usize {
+        if self.has_left { 0 } else { self.cache.running_requests() }
+    }
+
+    fn pending_work(&self) -> usize {
+        (self.is_unattended && (!self.has_left || self.failure.is_some())).into()
     }
 
     fn poll_event(&mut self) -> Option<Event> {

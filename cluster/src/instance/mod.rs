@@ -21,7 +21,7 @@ use core::{mem, time::Duration};
 
 pub use event::{Event, Stats};
 pub use machine::PROTOCOL;
-use septa_core::{Instant, Multiaddr, PeerId, Seed};
+use septa_core::{Instant, Multiaddr, PeerId, Seed, node::UndeliveredCause};
 
 use self::causes::Causes;
 use crate::{
@@ -65,6 +65,10 @@ pub struct Instance {
     /// Whether the instance stays while it is cut off, instead of leaving with its data.
     awaits_successor: bool,
     has_left: bool,
+    /// Whether no caller waits for the result of leaving, so that the node is told of a failure.
+    is_unattended: bool,
+    /// That failure, until the node has it.
+    failure: Option<UndeliveredCause>,
     /// Why the data has found no successor.
     loss: Option<Problem>,
     was_state_full: bool,
@@ -109,6 +113,8 @@ impl Instance {
             is_leaving: false,
             awaits_successor: false,
             has_left: false,
+            is_unattended: false,
+            failure: None,
             loss: None,
             was_state_full: false,
             problems: Vec::new(),
@@ -222,6 +228,16 @@ impl Instance {
         self.begin_leaving(now, true);
     }
 
+    /// Works like [`leave`](Self::leave), if no caller waits for the result. A shutdown of the node does this itself.
+    ///
+    /// A shutdown waits for the end. If the hand-off or the last snapshot fails, the node reports
+    /// [`Undelivered`](septa_core::node::Event::Undelivered).
+    pub fn leave_unattended(&mut self, now: Instant) {
+        if !self.has_left && !mem::replace(&mut self.is_unattended, true) {
+            self.leave(now);
+        }
+    }
+
     fn begin_leaving(&mut self, now: Instant, awaits_successor: bool) {
         self.wake(now);
         self.awaits_successor = awaits_successor;
@@ -239,7 +255,7 @@ impl Instance {
         self.settle(now);
     }
 
-    /// Whether [`leave`](Self::leave) is complete, so that the node can shut down gracefully.
+    /// Whether [`leave`](Self::leave) is complete.
     pub fn has_left(&self) -> bool {
         self.has_left
     }
@@ -381,8 +397,18 @@ impl Instance {
     fn finish_leaving(&mut self) {
         let is_stored = || self.saver.as_ref().zip(self.last_save).is_none_or(|(saver, flush)| saver.has_ended(flush));
         if self.is_leaving && self.members.is_done() && is_stored() && !mem::replace(&mut self.has_left, true) {
+            if self.is_unattended {
+                self.failure = self.failure_of_leaving();
+            }
             self.emit(Event::Left);
         }
+    }
+
+    fn failure_of_leaving(&self) -> Option<UndeliveredCause> {
+        if self.is_unsaved() {
+            return Some(UndeliveredCause::NotSaved);
+        }
+        (self.loss == Some(Problem::NotHandedOff)).then_some(UndeliveredCause::NotHandedOff)
     }
 
     fn apply_changes(&mut self, now: Instant) {

@@ -2,7 +2,7 @@
 
 use crate::{
     Instant, Multiaddr, PeerId,
-    node::{Misbehaviour, Node, Provenance, Punch, Scope},
+    node::{Misbehaviour, Node, Provenance, Punch, Scope, UndeliveredCause},
 };
 
 /// A command from a machine to its node. Commands run in order, and have no response unless one is named here.
@@ -72,6 +72,17 @@ pub enum Wish {
     EndSearch(PeerId),
     /// Move to another live connection of the peer, if it has one. The peer may run twice, and this process refuses work.
     SwitchConnection(PeerId),
+    /// Report data of the application as [undelivered](crate::node::Event::Undelivered), with the machine's first protocol.
+    ///
+    /// During a shutdown, that makes the shutdown fail.
+    ReportLoss {
+        /// The intended receiver, if there is one.
+        peer: Option<PeerId>,
+        /// The number of messages; 0 for other data.
+        messages: u64,
+        /// The reason.
+        cause: UndeliveredCause,
+    },
     /// Move to the next process of a peer that has refused a request, if the peer has announced its shutdown.
     DialSuccessor(PeerId),
 }
@@ -103,7 +114,12 @@ impl Wish {
             Self::DialSuccessor(peer) if node.is_peer_shutting_down(peer) => node.dial_successor(now, *peer),
             Self::DialSuccessor(_) => {}
             // The carrier handles these itself.
-            Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
+            Self::Keep(_)
+            | Self::Release(_)
+            | Self::LastHeard(_)
+            | Self::Dial { .. }
+            | Self::KnownPeers(_)
+            | Self::ReportLoss { .. } => {}
         }
     }
 }

@@ -22,6 +22,8 @@ struct Batch<'s> {
 
 /// Returns the outcomes in the order of the commands. Those that begin under one lock share their messages.
 pub(super) async fn run(shared: &Shared, bucket: &Bucket, commands: &[Command<'_>]) -> Result<Vec<Outcome>, Error> {
+    // Between two batches, the machine has no request for which a shutdown would wait.
+    let _work = shared.node.begin_work();
     let mut outcomes = Vec::with_capacity(commands.len());
     while let rest @ [_, ..] = &commands[outcomes.len()..] {
         let mut ids = Vec::with_capacity(rest.len().min(MAX_RUNNING));

@@ -134,11 +134,13 @@ impl Cache {
         let deadline = after(runtime, self.0.bucket.load_timeout);
         let mut call = self.call();
         let mut lookup = Lookup::default();
+        let mut _work = None;
 
         loop {
             let outcome = call.run(lookup.command(key)).await;
             match lookup.handle::<E>(outcome)? {
-                LookupStep::Request => {}
+                // Between two requests, the machine has none for which a shutdown would wait.
+                LookupStep::Request => _work = Some(self.0.shared.node.begin_work()),
                 LookupStep::Found(value) => return Ok(value),
                 LookupStep::Load => break,
             }

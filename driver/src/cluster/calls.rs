@@ -72,7 +72,8 @@ impl<'a> Call<'a> {
 
         woken.wake();
         if !is_local_hit {
-            self.shared.machine.wake();
+            // Unlike a mere wake, this also makes a shutdown wait for the request.
+            self.shared.machine.with(|_, _| ());
         }
         result
     }

@@ -9,10 +9,10 @@ use crate::node::{AcceptError, Node};
 
 /// This process's membership in a cluster. Cheap to clone.
 ///
-/// End it with [`leave`](Self::leave). It also stops when its node is shut down, or when all its clones, [`Cache`]s,
-/// [`State`]s, [`Topic`]s and subscriptions are dropped; the other members see that as a crash.
+/// [`Node::shutdown_gracefully`] waits for the running calls, then [leaves](Self::leave) the cluster, and fails if that
+/// does. The instance also leaves once all its clones, [`Cache`]s, [`State`]s, [`Topic`]s and subscriptions are dropped.
 #[derive(Clone)]
-#[must_use = "dropping the cluster stops it"]
+#[must_use = "dropping the cluster leaves it"]
 #[doc(alias("membership", "heartbeat", "failure detector"))]
 pub struct Cluster(Arc<Shared>);
 
@@ -20,7 +20,7 @@ impl Cluster {
     /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::bind`] first.
     ///
     /// An instance starts a new cluster only if it has no seeds, is one of them, or may
-    /// [start alone](ClusterOptions::start_alone). Dropping the future stops the instance.
+    /// [start alone](ClusterOptions::start_alone). Dropping the future leaves the cluster.
     ///
     /// | situation | result |
     /// |---|---|
@@ -145,7 +145,7 @@ impl Cluster {
 
     /// Hands this instance's data to the other members, and stops it for all handles. The node runs on.
     ///
-    /// Call this before [`Node::shutdown_gracefully`]. When it returns, the node can join again. If the future is dropped, the
+    /// A shutdown of the node does this itself. When it returns, the node can join again. If the future is dropped, the
     /// hand-off goes on without a timeout.
     ///
     /// The last member of a cluster can leave too, and the data ends with it. [`problems`](Self::problems) then has

@@ -17,7 +17,7 @@ use crate::{machine::Running, node::Node, tasks::yield_now};
 /// Requests that end at once before a caller yields. A loop of them would keep the thread from sending heartbeats.
 const CALLS_PER_TURN: usize = 64;
 
-/// Dropping it stops the machine.
+/// Dropping it leaves the cluster.
 pub(super) struct Shared {
     pub(super) node: Node,
     pub(super) machine: Running<Cluster>,
@@ -38,9 +38,7 @@ impl Shared {
         let store = cluster.store();
         let machine = node.run_observed(cluster, Some(Box::new(Dispatcher::new(output.clone(), runtime.clone()))))?;
         let shared = Arc::new(Self { node: node.clone(), machine, output, immediate_calls: AtomicUsize::new(0) });
-        if let Some(store) = store {
-            node.spawn("snapshots", super::saving::run(store, shared.output.clone(), Arc::downgrade(&shared)));
-        }
+        node.spawn("snapshots", super::saving::run(store, shared.output.clone(), shared.machine.clone()));
         Ok(shared)
     }
 
@@ -67,5 +65,11 @@ impl Shared {
 
     pub(super) fn is_closed(&self) -> bool {
         self.output.lock().is_closed
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        let _ = self.write(|cluster, now| cluster.instance_mut().leave_unattended(now));
     }
 }

@@ -34,6 +34,7 @@ impl Topic {
         let message = Tag::attach(value)?;
         let runtime = &**self.shared.node.runtime();
         let deadline = after(runtime, MAX_WAIT);
+        let _work = self.shared.node.begin_work();
         self.shared.take_turn().await;
 
         loop {

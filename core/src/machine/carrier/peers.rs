@@ -270,6 +270,10 @@ impl Peers {
                     Err(why) => self.dialed.push(Dialed::failure(addr, why)),
                 },
                 Wish::KnownPeers(max) => machine.handle_known_peers(cx.now, &cx.transport.dial_candidates(max)),
+                Wish::ReportLoss { peer, messages, cause } => {
+                    let messages = messages.try_into().unwrap_or(usize::MAX);
+                    super::report_loss(cx.transport, peer, machine.protocols().first(), messages, cause);
+                }
                 Wish::Keep(peer) => self.kept.keep(cx.now, peer),
                 Wish::Release(peer) => self.kept.release(peer),
                 Wish::Disconnect(peer) => {

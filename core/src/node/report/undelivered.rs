@@ -98,6 +98,12 @@ pub enum UndeliveredCause {
     /// The shutdown of a relay has ended a circuit of the peer. A relay cannot see whether it carried work.
     #[error("the shutdown has cut off a circuit through this relay; {}", self.advice())]
     StillRelaying,
+    /// A member has left its cluster, and the last snapshot of its state has failed.
+    #[error("the snapshot of the cluster's state could not be saved; {}", self.advice())]
+    NotSaved,
+    /// A member has left its cluster with data, and was cut off from the other members.
+    #[error("no other member of the cluster could be reached to take the state and the cache; {}", self.advice())]
+    NotHandedOff,
     /// This report counts the losses of the peers beyond [`MAX_MERGED_PEERS`](crate::node::MAX_MERGED_PEERS). A loss of
     /// stream data counts as one message.
     #[error("these losses concern too many peers to name each")]
@@ -116,6 +122,8 @@ crate::error_hints!(UndeliveredCause {
     Self::StillOpen => "finish or drop it first, or give the shutdown more time",
     Self::StillCalling => "await them first, or give the shutdown more time",
     Self::StillRunning => "end it at `shutting_down`, or allow more time",
+    Self::NotSaved => "check the store of snapshots",
+    Self::NotHandedOff => "check the network, and whether the other members run",
     Self::StillRelaying => "its ends report what they have lost",
 });
 

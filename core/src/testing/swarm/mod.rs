@@ -433,6 +433,7 @@ impl<M: Protocol> Swarm<M> {
             | Wish::PunchQuic(_)
             | Wish::Withdraw(..)
             | Wish::EndSearch(_)
+            | Wish::ReportLoss { .. }
             | Wish::SwitchConnection(_)
             | Wish::DialSuccessor(_)
             | Wish::StayRelayed(_)

@@ -3,6 +3,7 @@
 mod lifecycle;
 mod loads;
 mod scale;
+mod shutdown;
 mod snapshots;
 mod values;
 

@@ -171,7 +171,9 @@ impl Program {
 
             while let Some(output) = node.host.next_event(cluster) {
                 match (output, &self.store) {
-                    (Output::Outcome(id, Outcome::Load { .. }), _) => load = Some((id, now.saturating_add(self.load_time))),
+                    (Output::Outcome(id, Outcome::Load { .. }), _) => {
+                        load = Some((id, now.saturating_add(self.load_time)))
+                    }
                     (Output::Store(call), Some(store)) => {
                         let reply = call.run(store).await;
                         node.host[cluster].instance_mut().handle_store(runtime.now(), reply);

@@ -1,13 +1,6 @@
 //! A node of a run, on the driver or on a `Host`, and the result of its shutdown.
 
-use std::{
-    future::poll_fn,
-    net::SocketAddr,
-    pin::pin,
-    sync::Arc,
-    task::Poll,
-    time::Duration,
-};
+use std::{future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use septa_core::{Host, Identity, Instant, Multiaddr, host::Event, multiaddr::Transport};
 use septa_driver::{EventLoop, Node, runtime::Runtime};
@@ -39,7 +32,14 @@ impl Member {
     pub(super) fn new(world: &World<'_>, number: u8, is_on_host: bool) -> Self {
         let host = 1 + u32::from(number);
         let addr = world.socket_addr(host);
-        Self { runtime: world.runtime(host), is_on_host, first: world.addr(1), number, transport: world.transport, addr }
+        Self {
+            runtime: world.runtime(host),
+            is_on_host,
+            first: world.addr(1),
+            number,
+            transport: world.transport,
+            addr,
+        }
     }
 
     pub(super) fn identity(&self) -> Arc<Identity> {
@@ -93,7 +93,8 @@ pub(super) struct OnHost {
 impl OnHost {
     /// Runs the host until its next event, at most until `until`.
     pub(super) async fn turn(&mut self, until: Instant) {
-        let mut timer = self.runtime.sleep(until.saturating_duration_since(self.runtime.now()).min(Duration::from_secs(60)));
+        let mut timer =
+            self.runtime.sleep(until.saturating_duration_since(self.runtime.now()).min(Duration::from_secs(60)));
         let event = poll_fn(|cx| match pin!(self.sockets.next(&mut self.host)).poll(cx) {
             Poll::Pending => timer.as_mut().poll(cx).map(|()| None),
             ready => ready.map(Some),
