@@ -119,10 +119,12 @@ impl Mesh {
 
     /// Waits until gossipsub begins or ceases to drop messages, or a stranger is refused. `None` after a shutdown.
     ///
-    /// The latest 256 notices are kept, and each goes to one caller. Failures of discovery are
+    /// Each notice goes to one caller, and concerns a topic that this node has joined or publishes on. Unread notices of
+    /// losses are never dropped: those of one peer, topic and cause are merged, and beyond 4,096 peers they are
+    /// [counted](Notice::FurtherLosses). Of the others, the latest 256 are kept. Failures of discovery are
     /// [events of the node](crate::node::Event::Failing).
     pub async fn next_notice(&self) -> Option<Notice> {
-        self.0.mailboxes.notices.next().await
+        self.0.mailboxes.next_notice().await
     }
 
     /// Reads the state of gossipsub, such as its [counters](Gossip::stats).

@@ -11,7 +11,7 @@ use septa_core::{
     Instant,
     machine::{Carrier, Protocol, Transport},
 };
-use septa_mesh::topics::{Event, Mesh, Message, Notice, Queue, Ticket};
+use septa_mesh::topics::{Event, Mesh, Message, Notice, Notices, Queue, Ticket};
 
 use super::inbox::Inbox;
 use crate::{
@@ -21,15 +21,14 @@ use crate::{
     waiters::Woken,
 };
 
-/// Maximum number of unread notices. Stops strangers that connect in a loop from filling memory.
-const MAX_NOTICES: usize = 256;
-
 /// A message for the validator, with its deadline.
 pub(super) type Call = (Ticket, Message, Instant);
 type Topics = BTreeMap<Arc<str>, Arc<Joined>>;
 
 pub(super) struct Mailboxes {
-    pub(super) notices: Inbox<Notice>,
+    notices: Mutex<Notices>,
+    /// Has an item if a notice may wait, and ends with the mesh.
+    notice_signal: Inbox<()>,
     /// Stays empty, and ends with the machine's task.
     pub(super) ended: Inbox<()>,
     /// Can be locked while the machine is, never the other way round.
@@ -44,11 +43,40 @@ pub(super) struct Joined {
 
 impl Mailboxes {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self { notices: Inbox::new(MAX_NOTICES, 0), ended: Inbox::new(0, 0), topics: Mutex::default() })
+        Arc::new(Self {
+            notices: Mutex::default(),
+            notice_signal: Inbox::new(1, 0),
+            ended: Inbox::new(0, 0),
+            topics: Mutex::default(),
+        })
     }
 
     pub(super) fn topics(&self) -> MutexGuard<'_, Topics> {
         self.topics.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn notices(&self) -> MutexGuard<'_, Notices> {
+        self.notices.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn signal_notice(&self, woken: &mut Woken) {
+        self.notice_signal.change(woken, |signal| signal.push((), 0));
+    }
+
+    /// Waits for a notice. `None` once the mesh is closed and all were taken.
+    pub(super) async fn next_notice(&self) -> Option<Notice> {
+        let mut is_open = true;
+        loop {
+            let next = self.notices().pop();
+            if next.is_some() || !is_open {
+                // Another caller may wait for the notice after this one.
+                let mut woken = Woken::default();
+                self.signal_notice(&mut woken);
+                woken.wake();
+                return next;
+            }
+            is_open = self.notice_signal.next().await.is_some();
+        }
     }
 
     /// Drops the unread messages of banned peers.
@@ -67,7 +95,7 @@ impl Mailboxes {
             joined.messages.change(&mut woken, Queue::close);
             joined.calls.change(&mut woken, Queue::close);
         }
-        self.notices.change(&mut woken, Queue::close);
+        self.notice_signal.change(&mut woken, Queue::close);
         woken
     }
 }
@@ -106,7 +134,10 @@ impl Observer<Mesh> for Dispatcher {
                     let Some(joined) = topics.get(&topic) else { continue };
                     joined.calls.change(woken, |calls| calls.push((ticket, message, deadline), 0));
                 }
-                Event::Notice(notice) => self.0.notices.change(woken, |notices| notices.push(notice, 0)),
+                Event::Notice(notice) => {
+                    self.0.notices().push(notice);
+                    self.0.signal_notice(woken);
+                }
                 _ => {}
             }
         }

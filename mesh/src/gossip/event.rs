@@ -8,7 +8,7 @@ use septa_core::PeerId;
 
 use super::wire::{IdForm, Origin};
 
-/// Something that has happened on a joined topic.
+/// Something that has happened on a topic. Only the losses of own messages can concern a topic that is not joined.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -29,6 +29,8 @@ pub enum Event {
         topic: Arc<str>,
     },
     /// A message was dropped. Not repeated for this topic and cause until [`LossEnded`](Self::LossEnded).
+    ///
+    /// For [`Loss::QueueFull`] and [`Loss::ConnectionLost`], each peer that misses messages has its own event.
     LossBegan {
         /// The message's topic.
         topic: Arc<str>,

@@ -65,6 +65,8 @@ septa_core::error_hints!(Problem {
 #[non_exhaustive]
 pub enum Notice {
     /// Gossipsub has begun to drop messages of this topic, first those from or to this peer.
+    ///
+    /// Each subscriber that misses messages has its own notice.
     LossBegan(Arc<str>, Loss, PeerId),
     /// No message of this topic was dropped for this cause for a minute, after this many before.
     LossEnded(Arc<str>, Loss, u64),
@@ -72,6 +74,9 @@ pub enum Notice {
     Refused(PeerId, Refusal),
     /// A refused peer has now proved the key.
     Admitted(PeerId),
+    /// This many further notices of losses were merged, because unread ones name
+    /// [too many peers](septa_core::node::MAX_MERGED_PEERS).
+    FurtherLosses(u64),
 }
 
 impl fmt::Display for Notice {
@@ -81,6 +86,7 @@ impl fmt::Display for Notice {
             Self::LossEnded(topic, cause, count) => {
                 write!(f, "no longer dropping messages of {topic:?}, after {count} ({cause})")
             }
+            Self::FurtherLosses(count) => write!(f, "further losses, of too many peers to name each: {count}"),
             Self::Refused(peer, reason) => Problem::NotAMember(*peer, *reason).fmt(f),
             Self::Admitted(peer) => write!(f, "{peer} is now a member of the group"),
         }

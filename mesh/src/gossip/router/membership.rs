@@ -68,6 +68,7 @@ impl Gossip {
 
         let Some(topic) = self.topics.remove(&key) else { return false };
         self.announce(&topic.name, Announcement::Left);
+        self.losses.remove(&topic.name);
         self.left.push_front((key, topic.name));
         self.left.truncate(self.config.max_topics);
         for slot in topic.subscribers.iter() {

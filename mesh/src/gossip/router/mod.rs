@@ -40,7 +40,7 @@ use septa_core::{
     protocol::identify::RemoteInfo,
 };
 
-use self::{explicit::ExplicitPeers, prune_exchange::PruneExchange};
+use self::{explicit::ExplicitPeers, losses::Losses, prune_exchange::PruneExchange};
 use super::{
     Config, Event, FLOODSUB, HISTORY_GOSSIP, HISTORY_LENGTH, IdFunction, InvalidConfig, Signing, Stats,
     score::{Conduct, Scorer},
@@ -107,6 +107,12 @@ pub struct Gossip {
     pending: Pending,
     /// The senders of messages that were dropped without a verdict. `None` until the mesh begins to end.
     unjudged_senders: Option<BTreeSet<PeerId>>,
+    /// Whether the mesh is closed, or its node has begun to shut down.
+    is_ending: bool,
+    /// The numbers of messages that were dropped for each peer since then, until the node is told.
+    undelivered: BTreeMap<PeerId, u64>,
+    /// By the name of the topic, at most one for each cause.
+    losses: BTreeMap<Arc<str>, Vec<Losses>>,
     cache: Cache,
     history_length: u64,
     history_gossip: u64,
@@ -184,6 +190,9 @@ impl Gossip {
             replays: Replays::new(&config),
             pending: Pending::default(),
             unjudged_senders: None,
+            is_ending: false,
+            undelivered: BTreeMap::new(),
+            losses: BTreeMap::new(),
             cache: Cache::default(),
             history_length: HISTORY_LENGTH as u64,
             history_gossip: HISTORY_GOSSIP as u64,
@@ -233,11 +242,6 @@ impl Gossip {
         self.now.saturating_add(duration)
     }
 
-    /// Whether the mesh is closed, or its node is shutting down.
-    fn is_ending(&self) -> bool {
-        self.unjudged_senders.is_some()
-    }
-
     fn heartbeat(&mut self) {
         let now = self.now;
         self.heartbeat_count = self.heartbeat_count.wrapping_add(1);
@@ -245,7 +249,7 @@ impl Gossip {
         self.seen.expire(now);
         self.backoffs.expire(now);
         self.departed.expire(now);
-        self.suspended.expire(now, &self.config);
+        self.expire_sessions();
         self.held.expire(now, &self.config);
         if self.heartbeat_count.is_multiple_of(self.history_length.max(HISTORY_LENGTH as u64)) {
             self.foreign_ids.age();
@@ -322,7 +326,11 @@ impl Protocol for Gossip {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.commands.pop_front()
+        self.next_undelivered().or_else(|| self.commands.pop_front())
+    }
+
+    fn handle_draining(&mut self, _: Instant) {
+        self.is_ending = true;
     }
 
     fn poll_event(&mut self) -> Option<Event> {

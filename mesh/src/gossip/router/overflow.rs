@@ -34,8 +34,13 @@ impl Gossip {
     }
 
     pub(super) fn drop_for(&mut self, slot: Slot, message: &Queued, cause: Loss) {
-        count(&mut self.stats.dropped, 1);
-        self.report_loss_at(message.envelope.topic, slot, cause);
+        let Some(peer) = self.peers.get(slot).map(|peer| peer.id) else { return };
+        // The carrier reports the messages for a peer that is gone.
+        let is_owed = message.purpose == Purpose::Publish || self.depends(message.envelope.topic, slot);
+        if self.is_ending && is_owed && cause == Loss::QueueFull {
+            count(self.undelivered.entry(peer).or_default(), 1);
+        }
+        self.report_missed(&message.envelope.name, peer, cause);
         self.offer_later(slot, message);
     }
 
@@ -111,7 +116,7 @@ impl Gossip {
     /// messages that the peer may get from no other node.
     pub(super) fn owed_to(&self, slot: Slot) -> usize {
         let Some(traffic) = self.peers.get(slot).and_then(|peer| peer.traffic.as_ref()) else { return 0 };
-        if self.is_ending() && traffic.is_relied_on {
+        if self.is_ending && traffic.is_relied_on {
             traffic.queue.load().messages.saturating_add(self.backlog.len(slot))
         } else {
             traffic.queue.own().saturating_add(self.backlog.own(slot))

@@ -145,13 +145,15 @@ impl Gossip {
             None => wire::unsigned(topic.as_bytes(), data),
         };
         let frame = RpcBuilder::new().message(&encoded).finish().into();
-        let envelope = Arc::new(Envelope { frame, topic: self.keys.topic(topic), key, origin, custom_id });
+        let topic_key = self.keys.topic(topic);
+        let name = self.topics.get(&topic_key).map_or_else(|| topic.into(), |joined| joined.name.clone());
+        let envelope = Arc::new(Envelope { frame, topic: topic_key, name, key, origin, custom_id });
 
         // A flood that fills the table must not silence this node. The message then only misses repairs.
         let own = self.keys.hash(author.as_bytes());
         let mut serial = None;
         if self.seen.has_room(&self.config, own, self.peers.slots().len()) {
-            serial = self.cache.insert(self.now, &self.config, topic, envelope.clone(), PeerSet::default());
+            serial = self.cache.insert(self.now, &self.config, envelope.clone(), PeerSet::default());
             let copy = FirstCopy { fingerprint: self.keys.hash(&encoded), outcome: Outcome::Accepted(serial) };
             self.seen.insert(self.after(self.config.seen_time), key, own, copy);
         }

@@ -120,7 +120,7 @@ impl Gossip {
             (connected, 0) => Some(Reason::NoGossipPeers { connected }),
             (_, peers) => topic.subscribers.is_empty().then_some(Reason::NoSubscribers { peers }),
         });
-        for losses in &topic.losses {
+        for losses in self.losses.get(&topic.name).into_iter().flatten() {
             reasons.push(Reason::Dropped { cause: losses.cause, peer: losses.last_peer, count: losses.count });
         }
         for (slot, peer) in self.peers.iter().filter(|(slot, _)| topic.subscribers.contains(*slot)) {

@@ -206,7 +206,7 @@ impl Gossip {
         }
 
         let (frame, data) = copy_out(message);
-        let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
+        let envelope = Arc::new(Envelope { frame, topic, name: name.clone(), key, origin, custom_id });
         self.decline(slot, &envelope, data.len());
         let (author, seqno) = proved.map(|origin| (origin.author, origin.seqno)).unzip();
         let custom_id = envelope.custom_id.as_deref().map(Arc::from);

@@ -8,14 +8,20 @@
 //! go and js write to a dead connection until their keep-alive ends it, and only then name their topics on the new one.
 //! Until then, they are presumed to have the same topics as before.
 
+use alloc::{collections::BTreeSet, sync::Arc};
 use core::{mem, time::Duration};
 
-use super::{Gossip, count};
+use septa_core::PeerId;
+
+use super::Gossip;
 use crate::gossip::{
     Loss,
     state::{
-        implementation::Implementation, keys::TopicKey, peer::PeerState, peer_set::Slot, queue::Queued,
-        session::RESUME_TIME,
+        implementation::Implementation,
+        peer::PeerState,
+        peer_set::Slot,
+        queue::{PROMISE, Queued},
+        session::{RESUME_TIME, Session},
     },
 };
 
@@ -25,17 +31,46 @@ const REPLACEMENT_TIME: Duration = Duration::from_secs(3);
 impl Gossip {
     /// Keeps the session of a peer that is gone, with the messages in its queue.
     pub(super) fn suspend_session(&mut self, slot: Slot, mut peer: PeerState) {
+        // The messages of the last moments are not reported, or every peer that leaves a busy topic would be.
+        let queued = peer.traffic.iter().flat_map(|traffic| traffic.queue.iter());
+        let stuck = queued.filter(|message| message.since.saturating_add(PROMISE) <= self.now);
+        let stuck: BTreeSet<_> =
+            stuck.map(|message| &message.envelope.name).chain(&peer.session.stuck_topics).cloned().collect();
+        peer.session.stuck_topics = stuck.into_iter().collect();
+
         if peer.can_resume {
             while let Some(message) = peer.traffic().queue.pop(usize::MAX) {
                 peer.session.record(&self.config, message);
             }
-            self.suspended.keep(self.after(RESUME_TIME), peer.id, peer.session);
-        } else if matches!(peer.implementation, Implementation::Go | Implementation::Js) {
+            return self.keep_session(RESUME_TIME, peer.id, peer.session);
+        }
+
+        self.report_stuck(peer.id, &mem::take(&mut peer.session.stuck_topics));
+        if matches!(peer.implementation, Implementation::Go | Implementation::Js) {
             let shared = self.topics.iter().filter(|(_, topic)| topic.subscribers.contains(slot));
             peer.session.former_topics = shared.map(|(key, _)| *key).chain(peer.topics).collect();
             if !peer.session.former_topics.is_empty() {
-                self.suspended.keep(self.after(REPLACEMENT_TIME), peer.id, peer.session);
+                self.keep_session(REPLACEMENT_TIME, peer.id, peer.session);
             }
+        }
+    }
+
+    fn keep_session(&mut self, time: Duration, peer: PeerId, session: Session) {
+        if let Some((peer, displaced)) = self.suspended.keep(self.after(time), peer, session) {
+            self.report_stuck(peer, &displaced.stuck_topics);
+        }
+    }
+
+    /// Runs at each heartbeat.
+    pub(super) fn expire_sessions(&mut self) {
+        for (peer, session) in self.suspended.expire(self.now, &self.config) {
+            self.report_stuck(peer, &session.stuck_topics);
+        }
+    }
+
+    fn report_stuck(&mut self, peer: PeerId, topics: &[Arc<str>]) {
+        for topic in topics {
+            self.report_missed(topic, peer, Loss::ConnectionLost);
         }
     }
 
@@ -72,8 +107,13 @@ impl Gossip {
         peer.max_frame_len = Some(max_frame_len.try_into().unwrap_or(u32::MAX));
         peer.can_resume = true;
 
+        let id = peer.id;
+        let stuck_topics = mem::take(&mut peer.session.stuck_topics);
         match received {
-            None => _ = peer.session.rewind(0),
+            None => {
+                peer.session.rewind(0);
+                self.report_stuck(id, &stuck_topics);
+            }
             Some(received) if is_first => self.resend(slot, received),
             // The number lacks the messages in flight. This also stops a peer from asking for copies again and again.
             Some(_) => {}
@@ -82,22 +122,18 @@ impl Gossip {
 
     fn resend(&mut self, slot: Slot, received: u64) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
+        let id = peer.id;
         let missed = peer.session.rewind(received);
         for topic in missed.lost_topics {
-            self.report_lost(topic, slot);
+            self.report_missed(&topic, id, Loss::ConnectionLost);
         }
 
         for message in missed.messages {
             if message.is_reference() && self.cache.get(message.serial).is_none() {
-                self.report_lost(message.envelope.topic, slot);
+                self.report_missed(&message.envelope.name, id, Loss::ConnectionLost);
             } else {
                 self.enqueue(slot, &Queued { since: self.now, ..message });
             }
         }
-    }
-
-    fn report_lost(&mut self, topic: TopicKey, slot: Slot) {
-        count(&mut self.stats.dropped, 1);
-        self.report_loss_at(topic, slot, Loss::ConnectionLost);
     }
 }

@@ -83,6 +83,7 @@ impl Gossip {
         self.advance(now);
         self.expire_tickets();
         self.unjudged_senders.get_or_insert_default();
+        self.is_ending = true;
     }
 
     /// Drops all messages that wait for a verdict, and keeps their senders.
@@ -145,7 +146,6 @@ impl Gossip {
         let Verified { envelope, message, senders, .. } = verified;
         let is_duplicate = self.has_delivered_other_form(&envelope, &message);
         let Some(topic) = self.topics.get_mut(&envelope.topic) else { return Outcome::Accepted(None) };
-        let name = message.topic.clone();
         let via = message.via;
 
         if is_duplicate {
@@ -163,7 +163,7 @@ impl Gossip {
             return Outcome::Accepted(None);
         }
 
-        let serial = self.cache.insert(self.now, &self.config, &name, envelope.clone(), senders.clone());
+        let serial = self.cache.insert(self.now, &self.config, envelope.clone(), senders.clone());
         if let Some(cached) = self.cache.get(serial) {
             cached.is_own = false;
         }

@@ -30,6 +30,8 @@ pub(crate) struct Envelope {
     /// An RPC that holds only this message.
     pub(crate) frame: Bytes,
     pub(crate) topic: TopicKey,
+    /// The topic's name, which this node may not know otherwise.
+    pub(crate) name: Arc<str>,
     pub(crate) key: IdKey,
     pub(crate) origin: Option<Origin>,
     /// The result of the id function, if there is one.
@@ -122,7 +124,6 @@ impl Cache {
         &mut self,
         now: Instant,
         config: &Config,
-        name: &str,
         envelope: Arc<Envelope>,
         known_by: PeerSet,
     ) -> Option<Serial> {
@@ -132,7 +133,11 @@ impl Cache {
 
         let serial = self.first.saturating_add(self.entries.len() as u64);
         self.size = self.size.saturating_add(envelope.size());
-        self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
+        self.fresh
+            .entry(envelope.topic)
+            .or_insert_with(|| (envelope.name.clone(), VecDeque::new()))
+            .1
+            .push_back(serial);
         self.entries.push_back(Cached {
             envelope,
             since: now,

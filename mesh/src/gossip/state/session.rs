@@ -1,6 +1,6 @@
 //! What outlasts a connection: the count of the messages between two Septa nodes, or the topics of another peer.
 
-use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{Instant, PeerId};
@@ -22,6 +22,8 @@ pub(crate) struct Session {
     sent: u64,
     /// The topics of a go or js peer on its previous connection, until it is heard on this one.
     pub(crate) former_topics: Box<[TopicKey]>,
+    /// The topics of the messages that were stuck in the queue when the connection ended, until they are sent again.
+    pub(crate) stuck_topics: Box<[Arc<str>]>,
     /// `None` while the peer is idle.
     history: Option<Box<History>>,
 }
@@ -32,7 +34,7 @@ struct History {
     messages: VecDeque<Queued>,
     load: Load,
     /// For at most `max_topics` topics, the number of the last message that is no longer kept. They count from 1.
-    forgotten: Vec<(TopicKey, u64)>,
+    forgotten: Vec<(Arc<str>, u64)>,
 }
 
 impl History {
@@ -41,10 +43,10 @@ impl History {
         self.load.remove(oldest.len());
 
         let number = sent.saturating_sub(self.messages.len() as u64);
-        if let Some((_, last)) = self.forgotten.iter_mut().find(|(topic, _)| *topic == oldest.envelope.topic) {
+        if let Some((_, last)) = self.forgotten.iter_mut().find(|(topic, _)| *topic == oldest.envelope.name) {
             *last = number;
         } else {
-            self.forgotten.insert(0, (oldest.envelope.topic, number));
+            self.forgotten.insert(0, (oldest.envelope.name.clone(), number));
             self.forgotten.truncate(config.max_topics);
         }
     }
@@ -55,7 +57,7 @@ impl History {
 pub(crate) struct Missed {
     pub(crate) messages: VecDeque<Queued>,
     /// The topics of those that are no longer kept.
-    pub(crate) lost_topics: Vec<TopicKey>,
+    pub(crate) lost_topics: Vec<Arc<str>>,
 }
 
 impl Session {
@@ -103,9 +105,11 @@ impl Session {
 pub(crate) struct Suspended(VecDeque<(PeerId, Instant, Session)>);
 
 impl Suspended {
-    pub(crate) fn keep(&mut self, expiry: Instant, peer: PeerId, session: Session) {
-        self.0.truncate(MAX_SUSPENDED - 1);
+    /// Returns the oldest session if it has to make room.
+    pub(crate) fn keep(&mut self, expiry: Instant, peer: PeerId, session: Session) -> Option<(PeerId, Session)> {
+        let oldest = if self.0.len() >= MAX_SUSPENDED { self.0.pop_back() } else { None };
         self.0.push_front((peer, expiry, session));
+        oldest.map(|(peer, _, session)| (peer, session))
     }
 
     pub(crate) fn take(&mut self, peer: &PeerId) -> Option<Session> {
@@ -113,10 +117,13 @@ impl Suspended {
         self.0.remove(index).map(|(.., session)| session)
     }
 
-    pub(crate) fn expire(&mut self, now: Instant, config: &Config) {
-        self.0.retain(|(_, expiry, _)| now < *expiry);
+    /// Returns the sessions that have expired.
+    pub(crate) fn expire(&mut self, now: Instant, config: &Config) -> Vec<(PeerId, Session)> {
         for (.., session) in &mut self.0 {
             session.expire(now, config);
         }
+        let (expired, kept) = self.0.drain(..).partition(|(_, expiry, _)| *expiry <= now);
+        self.0 = kept;
+        expired.into_iter().map(|(peer, _, session)| (peer, session)).collect()
     }
 }

@@ -1,14 +1,14 @@
 //! A topic that this node has joined.
 
-use alloc::{boxed::Box, collections::BTreeMap, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, sync::Arc};
 
-use septa_core::{Instant, PeerId, metrics::Tally};
+use septa_core::{Instant, metrics::Tally};
 
 use super::{
     peer_set::{PeerSet, Slot},
     rates::Rates,
 };
-use crate::gossip::{Loss, TopicConfig};
+use crate::gossip::TopicConfig;
 
 #[derive(Default)]
 pub(crate) struct Topic {
@@ -25,8 +25,6 @@ pub(crate) struct Topic {
     pub(crate) supplied: [PeerSet; 2],
     /// Peers that have sent a GRAFT within their current backoff.
     pub(crate) warned: PeerSet,
-    /// At most one for each cause.
-    pub(crate) losses: Vec<Losses>,
     /// Only with an expected rate.
     pub(crate) audit: Option<Box<Audit>>,
     /// Only with a rate.
@@ -34,14 +32,6 @@ pub(crate) struct Topic {
     pub(crate) published: u64,
     pub(crate) delivered: u64,
     pub(crate) dropped: Tally,
-}
-
-/// Messages dropped for one cause.
-pub(crate) struct Losses {
-    pub(crate) cause: Loss,
-    pub(crate) count: u64,
-    pub(crate) last_peer: PeerId,
-    pub(crate) last_at: Instant,
 }
 
 /// Counts deliveries for a period.

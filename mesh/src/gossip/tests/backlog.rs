@@ -78,3 +78,50 @@ fn a_peer_with_another_source_gets_the_newest_first_and_none_that_it_has() {
     s.stall(1, false);
     assert_eq!(s.copies(1), [4, 5, 6, 7, 8, 2, 3]);
 }
+
+/// Takes the peers that the events of losses name.
+fn named(s: &mut Script) -> Vec<PeerId> {
+    take(&mut s.events, |event| if let Event::LossBegan { peer, .. } = event { Some(*peer) } else { None })
+}
+
+#[test]
+fn each_stalled_subscriber_is_named_once_even_if_the_topic_is_not_joined() {
+    for is_joined in [true, false] {
+        let mut s = with_stalled(9, 1..9);
+        if !is_joined {
+            s.unsubscribe();
+        }
+        for number in 0..40 {
+            s.publish(number, LEN).unwrap();
+            s.wait(SECOND / 2);
+        }
+        assert_eq!(named(&mut s), Vec::from_iter((1..9).map(peer_id)));
+        assert!(s.commands.is_empty(), "only a node that is ending reports to its shutdown");
+
+        s.wait(61 * SECOND);
+        assert_eq!(s.events, [Event::LossEnded { topic: TOPIC.into(), cause: Loss::QueueFull, count: 8 * 35 }]);
+    }
+}
+
+#[test]
+fn messages_that_are_stuck_when_a_connection_ends_are_reported() {
+    let mut s = with_stalled(3, 1..3);
+    s.relay(0, &sized(0, LEN));
+    s.disconnect(1);
+    s.wait(2 * SECOND);
+    s.disconnect(2);
+    assert_eq!(named(&mut s), [peer_id(2)]);
+}
+
+#[test]
+fn a_node_that_is_ending_owes_forwarded_messages_and_reports_those_that_it_drops() {
+    let mut s = with_stalled(3, 1..2);
+    (0..20).for_each(|n| s.relay(0, &sized(n, LEN)));
+    assert_eq!(s.node.backlog(Some(Peer::new(1))), 0);
+    s.run(Gossip::handle_draining);
+    assert_eq!(s.node.backlog(Some(Peer::new(1))), 20);
+
+    s.wait(11 * SECOND);
+    let cause = septa_core::node::UndeliveredCause::NotTaken;
+    assert_eq!(s.commands, [septa_core::machine::Wish::ReportLoss { peer: Some(peer_id(1)), messages: 15, cause }]);
+}
