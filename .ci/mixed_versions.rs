@@ -1,8 +1,7 @@
-//! One end of a conversation between two releases. `.ci/released --full` builds it against each, so it uses only the
-//! API of 50724da2.
+//! One end of a conversation between the release and the tree. The step `mixed-versions` builds it against both.
 //!
 //! It listens at `$LISTEN` and prints its address. Given that of the other end, it dials. Both ends check what they get.
-//! With `--cfg traced`, which is only for the current crates, it sends a trace context wherever it can.
+//! With `--cfg traced`, it sends a trace context wherever it can.
 #![allow(unexpected_cfgs)]
 
 use std::{env, error::Error, time::Duration};
@@ -32,7 +31,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
         use septa_core::trace::{Propagator, TraceContext};
         tracing::subscriber::set_global_default(tracing_subscriber::registry())?;
         let context = |_: &_| Some(TraceContext { trace_id: [1; 16], parent_id: [2; 8], flags: 1 });
-        builder.propagate_traces(Propagator::new(context, |_, _| panic!("the release sends no context")))
+        builder.propagate_traces(Propagator::new(context, |_, _| panic!("the other end sends no context")))
     };
     let node = septa_tokio::build_node(builder)?;
     let compressed = ChannelOptions { compression: Some(CompressionLevel::new(1)?), ..ChannelOptions::default() };
@@ -49,7 +48,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
     requests.iter().for_each(|requests| drop(tokio::spawn(answer(requests.clone()))));
     tokio::spawn(drop_streams(node.accept(DROP)?));
     let mut events = node.events();
-    let addr = node.listen(&env::var("LISTEN")?.parse()?).await?;
+    let addr = node.bind(env::var("LISTEN")?.as_str()).await?;
     let options = ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed.clone());
     let cluster = Cluster::join(&node, options).await?;
     println!("{addr}");
@@ -103,7 +102,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
         until(|| cluster.members().len() == 1).await;
         assert_eq!((cluster.stats().members.lost, cache.get(&other).await?), (0, Some(vec![7_u64, 8])));
     }
-    node.shutdown(LONG).await;
+    node.shutdown_gracefully(LONG).await?;
     Ok(())
 }
 

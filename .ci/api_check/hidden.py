@@ -1,6 +1,6 @@
 """Counts the `doc(hidden)` attributes of the published crates.
 
-A hidden item is in no listing, yet any program can use it. So each new one must be a decision.
+A hidden item is in no documentation, yet any program can use it. So each new one must be a decision.
 """
 
 import re

@@ -4,8 +4,9 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from .rust_names import name_items
-from .rust_types import Crate, Json, is_hidden, tagged
+from .rust import Crate, Json, Key, has_attribute, is_hidden, tagged
+
+Definitions = dict[Key, tuple[Crate, Json]]
 
 # Whoever implements these replaces a layer of Septa, and needs the inner parts of `septa-core` anyway.
 LAYERS = {
@@ -19,11 +20,11 @@ def missing_types(files: dict[str, Path], root: str) -> list[str]:
     """Describe each type or trait of the workspace that a visible function uses, and that has no path in `root`."""
     crates = [Crate(json.loads(file.read_bytes())) for file in files.values()]
     definitions = {key: (crate, item) for crate in crates for key, item in crate.definitions()}
-    exported, _ = name_items([root], definitions, set())
+    exported = _exported(root, definitions)
 
     missing = {}
     # A missing type is searched too, so that one run names all.
-    owners = sorted(exported.keys() & definitions.keys())
+    owners = sorted(exported & definitions.keys())
     for owner in owners:
         crate, item = definitions[owner]
         for function in _functions(crate, item):
@@ -35,6 +36,25 @@ def missing_types(files: dict[str, Path], root: str) -> list[str]:
                     missing[key] = f"{path}, in `{function['name']}` of {item['name']}"
                     owners.append(key)
     return sorted(missing.values())
+
+
+def _exported(root: str, definitions: Definitions) -> set[Key]:
+    """Return the items that have a visible path in a crate."""
+    exported: set[Key] = set()
+    modules: list[Key] = [("module", root)]
+    for module in modules:
+        crate, parent = definitions[module]
+        for child in crate.items(parent["inner"]["module"]["items"]):
+            use = child["inner"].get("use")
+            key = crate.key(use["id"] if use else child["id"])
+            if key is None or key not in definitions or child["visibility"] != "public" or is_hidden(child):
+                continue
+            is_inlined = has_attribute(child, "doc(inline)") or (use and use["is_glob"])
+            if key not in exported and (is_inlined or not is_hidden(definitions[key][1])):
+                exported.add(key)
+                if key[0] == "module":
+                    modules.append(key)
+    return exported
 
 
 def _functions(crate: Crate, item: Json) -> list[Json]:

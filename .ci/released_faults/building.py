@@ -8,12 +8,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+RELEASE = (ROOT / ".ci/release").read_text().strip()
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "released-faults"
 PYTHON = TARGET / "python/venv/bin/python"
 C_LIBRARIES = TARGET / "c/prefix/lib"
 RUSTC_OPTIONS = TARGET / "released/options"
-PROGRAM = Path(os.environ.get("SEPTA_PROGRAM", TARGET / "debug/septa")).resolve()
 WEB = ROOT / "web"
 
 
@@ -45,7 +45,7 @@ def build_c(source: Path) -> list[str]:
 
 
 def build_rust(source: Path) -> list[str]:
-    # The workspace has a crate `chat` too, but the program needs that of its release.
+    # The workspace has a crate `chat` too, but the program needs that of the release.
     options = RUSTC_OPTIONS.read_text().splitlines()
     rustc = ["rustc", "--edition=2024", "--cap-lints=allow"]
     rustc += [option for option in options if not option.startswith("--extern=chat=")]
@@ -72,17 +72,9 @@ def build_javascript(source: Path) -> list[str]:
     return ["node", str(source)]
 
 
-def build_shell(source: Path) -> list[str]:
-    if not PROGRAM.is_file():
-        sys.exit(f"error: {PROGRAM} is missing; run .ci/run released")
-    source.with_name("septa").symlink_to(PROGRAM)
-    return ["env", f"PATH={source.parent}:{os.environ['PATH']}", "bash", str(source)]
-
-
 BUILDERS: dict[str, Callable[[Path], list[str]]] = {
     ".c": build_c,
     ".py": lambda source: [str(PYTHON), "-u", str(source)],
     ".rs": build_rust,
     ".mjs": build_javascript,
-    ".sh": build_shell,
 }

@@ -1,11 +1,10 @@
-"""The programs in the manuals of the releases, and what they do at each fault."""
+"""The programs in the manual of the release, and what they do at each fault."""
 
 import re
 import signal
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
-from .building import BUILDERS, WORK, run
-from .releases import FIFTH, FOURTH, SECOND, THIRD
+from .building import BUILDERS, RELEASE, WORK, run
 
 # The errors that name the true cause, for a peer that was killed and for a silent one.
 LOST = (
@@ -30,20 +29,21 @@ class Outcome:
 class Program:
     """A documented program that dials the peer in its arguments."""
 
+    # Its suffix names the language.
     name: str
-    # For each release, the source file or the page. Its suffix names the language.
-    paths: dict[str, str]
+    # The source file, or the page.
+    path: str
     # By fault.
     outcomes: dict[str, Outcome]
     # The place where the peer stops itself. A chat has none, and reads lines.
     stop_at: str | None
     # Text that only this program's block of the page has.
     marker: str | None = None
-    # For each release, further files that the program needs.
-    includes: dict[str, list[str]] = field(default_factory=dict)
+    # Further files that the program needs.
+    includes: tuple[str, ...] = ()
     arguments: tuple[str, ...] = ("ADDRESS",)
-    # The releases in which it can serve only one socket. In all others, it has failover.
-    has_one_socket: tuple[str, ...] = ()
+    # Whether it can serve only one socket. Otherwise it has failover.
+    has_one_socket: bool = False
     is_short: bool = False
 
 
@@ -65,46 +65,29 @@ def chat(loss: str) -> dict[str, Outcome]:
     }
 
 
-C_PAGES = {
-    SECOND: "docs/c.md",
-    THIRD: "docs/embedding/c.md",
-    FOURTH: "docs/embedding/c.md",
-    FIFTH: "docs/embedding/c.md",
-}
-PYTHON_PAGES = {
-    SECOND: "docs/python.md",
-    THIRD: "docs/embedding/python.md",
-    FOURTH: "docs/embedding/python.md",
-    FIFTH: "docs/embedding/python.md",
-}
-C_HEADERS = {
-    THIRD: ["capi/examples/loop.h"],
-    FOURTH: ["capi/examples/common.h"],
-    FIFTH: ["capi/examples/common.h"],
-}
+PYTHON_PAGE = "docs/embedding/python.md"
+C_HEADERS = ("capi/examples/common.h",)
 
-# No program of the first release takes the address of a peer.
 PROGRAMS = [
     Program(
         "hello.c",
-        C_PAGES,
+        "docs/embedding/c.md",
         client("^hello$"),
         stop_at="stream",
         marker="int main(",
-        has_one_socket=(SECOND, THIRD),
         is_short=True,
     ),
     Program(
         "own_socket.c",
-        dict.fromkeys([FOURTH, FIFTH], "capi/examples/own_socket.c"),
+        "capi/examples/own_socket.c",
         client("^hello$"),
         stop_at="stream",
-        has_one_socket=(FOURTH, FIFTH),
+        has_one_socket=True,
         is_short=True,
     ),
     Program(
         "echo.c",
-        dict.fromkeys([SECOND, THIRD, FOURTH, FIFTH], "capi/examples/echo.c"),
+        "capi/examples/echo.c",
         client("^echoed 100 bytes"),
         stop_at="stream",
         includes=C_HEADERS,
@@ -113,14 +96,14 @@ PROGRAMS = [
     ),
     Program(
         "uv_ping.c",
-        dict.fromkeys([FOURTH, FIFTH], "capi/examples/uv_ping.c"),
+        "capi/examples/uv_ping.c",
         client("^pong 3"),
         stop_at="opened",
         includes=C_HEADERS,
     ),
     Program(
         "chat.c",
-        dict.fromkeys([THIRD, FOURTH, FIFTH], "capi/examples/chat.c"),
+        "capi/examples/chat.c",
         chat("may not have arrived"),
         stop_at=None,
         includes=C_HEADERS,
@@ -128,14 +111,14 @@ PROGRAMS = [
     ),
     Program(
         "add.c",
-        {FIFTH: "capi/examples/add.c"},
+        "capi/examples/add.c",
         client(r"^2 \+ 3 = 5$"),
         stop_at="request",
         includes=C_HEADERS,
     ),
     Program(
         "client.py",
-        PYTHON_PAGES,
+        PYTHON_PAGE,
         client("^b'hello'$")
         | {"interrupt": Outcome("^KeyboardInterrupt", -signal.SIGINT)},
         stop_at="stream",
@@ -144,36 +127,36 @@ PROGRAMS = [
     ),
     Program(
         "without_asyncio.py",
-        PYTHON_PAGES,
+        PYTHON_PAGE,
         client(r"^[\d.]+ ms$"),
         stop_at="opened",
         marker="septa.Host()",
-        has_one_socket=(SECOND, THIRD, FOURTH, FIFTH),
+        has_one_socket=True,
         is_short=True,
     ),
     Program(
         "echo.py",
-        dict.fromkeys([SECOND, THIRD, FOURTH, FIFTH], "python/examples/echo.py"),
+        "python/examples/echo.py",
         client("^echoed 100 bytes") | {"interrupt": Outcome("", 130)},
         stop_at="stream",
         arguments=("dial", "ADDRESS"),
     ),
     Program(
         "chat.py",
-        dict.fromkeys([THIRD, FOURTH, FIFTH], "python/examples/chat.py"),
+        "python/examples/chat.py",
         chat("may not have arrived"),
         stop_at=None,
         arguments=("ADDRESS", "ADDRESS"),
     ),
     Program(
         "jobs.py",
-        {FIFTH: "python/examples/jobs.py"},
+        "python/examples/jobs.py",
         client("^100 %$"),
         stop_at="stream",
     ),
     Program(
         "host.rs",
-        dict.fromkeys([FOURTH, FIFTH], "docs/embedding/host.md"),
+        "docs/embedding/host.md",
         {
             "pause": Outcome(r": Ok\(", None, forbidden="^Closed.*was_open: true"),
             "restart": Outcome(r": Ok\(", None),
@@ -183,37 +166,23 @@ PROGRAMS = [
         marker="std::env::args()",
     ),
     Program(
-        "first_chat.rs",
-        dict.fromkeys([SECOND, THIRD], "examples/chat/src/main.rs"),
-        # It counts the peers for which a line was queued, and prints no losses.
-        chat(""),
-        stop_at=None,
-        includes={it: ["examples/chat/src/lib.rs"] for it in (SECOND, THIRD)},
-    ),
-    Program(
         "chat.rs",
-        dict.fromkeys([FOURTH, FIFTH], "examples/chat/src/main.rs"),
+        "examples/chat/src/main.rs",
         chat(r"^\(0 heard it\)\n\Z"),
         stop_at=None,
-        includes={it: ["examples/chat/src/lib.rs"] for it in (FOURTH, FIFTH)},
+        includes=("examples/chat/src/lib.rs",),
     ),
     Program(
         "mio_chat.rs",
-        dict.fromkeys([THIRD, FOURTH, FIFTH], "examples/chat/examples/mio_chat.rs"),
+        "examples/chat/examples/mio_chat.rs",
         # It prints no losses.
         chat(""),
         stop_at=None,
-        includes={
-            THIRD: [
-                f"core/examples/event_loop/{name}.rs"
-                for name in ("mod", "input", "system")
-            ]
-        },
         arguments=("ADDRESS", "ADDRESS"),
     ),
     Program(
         "readme.mjs",
-        dict.fromkeys([THIRD, FOURTH, FIFTH], "web/README.md"),
+        "web/README.md",
         client("^hello$"),
         stop_at="stream",
         marker="createNode()",
@@ -221,35 +190,19 @@ PROGRAMS = [
 ]
 
 
-def read_sources(program: Program, release: str) -> dict[str, str]:
-    """Return the program's files by their paths, the main one first."""
-    path = program.paths[release]
-    text = run("git", "show", f"{release}:{path}")
+def build(program: Program) -> list[str]:
+    """Build a program from git, and return its command."""
+    path = program.path
+    text = run("git", "show", f"{RELEASE}:{path}")
     if program.marker:
         blocks = re.findall(r"^```\S*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         (text,) = [block for block in blocks if program.marker in block]
         path = program.name
 
-    sources = {path: text}
-    for include in program.includes.get(release, []):
-        sources[include] = run("git", "show", f"{release}:{include}")
-    return sources
-
-
-def build(program: Program) -> dict[str, list[str]]:
-    """Build each version of a program. Return its command, by its first release."""
-    commands = {}
-    versions = []
-    for release in program.paths:
-        sources = read_sources(program, release)
-        if sources in versions:
-            continue
-        versions.append(sources)
-
-        folder = WORK / release / program.name
-        for path, text in sources.items():
-            (folder / path).parent.mkdir(parents=True, exist_ok=True)
-            (folder / path).write_text(text)
-        source = folder / next(iter(sources))
-        commands[release] = BUILDERS[source.suffix](source)
-    return commands
+    sources = {it: run("git", "show", f"{RELEASE}:{it}") for it in program.includes}
+    folder = WORK / program.name
+    for name, code in {path: text, **sources}.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(code)
+    source = folder / path
+    return BUILDERS[source.suffix](source)

@@ -4,12 +4,11 @@ import signal
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from .building import WORK
 from .documented import Program, build
-from .process import DEADLINE, STARTING, Case, Failure, Peer, Process
+from .process import DEADLINE, STARTING, Failure, Peer, Process
 
 # Seconds. Failover begins after 3 s of silence, and a ping or negotiation has 10 s.
 PAUSE = 6
@@ -19,19 +18,18 @@ INTERRUPT_DEADLINE = 6
 
 @dataclass(frozen=True)
 class Trial:
-    """One version of a program, and one fault of its peer."""
+    """A program, and one fault of its peer."""
 
     program: Program
-    release: str
     command: list[str]
     fault: str
 
     def __str__(self) -> str:
-        return f"{self.release} {self.program.name} {self.fault}"
+        return f"{self.program.name} {self.fault}"
 
     @property
     def folder(self) -> Path:
-        return WORK / self.release / self.program.name / self.fault
+        return WORK / self.program.name / self.fault
 
 
 def start_until_stop(stack: ExitStack, trial: Trial, ip: str) -> tuple[Process, Peer]:
@@ -70,7 +68,7 @@ def check_outcome(trial: Trial, program: Process) -> None:
 
 def check_failover(trial: Trial, peer: Peer) -> None:
     """Check that the program dials beside its silent connection, unless it cannot."""
-    if trial.release in trial.program.has_one_socket:
+    if trial.program.has_one_socket:
         if peer.count_accepted() > 1:
             raise Failure("it was asked for a second socket")
         return
@@ -104,13 +102,10 @@ def play(trial: Trial, ip: str) -> None:
         check_outcome(trial, program)
 
 
-def cases(programs: list[Program]) -> list[Case]:
-    """Build the programs. Return a case for each version and fault, the longest first."""
-    trials = [
-        Trial(program, release, command, fault)
-        for program in programs
-        for release, command in build(program).items()
-        for fault in program.outcomes
-    ]
-    trials.sort(key=lambda trial: trial.fault != "vanish")
-    return [Case(str(trial), trial.folder, partial(play, trial)) for trial in trials]
+def trials_of(programs: list[Program]) -> list[Trial]:
+    """Build the programs. Return a trial for each fault, the longest first."""
+    trials = []
+    for program in programs:
+        command = build(program)
+        trials += [Trial(program, command, fault) for fault in program.outcomes]
+    return sorted(trials, key=lambda trial: trial.fault != "vanish")

@@ -1,4 +1,4 @@
-"""Chooses the programs, and plays all their cases at once."""
+"""Chooses the programs, and plays all their trials at once."""
 
 import argparse
 import shutil
@@ -7,32 +7,29 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from . import faults, promises
 from .building import PYTHON, WORK
 from .documented import PROGRAMS, Program
-from .process import Case, Failure
-from .promises import PROMISES, Promise
+from .faults import Trial, play, trials_of
+from .process import Failure
 
 
-def passes(case: Case, number: int) -> bool:
-    """Play a case, and print its result."""
-    case.folder.mkdir()
+def passes(trial: Trial, number: int) -> bool:
+    """Play a trial, and print its result."""
+    trial.folder.mkdir()
     began = time.monotonic()
     try:
-        # On an IP of its own, no other case can take the port of a peer that restarts.
-        case.play(f"127.0.1.{number + 1}")
+        # On an IP of its own, no other trial can take the port of a peer that restarts.
+        play(trial, f"127.0.1.{number + 1}")
     except Failure as failure:
-        logs = sorted(case.folder.glob("*.log"))
+        logs = sorted(trial.folder.glob("*.log"))
         texts = [f"--- {log}\n{log.read_text(errors='replace')}" for log in logs]
-        print(f"FAILED  {case.name}: {failure}\n{''.join(texts)}\n", end="", flush=True)
+        print(f"FAILED  {trial}: {failure}\n{''.join(texts)}\n", end="", flush=True)
         return False
-    print(
-        f"ok      {case.name} ({time.monotonic() - began:.0f} s)\n", end="", flush=True
-    )
+    print(f"ok      {trial} ({time.monotonic() - began:.0f} s)\n", end="", flush=True)
     return True
 
 
-def is_chosen(program: Program | Promise, options: argparse.Namespace) -> bool:
+def is_chosen(program: Program, options: argparse.Namespace) -> bool:
     if options.names:
         return program.name in options.names
     return program.is_short or options.full
@@ -46,22 +43,20 @@ def main(description: str) -> None:
     parser.add_argument("names", nargs="*", help="run only these, such as hello.c")
     options = parser.parse_args()
 
-    known = {it.name for it in PROGRAMS} | {it.name for it in PROMISES}
+    known = {it.name for it in PROGRAMS}
     if unknown := set(options.names) - known:
         parser.error(f"no program is called {min(unknown)}: {', '.join(sorted(known))}")
-    promises.check_table()
     if not PYTHON.exists():
         sys.exit(f"error: {PYTHON} is missing; run python/check --install")
 
     # A job in the background ignores SIGINT, which the programs would inherit.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     shutil.rmtree(WORK, ignore_errors=True)
-    cases = promises.cases([it for it in PROMISES if is_chosen(it, options)])
-    cases += faults.cases([it for it in PROGRAMS if is_chosen(it, options)])
+    trials = trials_of([it for it in PROGRAMS if is_chosen(it, options)])
 
-    with ThreadPoolExecutor(len(cases)) as threads:
-        results = list(threads.map(passes, cases, range(len(cases))))
-    failed = [case.name for case, has_passed in zip(cases, results) if not has_passed]
+    with ThreadPoolExecutor(len(trials)) as threads:
+        results = list(threads.map(passes, trials, range(len(trials))))
+    failed = [str(it) for it, has_passed in zip(trials, results) if not has_passed]
     if failed:
         sys.exit(f"error: released programs are broken: {'; '.join(failed)}")
-    print(f"{len(cases)} runs of released programs have passed")
+    print(f"{len(trials)} runs of released programs have passed")

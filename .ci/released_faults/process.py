@@ -6,9 +6,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import dataclass
 from pathlib import Path
 
 from .building import PYTHON, ROOT
@@ -19,24 +17,12 @@ DEADLINE = 60
 # Starts need the processor. All at once, they would use up the programs' timeouts.
 STARTING = threading.Semaphore(2)
 
-# States of a socket in /proc/net/tcp.
+# The state of an open socket in /proc/net/tcp.
 ESTABLISHED = "01"
-CLOSE_WAIT = "08"
 
 
 class Failure(Exception):
-    """A program has not done what its release documents."""
-
-
-@dataclass(frozen=True)
-class Case:
-    """One run of a program."""
-
-    name: str
-    # For its logs.
-    folder: Path
-    # Takes an IP that no other case uses, and raises Failure.
-    play: Callable[[str], None]
+    """A program has not done what the release documents."""
 
 
 class Process:
@@ -140,13 +126,6 @@ class Peer:
             if local == self._socket_address() and state == ESTABLISHED
         }
         return len(remotes)
-
-    def has_client(self) -> bool:
-        """Tell whether a program has yet to close a socket that leads here."""
-        return any(
-            remote == self._socket_address() and state in (ESTABLISHED, CLOSE_WAIT)
-            for _, remote, state in tcp_sockets()
-        )
 
     def _socket_address(self) -> str:
         ip = int.from_bytes(socket.inet_aton(self.ip), sys.byteorder)

@@ -15,6 +15,8 @@ readonly LINTED=(--config "build.rustc-workspace-wrapper = '$PWD/.ci/lint-and-co
 readonly SECOND_BUILD=(--locked "${LINTED[@]}" --workspace
     --exclude septa-core --exclude septa-sim-tokio --exclude septa-tests --exclude counter)
 
+readonly LINTERS=$CARGO_TARGET_DIR/tools/linters
+
 # The units that this run has compiled, for the step `budget`.
 COMPILED=$(realpath -m "$CARGO_TARGET_DIR/compiled.txt")
 readonly COMPILED
@@ -81,20 +83,24 @@ readme_program() {
 
 # Shell scripts, and the Python programs that need only the standard library.
 scripts() {
-    local shell python tools=$CARGO_TARGET_DIR/tools/linters
+    local shell python
     mapfile -t shell < <(git grep -lE '^#(!/usr/bin/env bash|!/bin/sh| shellcheck shell=)' ':!*.rs' ':!*.md')
-    python=(.ci/{api,layers,links,released-faults,site} .ci/{api_check,released_faults}/*.py benches/send
-        interop/lab/slow_wire.py examples/firmware/lab/{lab,demo}.py)
+    python=(.ci/{api,layers,links,released,released-faults,site} .ci/{api_check,released_check,released_faults}/*.py
+        benches/send interop/lab/slow_wire.py examples/firmware/lab/{lab,demo}.py)
     command -v shellcheck >/dev/null || install_package shellcheck
     shellcheck --external-sources "${shell[@]}"
-    [[ -x $tools/bin/pip ]] || python3 -m venv "$tools"
-    "$tools/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy ruff
-    "$tools/bin/ruff" check --no-cache --target-version py315 "${python[@]}"
-    "$tools/bin/ruff" format --no-cache --target-version py315 --check "${python[@]}"
-    "$tools/bin/mypy" --strict --scripts-are-modules --cache-dir "$tools/cache" "${python[@]}"
+    install_linters
+    "$LINTERS/bin/ruff" check --no-cache --target-version py315 "${python[@]}"
+    "$LINTERS/bin/ruff" format --no-cache --target-version py315 --check "${python[@]}"
+    "$LINTERS/bin/mypy" --strict --scripts-are-modules --cache-dir "$LINTERS/cache" "${python[@]}"
     # Peers are fetched from where each package manager is told to, which differs from machine to machine.
     ! grep -l '"resolved"' {interop/*,web}/package-lock.json || fail 'a lock file has download addresses'
     echo "$((${#shell[@]} + ${#python[@]})) scripts have no warning"
+}
+
+install_linters() {
+    [[ -x $LINTERS/bin/pip ]] || python3 -m venv "$LINTERS"
+    "$LINTERS/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy ruff
 }
 
 workflows() {
@@ -197,9 +203,13 @@ port_map() {
     interop/lab/run upnp nat-pmp nsenter --net=/run/netns/a "${tests[@]}" -- --ignored
 }
 
-# Programs written against the first release still build and run.
+# The programs and names in the user docs of the release still work.
 released() {
-    .ci/released --examples "${SECOND_BUILD[@]}" --all-targets
+    install_libuv
+    install_linters
+    [[ -d web/node_modules ]] || npm --prefix web ci --ignore-scripts --no-audit --no-fund
+    .ci/released --self-test
+    .ci/released --cargo "${SECOND_BUILD[@]}" --all-targets
 }
 
 c() {
@@ -213,7 +223,7 @@ step_python() {
     unoptimised python/check
 }
 
-# Programs of all releases keep their promises when their peer pauses, restarts or vanishes, and when they close.
+# The programs of the release do what it documents when their peer pauses, restarts or vanishes.
 released_faults() {
     finish_ahead bindings
     build_bindings
@@ -224,14 +234,13 @@ web_lint() {
     check_unless_ahead web web/check --lint
 }
 
-# Rust, C, Python, JavaScript and the program offer all that the last release did.
+# `septa` exports the types of its functions, and no hidden item comes unnoticed.
 api() {
     check_unless_ahead api check_api
 }
 
 check_api() {
     .ci/api --self-test
-    second_build
     .ci/api
 }
 

@@ -69,7 +69,7 @@ interop_cargo() {
 # The peers in JavaScript and Python are linted if their tools are installed. The step `go` lints the one in Go.
 lint_peers() {
     local peers=interop/target/peers venv=$CARGO_TARGET_DIR/python/venv
-    local septa_users=(.ci/{faulty_peer.py,released_programs} benches/bindings
+    local septa_users=(.ci/faulty_peer.py benches/bindings
         interop/tests/peers/{close_early,bindings/jobs,bindings/refused}.py)
     if [[ -d interop/js/node_modules ]]; then
         interop/js/node_modules/.bin/tsc -p interop/js

@@ -10,7 +10,7 @@ readonly IDLE_PEERS=2000
 # The long forms of the sweeps that the step `all-tests` runs with few seeds or members.
 sweeps() {
     local tests=(workspace_tests --test it --test zoo --)
-    SEPTA_SWARM=full "${tests[@]}" suite:: stream_ledger:: lines:: campaign::one_thread the_bug_is_found
+    SEPTA_SWARM=full "${tests[@]}" suite:: ledger:: lines:: campaign::one_thread the_bug_is_found
     SEPTA_SWARM=full workspace_tests --lib suite::delivery::tests::one_channel_fills
     SEPTA_SWARM=full workspace_tests --test ageing --test crowd
     SEPTA_MEMBERS=100 "${tests[@]}" scenarios::large::a_rolling_update
