@@ -234,6 +234,21 @@ fn a_plan_with_the_faults_of_b887abe3_is_read_whole_and_played() {
     assert!(output.status.success(), "{output:?}");
 }
 
+/// `examples/zoo/tests/stored_plans.rs` has the sample with faults at calls, which need a process.
+#[test]
+fn a_plan_with_the_faults_of_3a0235d9_is_read_whole_and_played() {
+    let file = sample("plan-1-3a0235d9.plan");
+    let text = fs::read_to_string(&file).unwrap();
+    let plan: Plan = text.parse().unwrap();
+    assert_eq!(plan.to_string(), text);
+
+    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    std::assert_matches!(faults[..], [Fault::Sleep { host: NonZeroU32::MIN, .. }, Fault::Sleep { host, .. }] if host.get() == 3);
+
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+}
+
 /// A node refuses to start if it does not know a line of its settings.
 #[cfg(unix)]
 #[test]
