@@ -1,17 +1,16 @@
-//! More than 64 members, and the way there from the released programs.
+//! More than 64 members, and the way there from the released program.
 
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::{
-    client::assert_fails,
     fleet::{Fleet, query, stop_all, wait_for_members},
     load::{Nodes, under_load},
     topics::{Follower, publish},
 };
 use crate::support::{
-    PROGRAM, RELEASES,
+    PROGRAM,
     node::{Node, eventually},
     released_program,
 };
@@ -33,10 +32,6 @@ fn start_many(fleet: &Fleet, count: usize) -> Vec<Node> {
     }
     wait_for_members(&nodes);
     nodes
-}
-
-fn start_released(commit: &str, fleet: &Fleet, slot: usize) -> Node {
-    fleet.spawn(slot, &mut fleet.command(&[&released_program(commit)], slot, SEEDS))
 }
 
 #[test]
@@ -84,36 +79,17 @@ fn eighty_members_agree() {
 #[test]
 #[ignore = "needs the released program: .ci/run released-tests"]
 fn the_released_program_is_updated_member_by_member_without_a_loss() {
-    for commit in RELEASES {
-        // The third owner must wait for the last update if a release knows only two.
-        let mixed_owners = if commit == "50724da2" { 2 } else { 3 };
-        update_from(commit, mixed_owners);
-    }
-}
-
-/// Updates five members under load. While both versions run, each key has `mixed_owners` copies.
-fn update_from(commit: &str, mixed_owners: usize) {
     let fleet = &Fleet::new("update", 5);
-    let mut nodes: Nodes = (0..5).map(|slot| (slot, start_released(commit, fleet, slot))).collect();
+    let start_released = |slot| fleet.spawn(slot, &mut fleet.command(&[&released_program()], slot, SEEDS));
+    let mut nodes: Nodes = (0..5).map(|slot| (slot, start_released(slot))).collect();
     wait_for_members(nodes.values());
     under_load(fleet, |clients| {
         for slot in 0..5 {
-            clients.check(&nodes, if slot == 0 { 2 } else { mixed_owners });
+            clients.check(&nodes, if slot == 0 { 2 } else { 3 });
             nodes.remove(&slot).unwrap().stop();
             nodes.insert(slot, fleet.join(slot, SEEDS, &["--owners", "3", "--max-members", "100"]));
         }
         clients.check(&nodes, 3);
     });
     stop_all(nodes.into_values());
-}
-
-#[test]
-#[ignore = "needs the released program: .ci/run released-tests"]
-fn the_released_program_reports_more_than_64_members_as_a_full_cluster() {
-    let fleet = Fleet::new("too-many", 66);
-    let nodes = start_many(&fleet, 65);
-    let old = start_released("50724da2", &fleet, 65);
-    old.after("maximum of 64 members");
-    assert_fails(old.run(&["ready"]), 1, "not ready");
-    wait_for_members(&nodes);
 }

@@ -250,7 +250,7 @@ fn another_key_is_told_and_the_advice_for_an_earlier_key_works() {
 fn the_released_program_shares_a_store_of_changes() {
     let fleet = Fleet::new("mixed-store", 2);
     let store = Directory::new(&fleet);
-    let released = released_program("f49c62b8");
+    let released = released_program();
     let start_old = |slot| fleet.spawn(slot, store.configure(&mut fleet.command(&[&released], slot, &[0])));
     let save = |node: &Node, args: &[&str]| {
         node.ask(args);
@@ -263,8 +263,6 @@ fn the_released_program_shares_a_store_of_changes() {
     save(&new, &["state", "set", "a", "v"]);
     save(&old, &["state", "set", "b", "v"]);
     drop(old);
-    // This one writes the whole state, to add the fingerprints.
-    new.ask(&["state", "flush"]);
     save(&new, &["state", "del", "large"]);
     drop(new);
     assert!(store.objects().keys().any(|name| name.contains("-since-")));

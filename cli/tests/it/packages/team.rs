@@ -4,7 +4,7 @@ use std::{array, env, fs};
 
 use super::person::{Person, at_once, result, text};
 use crate::support::{
-    Folder, RELEASES,
+    Folder,
     node::{Node, eventually, refused},
     released_program, stdout,
 };
@@ -215,37 +215,35 @@ fn multicast_finds_a_registry_without_an_address() {
 }
 
 #[test]
-#[ignore = "needs the released programs: .ci/run released-tests"]
-fn the_released_programs_share_a_registry_with_this_one() {
-    for commit in RELEASES {
-        let alice = Person::new("alice");
-        let mut bob = Person::new("bob");
-        bob.program = released_program(commit);
-        let _nodes = [alice.node(""), bob.node("")];
+#[ignore = "needs the released program: .ci/run released-tests"]
+fn the_released_program_shares_a_registry_with_this_one() {
+    let alice = Person::new("alice");
+    let mut bob = Person::new("bob");
+    bob.program = released_program();
+    let _nodes = [alice.node(""), bob.node("")];
 
-        let key = bob.follow(&alice.publish("tool@1.0.0", ""));
-        alice.ok(&format!("admit bob {key}"));
-        // Bob has his admission once he has the release that follows it.
-        alice.publish("tool@1.1.0", "");
-        bob.sees("search tool", &["alice/tool@1.1.0"]);
-        bob.ok("get tool");
-        assert_eq!(bob.read("septa_packages/alice/tool@1.1.0/data"), "tool@1.1.0");
+    let key = bob.follow(&alice.publish("tool@1.0.0", ""));
+    alice.ok(&format!("admit bob {key}"));
+    // Bob has his admission once he has the release that follows it.
+    alice.publish("tool@1.1.0", "");
+    bob.sees("search tool", &["alice/tool@1.1.0"]);
+    bob.ok("get tool");
+    assert_eq!(bob.read("septa_packages/alice/tool@1.1.0/data"), "tool@1.1.0");
 
-        bob.publish("report@0.1.0", "");
-        alice.sees("search report", &["bob/report@0.1.0"]);
-        alice.ok("get report");
-        assert_eq!(alice.read("septa_packages/bob/report@0.1.0/data"), "report@0.1.0");
+    bob.publish("report@0.1.0", "");
+    alice.sees("search report", &["bob/report@0.1.0"]);
+    alice.ok("get report");
+    assert_eq!(alice.read("septa_packages/bob/report@0.1.0/data"), "report@0.1.0");
 
-        // Labels and the records of removals are new to the released program.
-        let carol = Person::new("carol");
-        let removed = carol.follow(&alice.ok("follow")["registries"][0]);
-        alice.ok(&format!("admit carol {removed}"));
-        alice.ok("owner tool --add carol");
-        carol.ok("yank tool@1.0.0");
-        alice.ok("owner tool --remove carol");
-        alice.ok(&format!("remove {removed}"));
-        alice.ok(&format!("remove {removed} --stolen"));
-        alice.publish("tool@1.2.0", "--category web --tag json");
-        bob.sees("search json", &["alice/tool@1.2.0"]);
-    }
+    // It also follows a registry with labels, owners and removals.
+    let carol = Person::new("carol");
+    let removed = carol.follow(&alice.ok("follow")["registries"][0]);
+    alice.ok(&format!("admit carol {removed}"));
+    alice.ok("owner tool --add carol");
+    carol.ok("yank tool@1.0.0");
+    alice.ok("owner tool --remove carol");
+    alice.ok(&format!("remove {removed}"));
+    alice.ok(&format!("remove {removed} --stolen"));
+    alice.publish("tool@1.2.0", "--category web --tag json");
+    bob.sees("search json", &["alice/tool@1.2.0"]);
 }

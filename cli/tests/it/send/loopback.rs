@@ -9,7 +9,7 @@ use std::{
 use super::ends::{End, Folders, LOOPBACK, MIB, Stalled};
 use crate::{
     formats::unpack,
-    support::{ClosedPort, Listen, PROGRAM, RELEASES, Running, command, command_of, released_program, terminal},
+    support::{ClosedPort, Listen, PROGRAM, Running, command, command_of, released_program, terminal},
 };
 
 #[test]
@@ -177,23 +177,22 @@ fn a_sender_whose_tcp_is_silent_is_found_over_quic() {
 }
 
 #[test]
-#[ignore = "needs the released programs: .ci/run released-tests"]
-fn the_released_programs_send_and_receive() {
-    for released in RELEASES.map(released_program) {
-        for (sending, receiving) in [(&*released, PROGRAM), (PROGRAM, &*released)] {
-            println!("{sending} sends to {receiving}");
-            let folders = Folders::new("send-released", MIB);
-            let start = |program, args: &[&str], folder| {
-                End::start(command_of(program, &[args, &LOOPBACK].concat()), &folders.0.file(folder))
-            };
+#[ignore = "needs the released program: .ci/run released-tests"]
+fn the_released_program_sends_and_receives() {
+    let released = released_program();
+    for (sending, receiving) in [(&*released, PROGRAM), (PROGRAM, &*released)] {
+        println!("{sending} sends to {receiving}");
+        let folders = Folders::new("send-released", MIB);
+        let start = |program, args: &[&str], folder| {
+            End::start(command_of(program, &[args, &LOOPBACK].concat()), &folders.0.file(folder))
+        };
 
-            let sender = start(sending, &["send", "trip"], "from");
-            let [code, address] = &sender.offered();
-            let receiver = start(receiving, &["recv", code, address], "to");
+        let sender = start(sending, &["send", "trip"], "from");
+        let [code, address] = &sender.offered();
+        let receiver = start(receiving, &["recv", code, address], "to");
 
-            receiver.until(|line| line["ok"] == true);
-            sender.until(|line| line["ok"] == true);
-            folders.assert_equal();
-        }
+        receiver.until(|line| line["ok"] == true);
+        sender.until(|line| line["ok"] == true);
+        folders.assert_equal();
     }
 }

@@ -174,13 +174,13 @@ fn a_hub_outlives_its_input_says_goodbye_and_keeps_its_key() {
 #[ignore = "needs OpenSSH and the released program: .ci/run released-tests"]
 fn the_released_chat_reads_and_answers_guests() {
     let hub = Hub::start("ssh-released", &[]);
-    let mut command = Command::new(released_program("50724da2"));
+    let mut command = Command::new(released_program());
     command.args(LOCAL).args(["--nick", "old", &hub.address]);
     let (ann, old) = (hub.enter("ann", "a", &[]), Chat::run(command));
     old.stderr.find("* hub#");
     ann.stdout.find("* old#");
     ann.write("hello\n");
-    assert_eq!(old.stdout.next(), format!("<hub#{}> <{}> hello", tag(&hub.address), hub.guest("ann", "a")));
+    assert_eq!(old.stdout.next(), format!("<{}> hello", hub.name("ann", "a")));
     old.write("welcome\n");
     assert!(ann.stdout.find("> welcome").starts_with("<old#"));
 }

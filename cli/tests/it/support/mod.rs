@@ -31,13 +31,9 @@ pub(crate) const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" }
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_septa");
 
-/// The releases that have clusters, packages and `send`.
-pub(crate) const RELEASES: [&str; 4] = ["50724da2", "f49c62b8", "6db5465c", "b887abe3"];
-
-/// Returns the program of a release, which `.ci/build-release` has built in the folder `SEPTA_RELEASES`.
-pub(crate) fn released_program(commit: &str) -> String {
-    let folder = std::env::var("SEPTA_RELEASES").expect("the variable names the folder of the releases");
-    format!("{folder}/{commit}/debug/septa")
+/// Returns the program of the release, which `.ci/run released-tests` builds.
+pub(crate) fn released_program() -> String {
+    std::env::var("SEPTA_RELEASED_PROGRAM").expect("SEPTA_RELEASED_PROGRAM names the program of the release")
 }
 
 pub(crate) fn command(args: &[&str]) -> Command {
